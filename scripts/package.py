@@ -45,8 +45,8 @@ def archive(release: Release, program: Path, common: Content) -> bytes:
         "tenure.service": "deploy/systemd/tenure.service",
     }.items():
         content.add(name, (release.root / source).read_bytes())
-    for page in sorted((release.root / "docs").iterdir()):
-        content.add(f"docs/{page.name}", page.read_bytes())
+    for page in sorted(path for path in (release.root / "docs").rglob("*") if path.is_file()):
+        content.add(page.relative_to(release.root).as_posix(), page.read_bytes())
     return tarred(directories(content.under(release.name)), release.epoch)
 
 

@@ -3,13 +3,15 @@
 use crate::args::{
     AuthCommand, BackupCommand, Cli, Command, ConfigCommand, Global, RestoreTarget, SnapshotCommand, SnapshotRestore,
 };
-use crate::commands::copy::Action;
+use crate::commands::keys::copy::Action;
 use crate::exit::CliError;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::output::Printer;
+use crate::output::errors;
 use crate::runtime::block_on;
+use crate::session::context;
 use crate::session::{Session, print_note};
-use crate::{args, bench, commands, completion, context, exit, guard, reporter, server_flags};
+use crate::{args, bench, commands, completion, exit, guard, server_flags};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
 
@@ -37,7 +39,7 @@ pub fn run() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return ExitCode::from(args::print_parse_error(error, &arguments)),
     };
-    let reporter = reporter::Reporter::new(cli.global.output, cli.global.color);
+    let reporter = errors::Reporter::new(cli.global.output, cli.global.color);
     match dispatch(cli) {
         Ok(()) => ExitCode::from(exit::DONE),
         Err(error) => reporter.print_error(&error),
@@ -51,32 +53,32 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
     match command {
         Command::Serve(flags) => commands::serve::run(flags),
         Command::Dev(dev) => commands::dev::run(&dev, &mut out()),
-        Command::Config(ConfigCommand::Check(check)) => commands::config::check_file(&check, &mut out()),
+        Command::Config(ConfigCommand::Check(check)) => commands::cluster::config::check_file(&check, &mut out()),
         Command::Config(ConfigCommand::Show(show)) if !show.running => {
-            commands::config::show_local(show.flags, mode, &mut out())
+            commands::cluster::config::show_local(show.flags, mode, &mut out())
         }
         Command::Completion(completion) => commands::about::print_completion_script(&completion, &mut out()),
         Command::Man(man) => commands::about::write_man_pages(&man),
-        Command::Auth(AuthCommand::ResetRoot(reset)) => commands::auth::reset_root_password(&reset, &global),
-        Command::Auth(AuthCommand::Enable) => commands::auth::enable(&global),
-        Command::Login(login) => commands::auth::run_login(&login, &global),
-        Command::Cert(cert) => commands::cert::run(&cert, mode, &mut out()),
+        Command::Auth(AuthCommand::ResetRoot(reset)) => commands::access::auth::reset_root_password(&reset, &global),
+        Command::Auth(AuthCommand::Enable) => commands::access::auth::enable(&global),
+        Command::Login(login) => commands::access::auth::run_login(&login, &global),
+        Command::Cert(cert) => commands::access::cert::run(&cert, mode, &mut out()),
         Command::Version => commands::about::print_version(mode, &mut out()),
         Command::Openapi => commands::about::print_openapi(&mut out()),
         Command::Snapshot(SnapshotCommand::Inspect(inspect)) => {
-            commands::backup::inspect_snapshot(&inspect, mode, &mut out())
+            commands::backups::snapshot::inspect_snapshot(&inspect, mode, &mut out())
         }
         Command::Snapshot(SnapshotCommand::Restore(SnapshotRestore {
             file,
             target: ref target @ RestoreTarget { data_dir: Some(ref data_dir), .. },
-        })) => commands::backup::restore_to_data_dir(&file, data_dir, target, mode, &mut out()),
+        })) => commands::backups::snapshot::restore_to_data_dir(&file, data_dir, target, mode, &mut out()),
         Command::Backup(BackupCommand::Status(backups)) => {
-            block_on(commands::restore::show_backup_status(&backups, mode, &mut out()))
+            block_on(commands::backups::restore::show_backup_status(&backups, mode, &mut out()))
         }
         Command::Restore(restore) if restore.target.data_dir.is_some() => {
-            block_on(commands::restore::restore_to_data_dir(&restore, &global, &mut out()))
+            block_on(commands::backups::restore::restore_to_data_dir(&restore, &global, &mut out()))
         }
-        Command::Recover(recover) => commands::recover::recover(&recover, mode, &mut out()),
+        Command::Recover(recover) => commands::backups::recover::recover(&recover, mode, &mut out()),
         Command::Bench(bench) => bench::run(&bench, Session::open(&global)?),
         online => {
             let session = Session::open(&global)?;
@@ -88,57 +90,65 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
 /// Runs a command that talks to a member.
 async fn run_client_command(command: Command, mut session: Session, global: &Global) -> Result<(), CliError> {
     let outcome = match command {
-        Command::Get(get) => commands::read::get(&mut session, &get).await,
-        Command::Ls(ls) => commands::read::ls(&mut session, &ls).await,
-        Command::Put(put) => commands::write::put(&mut session, &put).await,
-        Command::Del(del) => commands::write::del(&mut session, &del).await,
-        Command::Cp(cp) => Box::pin(commands::copy::copy_or_move(&mut session, &cp, Action::Copy)).await,
-        Command::Mv(mv) => Box::pin(commands::copy::copy_or_move(&mut session, &mv, Action::Move)).await,
-        Command::Run(run) => Box::pin(commands::run::run(&mut session, &run)).await,
-        Command::Incr(incr) => commands::write::incr(&mut session, &incr).await,
-        Command::Watch(watch) => Box::pin(commands::watch::watch(&mut session, &watch)).await,
-        Command::Ttl(ttl) => commands::lease::run_ttl_command(&mut session, &ttl).await,
-        Command::Lease(lease) => commands::lease::run_lease_command(&mut session, &lease).await,
-        Command::Lock(lock) => Box::pin(commands::claims::run_lock(&mut session, lock)).await,
-        Command::Sem(sem) => Box::pin(commands::claims::run_semaphore(&mut session, sem)).await,
-        Command::Elect(elect) => Box::pin(commands::claims::run_election(&mut session, *elect)).await,
-        Command::Guard(guard) => Box::pin(commands::guards::run_guard_command(&mut session, &guard)).await,
-        Command::Ratelimit(limit) => commands::ratelimit::ratelimit(&mut session, &limit).await,
-        Command::History(history) => commands::history::show_history(&mut session, &history).await,
-        Command::Log(log) => commands::past::show_change_log(&mut session, &log).await,
-        Command::Diff(diff) => commands::past::show_diff(&mut session, &diff).await,
-        Command::Revert(revert) => commands::past::revert(&mut session, &revert).await,
-        Command::Undelete(undelete) => commands::past::undelete(&mut session, &undelete).await,
-        Command::Edit(edit) => Box::pin(commands::edit::edit(&mut session, &edit)).await,
-        Command::Txn(txn) => commands::txn::txn(&mut session, &txn).await,
-        Command::Status(status) => commands::status::show_status(&mut session, &status).await,
-        Command::Doctor(doctor) => commands::doctor::doctor(&mut session, &doctor).await,
-        Command::Top(top) => commands::top::top(&mut session, &top).await,
-        Command::Register(register) => Box::pin(commands::register::register(&mut session, &register)).await,
-        Command::Discover(discover) => Box::pin(commands::discover::discover(&mut session, &discover)).await,
-        Command::Health => commands::status::check_health(&mut session).await,
-        Command::Member(command) => commands::member::run_member_command(&mut session, &command).await,
-        Command::Leader(leader) => commands::member::show_or_move_leader(&mut session, leader.command.as_ref()).await,
-        Command::Group(command) => commands::groups::run_group_command(&mut session, &command).await,
-        Command::Auth(AuthCommand::Status) => commands::auth::show_status(&mut session).await,
-        Command::Auth(AuthCommand::Disable) => commands::auth::disable(&mut session).await,
-        Command::Auth(AuthCommand::CanI(can)) | Command::Can(can) => {
-            commands::rights::check_permission(&mut session, &can).await
+        Command::Get(get) => commands::keys::read::get(&mut session, &get).await,
+        Command::Ls(ls) => commands::keys::read::ls(&mut session, &ls).await,
+        Command::Put(put) => commands::keys::write::put(&mut session, &put).await,
+        Command::Del(del) => commands::keys::write::del(&mut session, &del).await,
+        Command::Cp(cp) => Box::pin(commands::keys::copy::copy_or_move(&mut session, &cp, Action::Copy)).await,
+        Command::Mv(mv) => Box::pin(commands::keys::copy::copy_or_move(&mut session, &mv, Action::Move)).await,
+        Command::Run(run) => Box::pin(commands::keys::run::run(&mut session, &run)).await,
+        Command::Incr(incr) => commands::keys::write::incr(&mut session, &incr).await,
+        Command::Watch(watch) => Box::pin(commands::keys::watch::watch(&mut session, &watch)).await,
+        Command::Ttl(ttl) => commands::coordination::lease::run_ttl_command(&mut session, &ttl).await,
+        Command::Lease(lease) => commands::coordination::lease::run_lease_command(&mut session, &lease).await,
+        Command::Lock(lock) => Box::pin(commands::coordination::claims::run_lock(&mut session, lock)).await,
+        Command::Sem(sem) => Box::pin(commands::coordination::claims::run_semaphore(&mut session, sem)).await,
+        Command::Elect(elect) => Box::pin(commands::coordination::claims::run_election(&mut session, *elect)).await,
+        Command::Guard(guard) => {
+            Box::pin(commands::coordination::guards::run_guard_command(&mut session, &guard)).await
         }
-        Command::Namespace(command) => commands::namespaces::run_namespace_command(&mut session, &command).await,
-        Command::User(command) => commands::users::run_user_command(&mut session, &command).await,
-        Command::Role(command) => commands::roles::run_role_command(&mut session, &command).await,
-        Command::Token(command) => commands::accounts::run_token_command(&mut session, &command).await,
-        Command::Passwd(passwd) => commands::users::change_own_password(&mut session, &passwd).await,
-        Command::Logout => commands::auth::logout(&mut session).await,
-        Command::Whoami => commands::rights::whoami(&mut session).await,
-        Command::Compact(compact) => commands::status::compact_history(&mut session, &compact).await,
-        Command::Hash(hash) => commands::status::show_hashes(&mut session, &hash).await,
-        Command::Export(export) => commands::transfer::export(&mut session, &export).await,
-        Command::Import(import) => commands::import::import(&mut session, &import).await,
-        Command::Snapshot(SnapshotCommand::Save(save)) => commands::backup::save_snapshot(&mut session, &save).await,
+        Command::Ratelimit(limit) => commands::coordination::ratelimit::ratelimit(&mut session, &limit).await,
+        Command::History(history) => commands::history::versions::show_history(&mut session, &history).await,
+        Command::Log(log) => commands::history::changes::show_change_log(&mut session, &log).await,
+        Command::Diff(diff) => commands::history::changes::show_diff(&mut session, &diff).await,
+        Command::Revert(revert) => commands::history::changes::revert(&mut session, &revert).await,
+        Command::Undelete(undelete) => commands::history::changes::undelete(&mut session, &undelete).await,
+        Command::Edit(edit) => Box::pin(commands::keys::edit::edit(&mut session, &edit)).await,
+        Command::Txn(txn) => commands::keys::txn::txn(&mut session, &txn).await,
+        Command::Status(status) => commands::cluster::status::show_status(&mut session, &status).await,
+        Command::Doctor(doctor) => commands::cluster::doctor::doctor(&mut session, &doctor).await,
+        Command::Top(top) => commands::cluster::top::top(&mut session, &top).await,
+        Command::Register(register) => Box::pin(commands::services::register::register(&mut session, &register)).await,
+        Command::Discover(discover) => Box::pin(commands::services::discover::discover(&mut session, &discover)).await,
+        Command::Health => commands::cluster::status::check_health(&mut session).await,
+        Command::Member(command) => commands::cluster::member::run_member_command(&mut session, &command).await,
+        Command::Leader(leader) => {
+            commands::cluster::member::show_or_move_leader(&mut session, leader.command.as_ref()).await
+        }
+        Command::Group(command) => commands::cluster::groups::run_group_command(&mut session, &command).await,
+        Command::Auth(AuthCommand::Status) => commands::access::auth::show_status(&mut session).await,
+        Command::Auth(AuthCommand::Disable) => commands::access::auth::disable(&mut session).await,
+        Command::Auth(AuthCommand::CanI(can)) | Command::Can(can) => {
+            commands::access::rights::check_permission(&mut session, &can).await
+        }
+        Command::Namespace(command) => {
+            commands::cluster::namespaces::run_namespace_command(&mut session, &command).await
+        }
+        Command::User(command) => commands::access::users::run_user_command(&mut session, &command).await,
+        Command::Role(command) => commands::access::roles::run_role_command(&mut session, &command).await,
+        Command::Token(command) => commands::access::tokens::run_token_command(&mut session, &command).await,
+        Command::Passwd(passwd) => commands::access::users::change_own_password(&mut session, &passwd).await,
+        Command::Logout => commands::access::auth::logout(&mut session).await,
+        Command::Whoami => commands::access::rights::whoami(&mut session).await,
+        Command::Compact(compact) => commands::cluster::status::compact_history(&mut session, &compact).await,
+        Command::Hash(hash) => commands::cluster::status::show_hashes(&mut session, &hash).await,
+        Command::Export(export) => commands::transfer::export::export(&mut session, &export).await,
+        Command::Import(import) => commands::transfer::import::import(&mut session, &import).await,
+        Command::Snapshot(SnapshotCommand::Save(save)) => {
+            commands::backups::snapshot::save_snapshot(&mut session, &save).await
+        }
         Command::Snapshot(SnapshotCommand::Restore(restore)) => {
-            commands::backup::restore_running_cluster(
+            commands::backups::snapshot::restore_running_cluster(
                 &mut session,
                 &restore.file,
                 &restore.file.to_string_lossy(),
@@ -152,9 +162,9 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
                 global.namespace.is_some() || (*name != DEFAULT_NAME && restore.target.lost_group.is_none())
             });
             let global = Global { namespace: selected.map(str::to_owned), ..global.clone() };
-            Box::pin(commands::restore::restore_to_cluster(&mut session, &restore, &global)).await
+            Box::pin(commands::backups::restore::restore_to_cluster(&mut session, &restore, &global)).await
         }
-        Command::Config(ConfigCommand::Show(_)) => commands::config::show_running(&mut session).await,
+        Command::Config(ConfigCommand::Show(_)) => commands::cluster::config::show_running(&mut session).await,
         Command::Serve(_)
         | Command::Dev(_)
         | Command::Config(ConfigCommand::Check(_))

@@ -1,9 +1,9 @@
 //! Failures of commands: their exit codes, messages and hints.
 
-use super::advice;
-use super::destination::qualify_commands;
 use crate::client::{self, Applied, Kind};
 use crate::node::config::ConfigError;
+use crate::output::hints;
+use crate::session::destination::qualify_commands;
 use serde_json::json;
 use std::ffi::OsStr;
 use std::os::unix::process::ExitStatusExt as _;
@@ -83,7 +83,7 @@ impl CliError {
     pub(crate) fn message(&self) -> String {
         match self {
             Self::Client(client::Error::Refused(problem)) => {
-                advice::reword_problem(problem, &std::env::args_os().collect::<Vec<_>>())
+                hints::reword_problem(problem, &std::env::args_os().collect::<Vec<_>>())
             }
             Self::WithHint { error, .. } => error.message(),
             other => other.to_string(),
@@ -128,7 +128,7 @@ impl CliError {
             Self::Failed { hint, .. } => hint.clone(),
             Self::WithHint { hint, .. } => Some(hint.clone()),
             Self::Client(error) => match (error, error.kind()) {
-                (client::Error::Refused(problem), _) => advice::hint_for_problem(problem),
+                (client::Error::Refused(problem), _) => hints::hint_for_problem(problem),
                 (client::Error::Insecure { message, .. }, _) if message.contains("the certificate expired") => Some(
                     "renew the member's certificate with `tenure cert issue --server NAME --san HOST` or at your \
                      CA, and replace its files; no restart is needed"

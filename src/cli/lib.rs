@@ -5,30 +5,21 @@
 //! `curl` line. This crate must not know the state machine, storage or Raft. It uses only the server modules that are
 //! imported here, and `client` must not know the rest of the crate.
 
-mod advice;
 mod args;
 mod bench;
 pub mod client;
 mod commands;
 mod completion;
-mod context;
-mod credentials;
-mod destination;
 mod dispatch;
 mod exit;
-mod fence;
-mod forms;
+mod formats;
 mod guard;
-mod logins;
 mod output;
-mod progress;
-mod render;
-mod reporter;
+mod parse_time;
 mod runtime;
 mod server_flags;
 mod session;
 mod signals;
-mod when;
 
 /// The command line.
 pub mod cli {

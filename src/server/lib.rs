@@ -24,7 +24,4 @@ pub mod raft;
 pub mod service;
 pub mod storage;
 pub mod telemetry;
-#[cfg(test)]
-#[path = "../../tests/support/settings.rs"]
-mod test_settings;
 pub mod watch;

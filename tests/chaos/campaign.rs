@@ -7,7 +7,6 @@
 use super::fleet::Fleet;
 use super::load::Load;
 use super::nemesis::{Fault, FaultOutcome, Nemesis, list_shuffled_faults};
-use super::op::Answer;
 use super::tenant::Tenant;
 use super::verdict::{check_final_state, find_violations};
 use super::witness::Observers;
@@ -18,6 +17,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use tenure_test_support::op::Answer;
 
 /// How many operations must complete between a fault's start and the end of its window.
 const WINDOW_OPS: u64 = 50;

@@ -2,12 +2,12 @@
 //! easiest to test with real processes. (#17247, #17780, #18667 and #19179 are in the state machine and watch tests.)
 
 use super::fleet::Fleet;
-use super::http::Client;
 use super::proxy::LinkRule;
 use super::{eventually, lock_test_machine};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use tenure_test_support::http::Client;
 
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
 

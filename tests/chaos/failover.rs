@@ -5,12 +5,12 @@
 //! `TENURE_HAND_OVERS=30`, with a release binary in `TENURE_TEST_BINARY`).
 
 use super::fleet::{Fleet, View};
-use super::http::{Client, RequestError, Response};
 use super::{env_number, eventually, lock_test_machine};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use tenure_test_support::http::{Client, RequestError, Response};
 
 /// How long writes may stall after the leader has died.
 const FAILOVER_STALL_MAX: Duration = Duration::from_millis(1_500);

@@ -2,11 +2,7 @@
 //! between them goes through `Net`. Only the nemesis changes the fleet, and clients see it through `View`.
 
 use super::eventually;
-use super::http::{Client, Response};
-use super::mount::Mount;
-use super::ports::free_port;
 use super::proxy::{MEMBERS_MAX, MemberProxy, Net, bind_listener};
-use super::skip::find_faketime;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::File;
@@ -17,6 +13,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
+use tenure_test_support::http::{Client, Response};
+use tenure_test_support::mount::Mount;
+use tenure_test_support::ports::free_port;
+use tenure_test_support::skip::find_faketime;
 
 const DISK_BYTES: u64 = 1 << 30;
 pub(crate) const READY_WITHIN: Duration = Duration::from_secs(60);

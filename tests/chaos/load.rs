@@ -2,10 +2,7 @@
 //! stale reads. Two out of three clients are pinned to one member and never retry. The others pick members at random,
 //! and retry with an idempotency key until they know the outcome.
 
-use super::act::{RequestOptions, interpret_response, send_action};
 use super::fleet::View;
-use super::http::{Client, RequestError};
-use super::op::{Action, Answer, Key, Op, Version};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +10,9 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use tenure_test_support::act::{RequestOptions, interpret_response, send_action};
+use tenure_test_support::http::{Client, RequestError};
+use tenure_test_support::op::{Action, Answer, Key, Op, Version};
 
 /// Operations on one key before it is retired. The linearizability search cannot handle many more.
 const KEY_OPS_MAX: u32 = 200;

@@ -3,9 +3,9 @@
 
 use super::fleet::Fleet;
 use super::lock_test_machine;
-use super::zeros::len_without_trailing_zeros;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tenure_test_support::zeros::len_without_trailing_zeros;
 
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
 

@@ -15,48 +15,24 @@
     reason = "a test harness: it reports to the terminal, fails by panics and reads the real clock"
 )]
 
-#[path = "../support/act.rs"]
-#[allow(dead_code, reason = "another test program uses the rest")]
-mod act;
 mod campaign;
-#[path = "../support/check.rs"]
-mod check;
 mod etcd_issues;
 mod failover;
 mod fleet;
-#[path = "../support/http.rs"]
-mod http;
-#[path = "../support/linear.rs"]
-mod linear;
 mod load;
 mod lost_disk;
-#[path = "../support/mount.rs"]
-#[allow(dead_code, reason = "another test program uses the rest")]
-mod mount;
 mod moves;
 mod nemesis;
-#[path = "../support/op.rs"]
-mod op;
-#[path = "../support/ports.rs"]
-mod ports;
 mod proxy;
-#[path = "../support/settings.rs"]
-mod settings;
-#[path = "../support/skip.rs"]
-mod skip;
-#[path = "../support/sockets.rs"]
-mod sockets;
 mod tenant;
 mod upgrade;
 mod verdict;
 mod witness;
-#[path = "../support/zeros.rs"]
-mod zeros;
 
-use settings::{choose_seed, env_number, size_for_run};
-use skip::report_skipped;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use tenure_test_support::settings::{choose_seed, env_number, size_for_run};
+use tenure_test_support::skip::report_skipped;
 
 /// Takes the lock that lets only one test run at a time.
 fn lock_test_machine() -> MutexGuard<'static, ()> {

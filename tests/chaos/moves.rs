@@ -2,10 +2,8 @@
 //! it had never moved. `TENURE_CHAOS_MOVES` sets how many moves must finish.
 
 use super::fleet::{Fleet, View};
-use super::http::Client;
 use super::load::Load;
 use super::nemesis::{Fault, Nemesis};
-use super::op::State;
 use super::verdict::{find_violations, read_state};
 use super::witness::Observers;
 use super::{choose_seed, eventually, lock_test_machine, size_for_run};
@@ -16,6 +14,8 @@ use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use tenure_test_support::http::Client;
+use tenure_test_support::op::State;
 
 const NAMESPACES: [&str; 2] = ["one", "two"];
 const FLAGS: [&str; 1] = ["--snapshot-bytes=256KiB"];

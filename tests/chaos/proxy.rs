@@ -5,11 +5,11 @@
 //! connection breaks when it heals. Held, dropped and delayed bytes are counted, because a cut that no traffic hit
 //! proves nothing.
 
-use super::sockets::SocketOwners;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener as Bound};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use tenure_test_support::sockets::SocketOwners;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};

@@ -2,11 +2,11 @@
 //! increment must be applied exactly once.
 
 use super::fleet::View;
-use super::http::Client;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use tenure_test_support::http::Client;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(20);

@@ -6,11 +6,8 @@
 //!
 //! `TENURE_RELEASED` lists the released binaries, separated by colons. The tests run with each of them.
 
-use super::act::{RequestOptions, perform_action};
 use super::fleet::{Fleet, View, binary_path};
-use super::http::Client;
 use super::load::Load;
-use super::op::{Action, Answer, Op};
 use super::verdict::{check_final_state, find_violations};
 use super::witness::Observers;
 use super::{campaign, choose_seed, eventually, lock_test_machine, moves};
@@ -21,6 +18,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tenure::service::FEATURE_LEVEL_MAX;
+use tenure_test_support::act::{RequestOptions, perform_action};
+use tenure_test_support::http::Client;
+use tenure_test_support::op::{Action, Answer, Op};
 
 /// Long enough for the members to compare their states, which they do every two seconds.
 const PHASE_DURATION: Duration = Duration::from_millis(2_500);

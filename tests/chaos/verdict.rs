@@ -1,15 +1,15 @@
 //! Verifies a whole run: both checkers pass on all operations, each member's watch events match the recorded log,
 //! revisions and terms never decrease, and all members end in the same state.
 
-use super::check::{Violation, check_history};
 use super::eventually;
 use super::fleet::Fleet;
-use super::linear;
 use super::load::{Journal, ObservedRevision};
-use super::op::{Log, Op, State};
 use super::witness::{Observations, WatchDigest, hash_log};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use tenure_test_support::check::{Violation, check_history};
+use tenure_test_support::linear;
+use tenure_test_support::op::{Log, Op, State};
 
 const HEAL_WITHIN: Duration = Duration::from_secs(60);
 

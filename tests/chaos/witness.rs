@@ -3,8 +3,6 @@
 //! behind the recorder.
 
 use super::fleet::View;
-use super::http::{Client, Response};
-use super::op::Log;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,6 +10,8 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tenure_test_support::http::{Client, Response};
+use tenure_test_support::op::Log;
 
 const WAIT: &str = "1s";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);

@@ -1,15 +1,15 @@
 //! Injects many faults into one member under load. After each, the member's history is checked against every response
 //! that the clients received.
 
-use super::check::{Violation, check_history};
-use super::http::Client;
-use super::linear;
-use super::op::{Answer, Key, Log, Op, State};
 use super::server::{LaunchConfig, Server};
 use super::workload::{KeyPool, Workload};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_test_support::check::{Violation, check_history};
+use tenure_test_support::http::Client;
+use tenure_test_support::linear;
+use tenure_test_support::op::{Answer, Key, Log, Op, State};
 
 const CLIENTS: usize = 8;
 

@@ -21,7 +21,7 @@ fn flip_bit(path: &Path, at: usize) {
 
 /// Returns the offset at which a preallocated file's trailing zeros begin.
 fn written_len(path: &Path) -> usize {
-    super::zeros::len_without_trailing_zeros(&std::fs::read(path).unwrap())
+    tenure_test_support::zeros::len_without_trailing_zeros(&std::fs::read(path).unwrap())
 }
 
 #[test]

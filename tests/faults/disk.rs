@@ -1,10 +1,10 @@
 //! Full and failing disks. On a full disk the member refuses growth and recovers by itself. On a failing disk it exits.
 
-use super::mount::Mount;
 use super::server::{LaunchConfig, Server, assert_writes_present, put_numbered_keys};
 use super::strace::Injection;
 use super::{eventually, report_skipped};
 use std::time::Duration;
+use tenure_test_support::mount::Mount;
 
 const MIB: u64 = 1 << 20;
 

@@ -11,44 +11,22 @@
     reason = "a test harness: it reports to the terminal, fails by panics and reads the real clock"
 )]
 
-#[path = "../support/act.rs"]
-mod act;
 mod campaign;
-#[path = "../support/check.rs"]
-mod check;
 mod crash;
 mod damage;
 mod disk;
 mod fuzz;
-#[path = "../support/http.rs"]
-mod http;
-#[path = "../support/linear.rs"]
-mod linear;
-#[path = "../support/mount.rs"]
-mod mount;
-#[path = "../support/op.rs"]
-mod op;
-#[path = "../support/ports.rs"]
-mod ports;
 mod powercut;
-#[path = "../support/ps.rs"]
-mod ps;
 mod refusal;
 mod self_test;
 mod server;
-#[path = "../support/settings.rs"]
-mod settings;
-#[path = "../support/skip.rs"]
-mod skip;
 mod stall;
 mod strace;
 mod workload;
-#[path = "../support/zeros.rs"]
-mod zeros;
 
-use settings::{choose_seed, size_for_run};
-use skip::report_skipped;
 use std::time::{Duration, Instant};
+use tenure_test_support::settings::{choose_seed, size_for_run};
+use tenure_test_support::skip::report_skipped;
 
 /// Polls until `done` returns a value. Panics after `within`.
 fn eventually<T>(what: &str, within: Duration, mut done: impl FnMut() -> Option<T>) -> T {

@@ -2,13 +2,13 @@
 //! in progress during the cut may be reported as done when it is not.
 
 use super::campaign::Campaign;
-use super::mount::Mount;
 use super::server::LaunchConfig;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use tenure_test_support::mount::Mount;
 
 const DISK_BYTES: u64 = 1 << 30;
 

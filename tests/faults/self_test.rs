@@ -1,12 +1,12 @@
 //! Tests for the checkers. Histories of a correct simulated store must pass. The same histories with one injected
 //! anomaly must fail, and for the right reason.
 
-use super::check::{Kind, check_history};
-use super::linear::{self, Verdict};
-use super::op::{Action, Answer, Key, Log, Op, State, Version};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng, seq::IteratorRandom};
 use std::collections::BTreeMap;
+use tenure_test_support::check::{Kind, check_history};
+use tenure_test_support::linear::{self, Verdict};
+use tenure_test_support::op::{Action, Answer, Key, Log, Op, State, Version};
 
 const SEEDS: u64 = 100;
 

@@ -1,14 +1,14 @@
 //! Runs the real binary as a child process that can be started, killed, paused and stopped. Its output is kept for
 //! failure reports.
 
-use super::http::Client;
-use super::ports::free_port;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
+use tenure_test_support::http::Client;
+use tenure_test_support::ports::free_port;
 
 const START_WITHIN: Duration = Duration::from_secs(30);
 
@@ -148,7 +148,7 @@ impl Server {
         let tasks = format!("/proc/{}/task", self.child.id());
         super::eventually("all threads are stopped", Duration::from_secs(10), || {
             if cfg!(not(target_os = "linux")) {
-                return super::ps::read_column(self.child.id(), "state")?.starts_with('T').then_some(());
+                return tenure_test_support::ps::read_column(self.child.id(), "state")?.starts_with('T').then_some(());
             }
             let mut tasks = std::fs::read_dir(&tasks).ok()?;
             let stopped = |task: std::io::Result<std::fs::DirEntry>| {

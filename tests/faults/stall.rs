@@ -1,11 +1,11 @@
 //! Stalled disks. The member immediately rejects requests that need the disk, recovers when the disk does, exits if
 //! configured to, and can still be stopped.
 
-use super::http::Client;
 use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys};
 use super::strace::Injection;
 use super::{eventually, report_skipped};
 use std::time::{Duration, Instant};
+use tenure_test_support::http::Client;
 
 /// Twice the default maximum election timeout.
 const STALLED_AFTER: Duration = Duration::from_millis(1200);

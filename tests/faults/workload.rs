@@ -1,8 +1,5 @@
 //! Clients that write, compare-and-swap, delete, count and read through REST until stopped, and record the responses.
 
-use super::act::{RequestOptions, perform_action};
-use super::http::Client;
-use super::op::{Action, Answer, Key, Op, Version};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
@@ -10,6 +7,9 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use tenure_test_support::act::{RequestOptions, perform_action};
+use tenure_test_support::http::Client;
+use tenure_test_support::op::{Action, Answer, Key, Op, Version};
 
 /// Operations on one key before it is retired. The linearizability search cannot handle many more.
 const KEY_OPS_MAX: u32 = 120;

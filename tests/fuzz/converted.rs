@@ -1,4 +1,4 @@
-//! A stand-in for `src/cli/forms/converted.rs`, with the checks that the `env` and `properties` targets share.
+//! A stand-in for `src/cli/formats/converted.rs`, with the checks that the `env` and `properties` targets share.
 
 #[derive(Debug, PartialEq)]
 pub(crate) struct Pair {

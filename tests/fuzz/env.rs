@@ -5,7 +5,7 @@
 
 mod converted;
 #[expect(dead_code, reason = "the file also has the properties reader")]
-#[path = "../../src/cli/forms/lines.rs"]
+#[path = "../../src/cli/formats/lines.rs"]
 mod lines;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {

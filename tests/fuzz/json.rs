@@ -4,7 +4,7 @@
 #![no_main]
 
 #[expect(dead_code, reason = "only the parser is called")]
-#[path = "../../src/api/json/read.rs"]
+#[path = "../../src/server/api/json/read.rs"]
 mod read;
 
 mod model {

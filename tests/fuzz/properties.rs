@@ -5,7 +5,7 @@
 
 mod converted;
 #[expect(dead_code, reason = "the file also has the `.env` reader")]
-#[path = "../../src/cli/forms/lines.rs"]
+#[path = "../../src/cli/formats/lines.rs"]
 mod lines;
 
 /// Escapes text as `java.util.Properties` does when it stores a name.

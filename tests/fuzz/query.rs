@@ -3,7 +3,7 @@
 
 #![no_main]
 
-#[path = "../../src/api/rest"]
+#[path = "../../src/server/api/rest/codec"]
 mod rest {
     #[expect(dead_code, reason = "only the parser is called")]
     pub(crate) mod query;

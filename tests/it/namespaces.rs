@@ -4,7 +4,7 @@
 
 use crate::auth::b64;
 use crate::auth::matrix::{self, GRPC_ONLY, find_expected_access, list_grpc_methods, sample_rest_request};
-use crate::contract::{CONTRACT, Operation};
+use crate::support::contract::{CONTRACT, Operation};
 use crate::support::grpc::{EtcdClient, etcd, prefix_range_request, prefix_watch_request};
 use crate::support::members::Cluster;
 use crate::support::{Node, TempDataDir, binary_path, eventually, http_client, start_server};
@@ -103,7 +103,7 @@ struct IsolationFixture {
 
 impl IsolationFixture {
     async fn start() -> Self {
-        let free = std::net::SocketAddr::from(([127, 0, 0, 1], crate::support::ports::free_port()));
+        let free = std::net::SocketAddr::from(([127, 0, 0, 1], tenure_test_support::ports::free_port()));
         let port = format!("left={free}");
         let arguments = ["--listen-namespace", &port, "--namespace-domain", "etcd.test"];
         let node = Node::start_with(&TempDataDir::new(), &arguments).await;
@@ -182,7 +182,7 @@ async fn rest_requests_never_read_or_change_another_namespace() {
         let statuses = neighbours.send_and_check_isolation(claims, (&operation.method, target, body)).await;
         assert!(statuses.iter().all(|status| *status == statuses[0]), "{}: {statuses:?}", operation.id);
         let is_of_accounts = ["auth", "user", "role", "token", "restore"].iter().any(|of| operation.id.starts_with(of));
-        // This member has no backups. `backups_api` tests the isolation of a dry run.
+        // This member has no backups. `backups::api` tests the isolation of a dry run.
         let may_fail = is_of_accounts || operation.id == "backupsDryRun";
         assert!(may_fail || statuses[0] < 300, "{} {target}: {statuses:?}", operation.id);
         tried += 1;

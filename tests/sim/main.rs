@@ -24,8 +24,6 @@ mod operator;
 mod past;
 mod replicas;
 mod rng;
-#[path = "../support/settings.rs"]
-mod settings;
 mod swarm;
 mod tenant;
 mod workload;
@@ -112,7 +110,8 @@ fn print_failure(test: &str, report: &Report) {
 
 #[test]
 fn seeds_keep_every_invariant() {
-    let reports = run_seeds("seeds", select_seed_range(settings::short_or_long(4, 50)), world::run_seed);
+    let reports =
+        run_seeds("seeds", select_seed_range(tenure_test_support::settings::short_or_long(4, 50)), world::run_seed);
     let sum = |count: fn(&Report) -> u64| reports.iter().map(count).sum::<u64>();
     // A run in which nothing happened proves nothing.
     let runs = reports.len() as u64;
@@ -130,7 +129,8 @@ fn seeds_keep_every_invariant() {
 
 #[test]
 fn groups_keep_every_invariant() {
-    let reports = run_seeds("groups", select_seed_range(settings::short_or_long(2, 12)), groups::run_seed);
+    let reports =
+        run_seeds("groups", select_seed_range(tenure_test_support::settings::short_or_long(2, 12)), groups::run_seed);
     let sum = |count: fn(&Report) -> u64| reports.iter().map(count).sum::<u64>();
     assert!(sum(|report| report.namespace_writes) > 0, "nothing happened");
     if reports.len() >= 10 {
@@ -140,7 +140,11 @@ fn groups_keep_every_invariant() {
 
 #[test]
 fn moves_keep_every_invariant() {
-    let reports = run_seeds("moves", select_seed_range(settings::short_or_long(2, 8)), groups::moves::run_seed);
+    let reports = run_seeds(
+        "moves",
+        select_seed_range(tenure_test_support::settings::short_or_long(2, 8)),
+        groups::moves::run_seed,
+    );
     let count = |event: &str| reports.iter().filter_map(|report| report.move_events.get(event)).sum::<u64>();
     let events = ["finished", "undone"].into_iter().chain(groups::moves::STEPS);
     let counts: Vec<_> = events.map(|event| (event, count(event))).collect();

@@ -1,21 +1,21 @@
 //! Sends an operation as a REST request, and interprets the response. A response that breaks the API contract panics
 //! immediately.
 
-use super::http::{Client, RequestError, Response};
-use super::op::{Action, Answer, Key, Version};
+use crate::http::{Client, RequestError, Response};
+use crate::op::{Action, Answer, Key, Version};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Request options for an operation.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct RequestOptions {
+pub struct RequestOptions {
     /// The server-side timeout, such as `2s`. `None` uses the server's default.
-    pub(crate) timeout: Option<String>,
+    pub timeout: Option<String>,
     /// Makes retries safe.
-    pub(crate) idempotency_key: Option<String>,
+    pub idempotency_key: Option<String>,
 }
 
-pub(crate) fn perform_action(client: &mut Client, action: &Action, manner: &RequestOptions) -> Answer {
+pub fn perform_action(client: &mut Client, action: &Action, manner: &RequestOptions) -> Answer {
     match send_action(client, action, manner) {
         Ok(response) => interpret_response(action, &response),
         Err(RequestError::NotSent(_)) => Answer::No,
@@ -24,11 +24,7 @@ pub(crate) fn perform_action(client: &mut Client, action: &Action, manner: &Requ
 }
 
 /// Sends the request and returns the raw response, for callers that need its headers too.
-pub(crate) fn send_action(
-    client: &mut Client,
-    action: &Action,
-    manner: &RequestOptions,
-) -> Result<Response, RequestError> {
+pub fn send_action(client: &mut Client, action: &Action, manner: &RequestOptions) -> Result<Response, RequestError> {
     let mut query: Vec<String> = manner.timeout.iter().map(|timeout| format!("timeout={timeout}")).collect();
     let mut headers = Vec::new();
     if let Some(key) = &manner.idempotency_key
@@ -81,7 +77,7 @@ fn build_txn_body(key: &Key, expected: Option<&Version>, puts: &BTreeMap<Key, St
 }
 
 /// Converts an HTTP response into the operation's outcome.
-pub(crate) fn interpret_response(action: &Action, response: &Response) -> Answer {
+pub fn interpret_response(action: &Action, response: &Response) -> Answer {
     let number = |body: &Value, name: &str| {
         body[name].as_i64().unwrap_or_else(|| panic!("no {name} in {body}, the answer to {action:?}"))
     };

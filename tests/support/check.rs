@@ -6,11 +6,11 @@
 //! after another finished does not see an older revision. Every response matches the state at the revision that it
 //! names.
 
-use super::op::{Action, Answer, Key, Log, Op, State, Version};
+use crate::op::{Action, Answer, Key, Log, Op, State, Version};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+pub enum Kind {
     /// A revision is missing from the store's log.
     Gap,
     /// An acknowledged write is not at its revision.
@@ -38,9 +38,9 @@ pub(crate) enum Kind {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Violation {
-    pub(crate) kind: Kind,
-    pub(crate) detail: String,
+pub struct Violation {
+    pub kind: Kind,
+    pub detail: String,
 }
 
 type CheckResult = Result<(), Violation>;
@@ -51,7 +51,7 @@ fn violation(kind: Kind, detail: String) -> CheckResult {
 
 /// Checks the operations of one window. `base` is the state at its start, and `log` holds all changes since. Every
 /// operation must have started within the window and be finished (the store has been restarted since).
-pub(crate) fn check_history(base: &State, ops: &[Op], log: &Log) -> CheckResult {
+pub fn check_history(base: &State, ops: &[Op], log: &Log) -> CheckResult {
     let view = HistoryChecker::new(base, log);
     view.check_no_gaps()?;
     view.check_real_time_order(ops)?;

@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 #[derive(Debug)]
-pub(crate) struct Client {
+pub struct Client {
     address: SocketAddr,
     timeout: Duration,
     namespace: Option<&'static str>,
@@ -15,15 +15,14 @@ pub(crate) struct Client {
 }
 
 #[derive(Debug)]
-pub(crate) struct Response {
-    pub(crate) status: u16,
+pub struct Response {
+    pub status: u16,
     headers: Vec<(String, String)>,
-    pub(crate) body: Vec<u8>,
+    pub body: Vec<u8>,
 }
 
 #[derive(Debug)]
-#[allow(dead_code, reason = "the errors are there for failure messages, which print them with Debug")]
-pub(crate) enum RequestError {
+pub enum RequestError {
     /// No connection: the request was never sent.
     NotSent(io::Error),
     /// No complete response arrived, so the outcome is unknown.
@@ -31,38 +30,37 @@ pub(crate) enum RequestError {
 }
 
 impl Response {
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+    pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
 
-    pub(crate) fn json(&self) -> Value {
+    pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_else(|error| {
             panic!("status {}: not JSON ({error}): {}", self.status, String::from_utf8_lossy(&self.body))
         })
     }
 
     /// Returns the `Tenure-Revision` header, which every response about keys carries.
-    pub(crate) fn revision(&self) -> i64 {
+    pub fn revision(&self) -> i64 {
         let header = self.header("tenure-revision").and_then(|text| text.parse().ok());
         header.unwrap_or_else(|| panic!("no Tenure-Revision on a {}: {:?}", self.status, self.headers))
     }
 }
 
 impl Client {
-    pub(crate) fn new(address: SocketAddr, timeout: Duration) -> Self {
+    pub fn new(address: SocketAddr, timeout: Duration) -> Self {
         Self { address, timeout, namespace: None, connection: None }
     }
 
-    #[allow(dead_code, reason = "not every test program uses namespaces")]
-    pub(crate) fn in_namespace(self, namespace: Option<&'static str>) -> Self {
+    pub fn in_namespace(self, namespace: Option<&'static str>) -> Self {
         Self { namespace, ..self }
     }
 
-    pub(crate) fn get(&mut self, path: &str) -> Result<Response, RequestError> {
+    pub fn get(&mut self, path: &str) -> Result<Response, RequestError> {
         self.request("GET", path, &[], b"")
     }
 
-    pub(crate) fn request(
+    pub fn request(
         &mut self,
         method: &str,
         path: &str,

@@ -3,14 +3,14 @@
 //!
 //! Keep each key to about 250 operations: the search is exponential in the number of overlapping operations.
 
-use super::op::{Action, Answer, Key, Op};
+use crate::op::{Action, Answer, Key, Op};
 use std::collections::{BTreeMap, HashSet};
 
 /// The search gives up after this many steps, which fails the run.
 const STEPS_MAX: usize = 2_000_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub enum Verdict {
     Linearizable,
     /// No order explains these operations.
     Broken,
@@ -71,7 +71,7 @@ impl Effect {
 }
 
 /// Checks each key separately, and returns the number of keys. A transaction counts on every key that it touches.
-pub(crate) fn check_linearizability(ops: &[Op]) -> Result<usize, (Key, Verdict)> {
+pub fn check_linearizability(ops: &[Op]) -> Result<usize, (Key, Verdict)> {
     let mut keys: BTreeMap<&Key, Vec<Step>> = BTreeMap::new();
     for op in ops {
         let optional = op.answer == Answer::Unknown;

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 #[derive(Debug)]
-pub(crate) struct Mount {
+pub struct Mount {
     image: PathBuf,
     point: PathBuf,
     mounted: bool,
@@ -36,7 +36,7 @@ fn path_to_str(path: &Path) -> &str {
 
 impl Mount {
     /// Creates and mounts the file system. The error says why that is not possible on this machine.
-    pub(crate) fn new(size_bytes: u64) -> Result<Self, String> {
+    pub fn new(size_bytes: u64) -> Result<Self, String> {
         if !rustix::process::geteuid().is_root() {
             return Err("mounting takes root".to_owned());
         }
@@ -55,12 +55,12 @@ impl Mount {
         Ok(mount)
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.point
     }
 
     /// Returns a directory outside the mount with the same lifetime.
-    pub(crate) fn scratch_dir(&self) -> &Path {
+    pub fn scratch_dir(&self) -> &Path {
         self.scratch.path()
     }
 
@@ -78,7 +78,7 @@ impl Mount {
     }
 
     /// Cuts the power: what was not synced is gone. Processes with files here must be paused.
-    pub(crate) fn cut_power(&self) -> Result<(), String> {
+    pub fn cut_power(&self) -> Result<(), String> {
         run_program("python3", &["-c", POWER_CUT_SCRIPT, path_to_str(&self.point)]).map(drop)
     }
 
@@ -86,7 +86,7 @@ impl Mount {
     ///
     /// It mounts a copy of the image. A mount namespace that another program created meanwhile keeps the shut-down file
     /// system alive, and mounting the same image again would return that one.
-    pub(crate) fn power_on(&mut self) -> Result<(), String> {
+    pub fn power_on(&mut self) -> Result<(), String> {
         self.unmount()?;
         let copy = self.image.with_extension("copy");
         run_program("cp", &["--sparse=always", path_to_str(&self.image), path_to_str(&copy)])?;
@@ -97,13 +97,13 @@ impl Mount {
     }
 
     /// Bytes that can still be written.
-    pub(crate) fn free_bytes(&self) -> u64 {
+    pub fn free_bytes(&self) -> u64 {
         let stat = rustix::fs::statvfs(&self.point).expect("the mount answers");
         stat.f_bavail * stat.f_frsize
     }
 
     /// Fills the disk with a ballast file until about `leave` bytes are free, and returns the file's path.
-    pub(crate) fn fill(&self, mut leave: u64) -> Result<PathBuf, String> {
+    pub fn fill(&self, mut leave: u64) -> Result<PathBuf, String> {
         const LEAVE_AT_MOST: u64 = 64 << 20;
         let ballast = self.point.join("ballast");
         let path = path_to_str(&ballast);

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) type Key = String;
+pub type Key = String;
 /// A key's value and the revision that wrote it.
-pub(crate) type Version = (i64, String);
+pub type Version = (i64, String);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Action {
+pub enum Action {
     Put {
         key: Key,
         value: String,
@@ -48,7 +48,7 @@ pub(crate) enum Action {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub enum Answer {
     /// Written, at this revision.
     Written {
         revision: i64,
@@ -83,19 +83,19 @@ pub(crate) enum Answer {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Op {
+pub struct Op {
     /// `call` is the time before sending and `returned` the time after the response, in nanoseconds on one clock. If
     /// the outcome is unknown, `returned` is the time after which the operation can no longer happen because the member
     /// has died, or `u64::MAX` if there is none.
-    pub(crate) call: u64,
-    pub(crate) returned: u64,
-    pub(crate) action: Action,
-    pub(crate) answer: Answer,
+    pub call: u64,
+    pub returned: u64,
+    pub action: Action,
+    pub answer: Answer,
 }
 
 impl Action {
     /// Returns the keys and values that this action would put, excluding counters.
-    pub(crate) fn puts(&self) -> Vec<(&Key, &String)> {
+    pub fn puts(&self) -> Vec<(&Key, &String)> {
         match self {
             Self::Put { key, value } | Self::Cas { key, value, .. } => vec![(key, value)],
             Self::Txn { puts, .. } => puts.iter().collect(),
@@ -107,11 +107,11 @@ impl Action {
         }
     }
 
-    pub(crate) fn is_read(&self) -> bool {
+    pub fn is_read(&self) -> bool {
         matches!(self, Self::Read { .. } | Self::ReadMany { .. } | Self::StaleRead { .. })
     }
 
-    pub(crate) fn keys(&self) -> Vec<&Key> {
+    pub fn keys(&self) -> Vec<&Key> {
         match self {
             Self::Put { key, .. }
             | Self::Cas { key, .. }
@@ -127,7 +127,7 @@ impl Action {
 
 impl Answer {
     /// Returns the store revision in the response.
-    pub(crate) fn revision(&self) -> Option<i64> {
+    pub fn revision(&self) -> Option<i64> {
         match self {
             Self::Written { revision }
             | Self::Refused { revision }
@@ -141,21 +141,21 @@ impl Answer {
 }
 
 /// The changes in each revision, as the store reports them. `None` is a delete.
-pub(crate) type Log = BTreeMap<i64, BTreeMap<Key, Option<String>>>;
+pub type Log = BTreeMap<i64, BTreeMap<Key, Option<String>>>;
 
 /// What the store held at some revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct State {
-    pub(crate) revision: i64,
-    pub(crate) keys: BTreeMap<Key, Version>,
+pub struct State {
+    pub revision: i64,
+    pub keys: BTreeMap<Key, Version>,
 }
 
 impl State {
-    pub(crate) fn empty() -> Self {
+    pub fn empty() -> Self {
         Self { revision: 1, keys: BTreeMap::new() }
     }
 
-    pub(crate) fn replay(&mut self, log: &Log) {
+    pub fn replay(&mut self, log: &Log) {
         for (revision, changes) in log.range(self.revision + 1..) {
             self.revision = *revision;
             for (key, value) in changes {

@@ -27,7 +27,7 @@ fn reserve_block() -> Block {
 }
 
 /// A port that nothing listens on, and that no other test will get.
-pub(crate) fn free_port() -> u16 {
+pub fn free_port() -> u16 {
     static BLOCKS: Mutex<Vec<Block>> = Mutex::new(Vec::new());
     // Probing with `bind` would race: a child that another thread forks holds the probe open until it calls exec.
     let is_free = |port: &u16| std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, *port)).is_err();

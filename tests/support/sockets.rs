@@ -11,12 +11,12 @@ type Owners = HashMap<(u16, u16), usize>;
 /// Reading the tables takes many milliseconds, so lookups that wait at the same time share one reading. With one reading
 /// each, a burst of connections would time out, be opened again, and never let up.
 #[derive(Debug, Default)]
-pub(crate) struct SocketOwners(Mutex<Option<(Instant, Owners)>>);
+pub struct SocketOwners(Mutex<Option<(Instant, Owners)>>);
 
 impl SocketOwners {
     /// Returns the index of the process that owns the socket from `port` to `peer_port`. The table is read in pieces, so
     /// a socket can be missed while others open and close. Retry if you need an answer.
-    pub(crate) fn find(&self, port: u16, peer_port: u16, processes: &[Option<u32>]) -> Option<usize> {
+    pub fn find(&self, port: u16, peer_port: u16, processes: &[Option<u32>]) -> Option<usize> {
         let asked_at = Instant::now();
         let mut last = self.0.lock().unwrap();
         last.take_if(|(read_at, _)| *read_at < asked_at);

@@ -51,7 +51,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
 
 /// The submodules of large modules, lowest layer first. Each may import only the ones listed before it.
 const PARTS: &[(&str, &[&str])] = &[
-    ("machine", &["stop", "state", "read", "writer", "apply", "image", "trial", "trim", "renew", "namespaces"]),
+    (
+        "machine",
+        &["error", "state", "read", "writer", "apply", "image", "dry_run", "trim", "new_history", "namespaces"],
+    ),
     ("raft", &["protocol", "settings", "log", "state", "snapshots", "proposals", "link", "handle", "groups"]),
 ];
 
@@ -72,7 +75,7 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("hyper", &["src/server/net/", "src/server/api/"]),
     ("hyper_util", &["src/server/net/"]),
     ("http_body_util", &["src/server/net/", "src/server/api/"]),
-    ("flate2", &["src/server/api/console.rs"]),
+    ("flate2", &["src/server/api/console/mod.rs"]),
     ("socket2", &["src/server/net/"]),
     ("ppp", &["src/server/net/proxies.rs"]),
     ("rustls", &["src/server/net/tls/", "src/support/dial/"]),
@@ -82,15 +85,15 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("p384", &["src/support/dial/curves.rs"]),
     ("p521", &["src/support/dial/curves.rs"]),
     ("rcgen", &["src/server/net/tls/"]),
-    ("x509_parser", &["src/server/net/tls/", "src/support/dial/about.rs"]),
+    ("x509_parser", &["src/server/net/tls/", "src/support/dial/certificate_fields.rs"]),
     (
         "reqwest",
         &[
             "src/cli/client/",
             "src/clients/rust/src/internal/http/",
             "src/cli/bench",
-            "src/server/node/signed.rs",
-            "src/server/backup/place/http.rs",
+            "src/server/node/tasks/jwt_keys.rs",
+            "src/server/backup/location/http.rs",
         ],
     ),
     ("jsonwebtoken", &["src/server/service/auth/jwt/"]),
@@ -102,8 +105,8 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("owo_colors", &["src/cli/"]),
     ("anstream", &["src/cli/", "src/server/node/"]),
     ("diffy", &["src/cli/"]),
-    ("granit_parser", &["src/cli/forms/yaml.rs"]),
-    ("minijinja", &["src/cli/commands/discover/template.rs"]),
+    ("granit_parser", &["src/cli/formats/yaml.rs"]),
+    ("minijinja", &["src/cli/commands/services/discover/template.rs"]),
     ("toml", &["src/server/node/config", "src/cli/"]),
     ("rand", &["src/server/env/"]),
     ("jiff", &["src/server/env/", "src/cli/"]),
@@ -114,8 +117,8 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("quick_cache", &["src/server/machine/", "src/server/service/auth/policy.rs"]),
     ("imbl", &["src/server/machine/"]),
     ("argon2", &["src/server/service/auth/"]),
-    ("object_store", &["src/server/backup/place"]),
-    ("age", &["src/server/backup/seal"]),
+    ("object_store", &["src/server/backup/location"]),
+    ("age", &["src/server/backup/encryption"]),
     ("json_patch", &["src/server/machine/"]),
     ("mimalloc", &["src/cli/main.rs"]),
 ];
@@ -876,7 +879,7 @@ mod self_tests {
             &[
                 ("src/server/machine/kv.rs", "use crate::{model::{Key, raft}, storage};"),
                 ("src/server/machine/kv.rs", "// crate::raft knows us\nconst A: &str = \"crate::raft::x\";"),
-                ("src/server/service/kv.rs", "use crate::watch::Hub; use super::super::machine::View;"),
+                ("src/server/service/kv/mod.rs", "use crate::watch::Hub; use super::super::machine::View;"),
                 ("src/server/machine/kv/put.rs", "use super::super::watch;"),
                 ("src/cli/main.rs", "fn main() { tenure_cli::cli::run() }"),
                 ("src/server/storage/tests/soak.rs", "use crate::env::SystemClock;"),
@@ -925,8 +928,8 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             check_library_locations,
             &[
-                ("src/server/service/kv.rs", "use openraft::Raft;"),
-                ("src/server/service/kv.rs", "use ::openraft::Raft;"),
+                ("src/server/service/kv/mod.rs", "use openraft::Raft;"),
+                ("src/server/service/kv/mod.rs", "use ::openraft::Raft;"),
                 ("src/server/node/mod.rs", "#[derive(clap::Args)] struct A;"),
                 ("src/server/storage/mod.rs", "fn f() -> sled::Db { }"),
                 ("src/server/raft/mod.rs", "let x = rand ::random();"),
@@ -934,10 +937,10 @@ mod self_tests {
             ],
             &[
                 ("src/server/raft/log.rs", "use openraft::Raft;"),
-                ("src/server/node/config.rs", "use clap::Args;"),
+                ("src/server/node/config/mod.rs", "use clap::Args;"),
                 ("src/server/storage/mod.rs", "pub use self::sled::Engine; use crate::storage::sled::Engine;"),
-                ("src/server/service/kv.rs", "/// As openraft::Raft does.\nfn f() {}"),
-                ("src/server/service/kv.rs", "#[cfg(test)]\nmod tests { use rand::random; }"),
+                ("src/server/service/kv/mod.rs", "/// As openraft::Raft does.\nfn f() {}"),
+                ("src/server/service/kv/mod.rs", "#[cfg(test)]\nmod tests { use rand::random; }"),
                 ("src/server/service/tests.rs", "use rand::random;"),
             ],
         );

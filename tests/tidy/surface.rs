@@ -44,7 +44,7 @@ const INTERNAL_FILES: &[&str] = &["src/server/internal", "src/support/dial/inter
 const ALLOWED_COMPAT_USES: &[(&str, &str)] = &[
     ("src/server/raft/state/applier.rs", "compat::notify_as_released"),
     ("src/server/raft/state/applier.rs", "compat::released_publisher_methods"),
-    ("src/server/service/watchers.rs", "compat::released_watchers_methods"),
+    ("src/server/service/watch/publisher.rs", "compat::released_watchers_methods"),
 ];
 
 /// The released types in `model` that have a private type of the same name in `model::log`.

@@ -2,7 +2,7 @@
 
 use super::shared::{RawBytes, raw_bytes_parser};
 use crate::model::limits::REVISION_JUMP_MAX;
-use crate::when::RevisionOrTime;
+use crate::parse_time::RevisionOrTime;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 

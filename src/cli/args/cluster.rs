@@ -1,9 +1,9 @@
 //! The arguments of the commands that inspect and operate a cluster.
 
-use crate::fence::Fence;
 use crate::node::config::parse;
+use crate::parse_time::RevisionOrTime;
 use crate::server_flags::ServerFlags;
-use crate::when::RevisionOrTime;
+use crate::session::fence::Fence;
 use clap::builder::{TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;

@@ -2,7 +2,7 @@
 
 use super::shared::{RawBytes, Trial, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::fence::Fence;
+use crate::session::fence::Fence;
 use clap::Args;
 
 const COPY_HELP: &str = "\

@@ -2,9 +2,9 @@
 
 use super::shared::{RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::fence::Fence;
 use crate::model::KeyPattern;
 use crate::node::config::parse;
+use crate::session::fence::Fence;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _, ValueParser};
 use std::path::PathBuf;

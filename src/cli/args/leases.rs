@@ -2,8 +2,8 @@
 
 use super::shared::{RawBytes, Retry, Trial, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::fence::Fence;
 use crate::node::config::parse;
+use crate::session::fence::Fence;
 use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
 use std::ffi::OsString;

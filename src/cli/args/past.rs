@@ -2,8 +2,8 @@
 
 use super::shared::{RawBytes, Retry, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::fence::Fence;
-use crate::when::RevisionOrTime;
+use crate::parse_time::RevisionOrTime;
+use crate::session::fence::Fence;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 

@@ -1,8 +1,8 @@
 //! The arguments of `register` and `discover`.
 
 use super::shared::parse_signal_name;
-use crate::fence::Fence;
 use crate::node::config::parse;
+use crate::session::fence::Fence;
 use clap::Args;
 use rustix::process::Signal;
 use std::ffi::OsString;

@@ -1,6 +1,6 @@
 //! Options and value types that commands of several topics share.
 
-use crate::when::RevisionOrTime;
+use crate::parse_time::RevisionOrTime;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
 use rustix::process::Signal;

@@ -2,8 +2,8 @@
 
 use super::shared::{RawBytes, ReadFrom, Secret, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::fence::Fence;
-use crate::forms::{Documents, Form};
+use crate::formats::{Documents, Form};
+use crate::session::fence::Fence;
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
 

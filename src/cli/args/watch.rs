@@ -3,7 +3,7 @@
 use super::shared::{RawBytes, parse_signal_name, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::node::config::parse;
-use crate::when::RevisionOrTime;
+use crate::parse_time::RevisionOrTime;
 use clap::{Args, ValueEnum};
 use rustix::process::Signal;
 use std::ffi::OsString;

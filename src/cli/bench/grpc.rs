@@ -1,10 +1,10 @@
 //! `bench lock`, `lease` and `replay` over etcd's gRPC: the same runs as over REST, against a member or an etcd.
 
 use super::cost;
-use super::door;
+use super::http::connection_error;
 use super::keys::REPLAY_KEYS;
 use super::tally::LatencyRecorder;
-use super::wire::connection_error;
+use super::transport;
 use crate::args::{BenchLease, BenchLock, BenchReplay};
 use crate::client::etcd::{Etcd, EtcdError, KeepAliveStream, RangeQuery, range_end};
 use crate::env::{Clock as _, Entropy as _, SystemEntropy};
@@ -20,7 +20,7 @@ const LEASE_TTL_S: i64 = 600;
 
 pub(super) async fn open_connections(session: &Session, count: u64) -> Result<Vec<Etcd>, CliError> {
     let (endpoints, credentials) = (session.client.endpoints(), session.client.credentials());
-    door::connect_grpc(endpoints, credentials, count).await.map_err(connection_error)
+    transport::connect_grpc(endpoints, credentials, count).await.map_err(connection_error)
 }
 
 /// Returns a random start for a range of lease ids, so that they do not collide with other leases.
@@ -110,7 +110,7 @@ pub(super) async fn measure_replay(args: &BenchReplay, session: &mut Session) ->
     let prefix = format!("bench-replay/{:x}/", SystemEntropy.next_u64());
     let endpoints = session.client.endpoints().len();
     let connections =
-        open_connections(session, door::grpc_connection_count(None, endpoints).min(args.connections)).await?;
+        open_connections(session, transport::grpc_connection_count(None, endpoints).min(args.connections)).await?;
     let span = RangeQuery { key: Bytes::from(prefix.clone()), ..RangeQuery::default() };
     let stood = connections[0].read_range_summary(span).await.map_err(CliError::unavailable)?.revision;
     let next = AtomicU64::new(0);

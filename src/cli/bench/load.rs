@@ -1,10 +1,10 @@
 //! Runs one phase of a benchmark: the request loop of each client, and the state that the clients share.
 
-use super::door::{self, Api, ClientConnection, ConnectionPlan, RequestFailure};
+use super::http::{self, HttpConnection};
 use super::keys::{Keyspace, Rng};
 use super::request::{self, Operation, RequestEncoder};
 use super::tally::{LATENCY_US_MAX, new_histogram, per_second};
-use super::wire::{self, HttpConnection};
+use super::transport::{self, Api, ClientConnection, ConnectionPlan, RequestFailure};
 use crate::args::{BenchLoad, BenchLoop, KeyOrder};
 use crate::client::etcd::Etcd;
 use crate::client::{Client, Credentials, Endpoint};
@@ -162,7 +162,7 @@ impl Plan {
     async fn connect_clients(&self) -> Result<Vec<ClientConnection>, CliError> {
         let clients = self.connection_plan.clients;
         if self.connection_plan.api == Api::Grpc {
-            let dialled = door::connect_grpc(&self.endpoints, &self.credentials, self.connection_plan.connections)
+            let dialled = transport::connect_grpc(&self.endpoints, &self.credentials, self.connection_plan.connections)
                 .await
                 .map_err(CliError::unavailable)?;
             let value = Bytes::copy_from_slice(self.value.as_bytes());
@@ -177,7 +177,7 @@ impl Plan {
         // If a connection fails here, its client retries it and counts the error.
         let wires = join_all(lanes().map(HttpConnection::open)).await;
         let link = |(endpoint, wire): (&Endpoint, std::io::Result<HttpConnection>)| {
-            let authorization = wire::format_auth_headers(&self.credentials);
+            let authorization = http::format_auth_headers(&self.credentials);
             let lines = format!("host: {}\r\n{authorization}", endpoint.authority());
             let gateway = self.connection_plan.api == Api::Gateway;
             let requests = RequestEncoder::new(gateway, Arc::clone(&self.keys), Arc::clone(&self.value), lines);

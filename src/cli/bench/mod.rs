@@ -6,18 +6,18 @@
 //! request in flight, on one thread by default. For HTTP/1.1 it has its own minimal client, which does not allocate per
 //! request. Over gRPC many clients share a connection, so that frames are batched. It also reports its own CPU time.
 
-mod coordinate;
+mod cas;
+mod coordination;
 mod cost;
-mod door;
 mod grpc;
+mod http;
 mod keys;
 mod load;
 mod report;
 mod request;
-mod swap;
 mod tally;
+mod transport;
 mod watch;
-mod wire;
 
 use super::args::{BenchCommand, BenchLoop};
 use super::exit::CliError;
@@ -25,12 +25,12 @@ use super::output::Mode;
 use super::session::Session;
 use crate::client::{Client, Method, Request, is_redirect};
 use crate::env::{Entropy as _, SystemEntropy};
-use door::ConnectionPlan;
 use futures_util::future::join_all;
 use keys::FILL_TXN_KEYS;
 use load::{Phase, Plan, StopCondition, Workload};
 use report::Report;
 use std::time::Duration;
+use transport::ConnectionPlan;
 
 const WARM_UP_DEFAULT: Duration = Duration::from_secs(1);
 
@@ -53,10 +53,10 @@ pub(crate) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
     let outcome = match command {
         BenchCommand::Loop(command) => runtime.block_on(Box::pin(measure_closed_loop(command, &mut session))),
         BenchCommand::Watch(args) => runtime.block_on(Box::pin(watch::measure_delivery(args, &mut session))),
-        BenchCommand::Cas(args) => runtime.block_on(Box::pin(swap::measure_swaps(args, &mut session))),
-        BenchCommand::Lock(args) => runtime.block_on(Box::pin(coordinate::measure_lock_handover(args, &mut session))),
-        BenchCommand::Lease(args) => runtime.block_on(Box::pin(coordinate::run_lease_bench(args, &mut session))),
-        BenchCommand::Replay(args) => runtime.block_on(Box::pin(coordinate::measure_replay(args, &mut session))),
+        BenchCommand::Cas(args) => runtime.block_on(Box::pin(cas::measure_swaps(args, &mut session))),
+        BenchCommand::Lock(args) => runtime.block_on(Box::pin(coordination::measure_lock_handover(args, &mut session))),
+        BenchCommand::Lease(args) => runtime.block_on(Box::pin(coordination::run_lease_bench(args, &mut session))),
+        BenchCommand::Replay(args) => runtime.block_on(Box::pin(coordination::measure_replay(args, &mut session))),
     };
     session.close(outcome)
 }

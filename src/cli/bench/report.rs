@@ -1,9 +1,9 @@
 //! The report of a closed-loop benchmark run.
 
 use super::cost::ResourceUsage;
-use super::door::ConnectionPlan;
 use super::load::{PhaseResults, Workload};
 use super::tally::{format_cost, format_latency, per_second};
+use super::transport::ConnectionPlan;
 use crate::args::BenchLoop;
 use crate::exit::CliError;
 use crate::output::Printer;

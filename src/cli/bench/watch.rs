@@ -6,10 +6,10 @@
 //! each, as with etcd's clients.
 
 use super::cost::{self, ResourceUsage};
-use super::door;
+use super::http::{self, HttpConnection};
 use super::keys::Keyspace;
 use super::tally::{Latency, LatencyRecorder, format_cost, format_latency, per_second};
-use super::wire::{self, HttpConnection};
+use super::transport;
 use crate::args::BenchWatch;
 use crate::client::Endpoint;
 use crate::client::etcd::{Etcd, Login};
@@ -77,7 +77,7 @@ pub(super) async fn measure_delivery(args: &BenchWatch, session: &mut Session) -
         deliveries: LatencyRecorder::new()?,
         open_streams: AtomicU64::new(0),
         broken_streams: AtomicU64::new(0),
-        authorization: wire::format_auth_headers(session.client.credentials()),
+        authorization: http::format_auth_headers(session.client.credentials()),
     });
     let crowd = WatchLayout {
         streams: args.streams.unwrap_or(if args.grpc { GRPC_STREAMS } else { REST_STREAMS }),
@@ -85,11 +85,12 @@ pub(super) async fn measure_delivery(args: &BenchWatch, session: &mut Session) -
     };
     let endpoints = session.client.endpoints();
     let dialled = match args.grpc {
-        true => door::grpc_connection_count(args.connections, endpoints.len()).min(crowd.streams),
+        true => transport::grpc_connection_count(args.connections, endpoints.len()).min(crowd.streams),
         false => 0,
     };
-    let dialled =
-        door::connect_grpc(endpoints, session.client.credentials(), dialled).await.map_err(CliError::unavailable)?;
+    let dialled = transport::connect_grpc(endpoints, session.client.credentials(), dialled)
+        .await
+        .map_err(CliError::unavailable)?;
     let idle = cost::sample_usage(&session.client).await;
     let tasks = TaskSet::new();
     let opening = Arc::new(Semaphore::new(OPENING_MAX));
@@ -184,7 +185,7 @@ impl Writer {
             return Ok(Self::Grpc(Box::new(etcd)));
         }
         let wire = HttpConnection::open(endpoint).await.map_err(|error| lost(&error))?;
-        Ok(Self::Rest { wire, authorization: wire::format_auth_headers(credentials) })
+        Ok(Self::Rest { wire, authorization: http::format_auth_headers(credentials) })
     }
 
     async fn put(&mut self, keys: &Keyspace, number: u64, value: Vec<u8>) -> Result<(), CliError> {

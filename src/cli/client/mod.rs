@@ -1,8 +1,9 @@
 //! The clients that the command line and the tests use (rank 5): the HTTP layer of the crate `tenure-client`, `curl`
 //! lines, OpenID Connect, and a client for etcd's API, for copying from an etcd. New programs use `tenure-client`.
 //!
-//! Outside this module and that crate, only the CLI's benchmark, `node::signed` and the backup's bucket connections may
-//! use reqwest (`tests/tidy` checks this). It must not know the service, the state machine, terminals or exit codes.
+//! Outside this module and that crate, only the CLI's benchmark, `node::tasks::jwt_keys` and the backup's bucket
+//! connections may use reqwest (`tests/tidy` checks this). It must not know the service, the state machine, terminals
+//! or exit codes.
 
 mod compat;
 mod curl;

@@ -14,9 +14,9 @@ mod protocol;
 mod tracker;
 mod tree;
 
-use super::destination;
 use super::exit::{CliError, WRAPPER_FAILED, status_to_exit_code};
 use super::signals::{Signals, is_from_terminal};
+use crate::session::destination;
 use protocol::{Channel, GUARD_ARGUMENT, GUARD_PROCESS_NAME, NEW_GROUP, Order, Report};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use rustix::process::{Signal, getpgrp};

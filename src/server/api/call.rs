@@ -3,12 +3,12 @@
 use super::State;
 use super::accept::Accept;
 use super::body::Body;
+use super::errors::problem::Problem;
+use super::errors::status::Code;
 use super::json::{Writer, pretty_print};
 use super::operation::{Effect, OperationDef};
-use super::problem::Problem;
-use super::rest::query::{AllowedParams, Query};
-use super::rest::{fence, keys};
-use super::status::Code;
+use super::rest::codec::query::{AllowedParams, Query};
+use super::rest::codec::{fence, keys};
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
 use crate::model::{Caller, Fence};
 use crate::service::audit::Trail;

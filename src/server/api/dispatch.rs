@@ -1,19 +1,21 @@
 //! Takes a request through the guard, the router and the handler, and adds the headers that every response carries.
 
+use super::access::credentials::client_ip;
+use super::access::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, Scope};
+use super::access::token_expiry::TokenLimits;
+use super::access::{browser, resolve_namespace};
 use super::body::Body;
 use super::call::{Call, Outcome, Reply};
-use super::credentials::client_ip;
+use super::errors::problem::{Problem, ProblemContext};
+use super::errors::status::{Applied, Code};
+use super::errors::{limits, refusal};
 use super::etcd::gateway::{self, Gateway};
 use super::etcd::{self, Etcd};
-use super::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, Scope};
 use super::operation::OperationDef;
-use super::problem::{Problem, ProblemContext};
 use super::relay::{self, Destination, Relay, Relayed, RepeatableRequest, Reroute, Route};
 use super::request_id::{self, X_REQUEST_ID};
 use super::routes::{Operation, ROUTES, RouteMatch};
-use super::status::{Applied, Code};
-use super::until::TokenLimits;
-use super::{State, addressed, browser, console, limits, refusal, rest};
+use super::{State, console, rest};
 use crate::model::limits::CONNECTIONS_MAX;
 use crate::model::{AuthRefusal, Failure};
 use crate::net::relay::{RelayHandler, RelayTransport};
@@ -29,7 +31,7 @@ use hyper::header::{ALLOW, CONTENT_LENGTH, ETAG, HeaderMap, HeaderName, HeaderVa
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
-use rest::query;
+use rest::codec::query;
 use std::io;
 use std::ops::ControlFlow;
 use std::panic::AssertUnwindSafe;
@@ -355,7 +357,7 @@ fn route_rest_request(parts: &Parts, operation: Operation, path_param_offset: us
         protocol: Protocol::Rest,
         required_access: operation.def().required_access(),
         namespace_in_path: find_namespace_in_path(parts, operation),
-        group_in_path: path_tail.and_then(rest::groups::parse_group_id),
+        group_in_path: path_tail.and_then(rest::cluster::groups::parse_group_id),
     }
 }
 
@@ -396,13 +398,13 @@ async fn identify_caller(
     let (Parts { uri, headers, extensions, .. }, right) = (parts, operation.def().required_access());
     let named = match right.scope {
         Scope::Member => None,
-        Scope::Namespace | Scope::Cluster => addressed::resolve_namespace(uri, headers, extensions, state)?,
+        Scope::Namespace | Scope::Cluster => resolve_namespace::resolve_namespace(uri, headers, extensions, state)?,
     };
     let in_path =
         find_namespace_in_path(parts, operation).filter(|name| state.service.namespace_table().contains(name));
     let named = named.as_deref().or(in_path);
     if right.scope != Scope::Namespace
-        && addressed::is_non_default_namespace(named)
+        && resolve_namespace::is_non_default_namespace(named)
         && query::parse_namespace_param(uri.query())?.is_none()
     {
         let problem = format!("{} applies to the whole cluster and is not served at a namespace's address", uri.path());
@@ -586,7 +588,7 @@ async fn call_handler_or_dry_run(operation: Operation, call: &mut Call) -> Outco
         (Some(tried), Ok(reply)) => {
             let tag = reply.response.headers().get(ETAG).cloned();
             drop(reply);
-            Box::pin(rest::trial::dry_run_response(call, tried, tag)).await
+            Box::pin(rest::codec::dry_run::dry_run_response(call, tried, tag)).await
         }
         (_, outcome) => outcome,
     }

@@ -6,30 +6,23 @@
 //! `guard`. It must not know raft, the state machine or storage.
 
 mod accept;
+mod access;
 mod address;
-mod addressed;
 mod body;
-mod browser;
 mod call;
 mod console;
-mod credentials;
 mod dispatch;
+mod errors;
 mod etcd;
-mod guard;
 mod json;
-mod limits;
 mod operation;
 mod ops;
-mod problem;
 mod receive;
-mod refusal;
 mod relay;
 mod request_id;
 mod rest;
 mod routes;
-mod status;
 mod traffic;
-mod until;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::api::*;
@@ -38,7 +31,7 @@ pub(crate) use dispatch::Handlers;
 pub use dispatch::{handler, monitoring_handler, operation_ids};
 pub use operation::Route;
 pub use ops::respond_before_join;
-pub(crate) use rest::reports::render_document;
+pub(crate) use rest::cluster::reports::render_document;
 pub use routes::ROUTES;
 pub(crate) use traffic::Traffic;
 

@@ -2,7 +2,7 @@
 //!
 //! It must not know the table or any handler, because handlers read these descriptions.
 
-use super::guard::{RequiredAccess, Scope};
+use super::access::guard::{RequiredAccess, Scope};
 use crate::service::Admits;
 use crate::telemetry::totals::RequestTotals;
 

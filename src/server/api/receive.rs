@@ -1,8 +1,8 @@
 //! Reads a request body, with limits on size and time. The body is charged to the byte budget before it is read.
 
 use super::call::{Call, reserve_byte_budget};
-use super::problem::Problem;
-use super::status::Code;
+use super::errors::problem::Problem;
+use super::errors::status::Code;
 use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;

@@ -3,14 +3,14 @@
 //! Invariants: a row does not compile without its effect, right, reach and handler. Tests compare the table with
 //! openapi.yaml in both directions.
 
+use super::access::guard::Scope;
 use super::call::{Call, Outcome};
-use super::guard::Scope;
 use super::operation::{Effect, OperationDef, Route};
 use super::ops::{self, health, metrics, openapi};
-use super::rest::{
-    accounts, auth, backups, changes, claims, cluster, counters, groups, history, hold, import, kv, leases, list,
-    maintenance, namespaces, oidc, ratelimits, reports, revert, top, ttl, txn, watch,
-};
+use super::rest::access::{accounts, auth, oidc};
+use super::rest::cluster::{backups, groups, maintenance, members, namespaces, reports, top};
+use super::rest::leases::{self, hold};
+use super::rest::{changes, claims, counters, history, import, kv, list, ratelimits, revert, ttl, txn, watch};
 use crate::model::ClaimKind::{Election, Lock, Semaphore};
 use crate::service::Admits;
 use axum::Router;
@@ -137,24 +137,24 @@ operations! {
     KvImport POST "/v1/import" "kvImport": Writes, Users, Namespace => import::post;
     Compact POST "/v1/compact" "compact": Writes, Users, Namespace, is_always_audited = true => maintenance::compact;
 
-    ClusterGet GET "/v1/cluster" "clusterGet": Reads, Users, Cluster, is_monitoring = true => cluster::get;
+    ClusterGet GET "/v1/cluster" "clusterGet": Reads, Users, Cluster, is_monitoring = true => members::get;
     // The handler refuses a namespace's users, because the statuses describe `default`.
     ClusterStatusGet GET "/v1/cluster/status" "clusterStatusGet":
         Reads, Users, Cluster, is_monitoring = true => reports::get_statuses;
     ClusterMetricsGet GET "/v1/cluster/metrics" "clusterMetricsGet":
         Reads, Anybody, Cluster, is_monitoring = true => reports::get_samples;
-    MemberList GET "/v1/cluster/members" "memberList": Reads, Users, Cluster => cluster::list_members;
-    MemberAdd POST "/v1/cluster/members" "memberAdd": WritesUnfenced, Operators, Cluster => cluster::add_member;
-    MemberGet GET "/v1/cluster/members/{id}" "memberGet": Reads, Users, Cluster => cluster::get_member;
-    MemberPatch PATCH "/v1/cluster/members/{id}" "memberPatch": WritesUnfenced, Operators, Cluster => cluster::patch_member;
+    MemberList GET "/v1/cluster/members" "memberList": Reads, Users, Cluster => members::list_members;
+    MemberAdd POST "/v1/cluster/members" "memberAdd": WritesUnfenced, Operators, Cluster => members::add_member;
+    MemberGet GET "/v1/cluster/members/{id}" "memberGet": Reads, Users, Cluster => members::get_member;
+    MemberPatch PATCH "/v1/cluster/members/{id}" "memberPatch": WritesUnfenced, Operators, Cluster => members::patch_member;
     MemberRemove DELETE "/v1/cluster/members/{id}" "memberRemove":
-        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::remove_member;
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => members::remove_member;
     MemberPromote POST "/v1/cluster/members/{id}/promote" "memberPromote":
-        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::promote_member;
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => members::promote_member;
     MemberReplace POST "/v1/cluster/members/{id}/replace" "memberReplace":
-        WritesUnfenced, Operators, Cluster => cluster::replace_member;
+        WritesUnfenced, Operators, Cluster => members::replace_member;
     LeaderMove POST "/v1/cluster/leader" "leaderMove":
-        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::transfer_leadership;
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => members::transfer_leadership;
 
     GroupList GET "/v1/groups" "groupList": Reads, Users, Cluster, is_monitoring = true => groups::list;
     GroupAdd POST "/v1/groups" "groupAdd": WritesUnfenced, Operators, Cluster => groups::add;

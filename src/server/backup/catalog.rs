@@ -2,15 +2,15 @@
 //!
 //! - `image/INDEX-TERM-REVISION-TIME.snap` is the state after that log entry.
 //! - `….proof` next to an image says that it was read back and verified.
-//! - `….key.age` next to an image is a copy of the key object (`seal`).
-//! - `….upload` marks an upload in progress (`place`).
+//! - `….key.age` next to an image is a copy of the key object (`encryption`).
+//! - `….upload` marks an upload in progress (`location`).
 //! - `log/FIRST-LAST-TERM-TIME.log` is a segment: a range of log entries.
 //!
 //! TIME is the log time of the object's last entry, in milliseconds since 1970. An encrypted object has the suffix
 //! `.age`. All numbers are zero-padded, so that names sort in numeric order.
 
 use super::error::BackupError;
-use super::place::{MARKER_SUFFIX, Place};
+use super::location::{MARKER_SUFFIX, Place};
 use crate::model::Revision;
 use crate::model::group::{GROUP_0, GroupId};
 use std::cmp::Reverse;

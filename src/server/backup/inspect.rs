@@ -1,11 +1,11 @@
 //! What `backup status` shows beyond the names of the objects.
 
 use super::catalog::{self, Catalog};
+use super::encryption::Seal;
 use super::error::BackupError;
-use super::place::Place;
-use super::proof::{Proof, fetch_proof};
+use super::location::Place;
 use super::rebuild::{describe_log_gap, fetch_segment};
-use super::seal::Seal;
+use super::verify::{Proof, fetch_proof};
 use crate::model::Revision;
 use crate::model::group::{GROUP_0, GroupId};
 use std::collections::BTreeMap;

@@ -1,34 +1,35 @@
-//! Continuous backups (rank 4). While this member leads a Raft group, it ships that group's log to a directory or bucket as it is applied,
-//! and periodically a full image of the state. The state at any moment can be rebuilt from these.
+//! Continuous backups (rank 4). While this member leads a Raft group, it ships that group's log to a directory or
+//! bucket as it is applied, and periodically a full image of the state. The state at any moment can be rebuilt from
+//! these.
 //!
-//! Each cluster has a folder for each group, with `image/` and `log/` (`catalog`). Invariants: no object is ever overwritten; an image
-//! counts only once it has been read back and verified, and only then are older ones deleted; a segment holds only
-//! applied entries, so any member that ships the same range ships the same entries. It must not know requests, or what
-//! a command means.
+//! Each cluster has a folder for each group, with `image/` and `log/` (`catalog`). Invariants: no object is ever
+//! overwritten; an image counts only once it has been read back and verified, and only then are older ones deleted; a
+//! segment holds only applied entries, so any member that ships the same range ships the same entries. It must not know
+//! requests, or what a command means.
 
 mod catalog;
+mod encryption;
 mod error;
 mod inspect;
 mod key_action;
-mod place;
-mod proof;
-mod rebuild;
-mod seal;
+mod location;
+pub(crate) mod rebuild;
 mod segment;
 mod shipper;
+mod verify;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::backup::*;
 pub use catalog::{Catalog, Image, Segment, fetch_group_catalogs, list_cluster_ids};
 pub(crate) use catalog::{cluster_folder, group_folder};
+pub use encryption::Seal;
+pub(crate) use encryption::check_key_file;
 pub use error::BackupError;
 pub use inspect::{ImageDetails, inspect_group_images, inspect_images};
 pub use key_action::{KeyAction, KeyContent};
-pub use place::Place;
-pub(crate) use proof::remove_scratch_dir;
-pub use proof::{Proof, fetch_image_proof};
+pub use location::Place;
 pub use rebuild::{RebuildRequest, Rebuilt, RestorePoint, fetch_all_catalogs, rebuild};
 pub(crate) use rebuild::{rebuild_groups, uncovered_time_error};
-pub use seal::Seal;
-pub(crate) use seal::check_key_file;
 pub use shipper::{AlarmCallback, Retention, Shipper};
+pub(crate) use verify::remove_scratch_dir;
+pub use verify::{Proof, fetch_image_proof};

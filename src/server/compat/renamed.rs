@@ -47,9 +47,11 @@ pub(crate) mod env_clock {
     pub use crate::env::clock::{format_timestamp as moment, parse_timestamp as parse_moment};
 }
 
-pub(crate) mod env_courtesy {
+/// The released path of three functions that `env` also exports.
+pub mod courtesy {
+    pub use crate::env::{block_in_place_if, sync_then_pause, yield_if_background};
     #[doc(hidden)]
-    pub use crate::env::courtesy::{
+    pub use crate::env::{
         block_in_place_if as unhurried, sync_then_pause as take_turns, yield_if_background as give_way,
     };
 }

@@ -2,17 +2,18 @@
 //! or random generator, and the only one that spawns tasks. Other code is given a `Clock`, an `Entropy` or a `TaskSet`,
 //! so that a simulation can substitute its own. It must not know any other module of ours.
 
+mod background_priority;
 pub mod clock;
-pub mod courtesy;
 pub mod entropy;
 mod files;
 pub mod signal;
 pub mod tasks;
 
+pub use crate::compat::renamed::courtesy;
 #[doc(hidden)]
 pub use crate::compat::renamed::env::*;
+pub use background_priority::{block_in_place_if, sync_then_pause, yield_if_background};
 pub use clock::{Clock, ManualClock, SystemClock, format_timestamp, host_time, parse_timestamp};
-pub use courtesy::{block_in_place_if, sync_then_pause, yield_if_background};
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
 pub use files::{read_small_file, read_small_text};
 pub use signal::Signal;

@@ -1,6 +1,6 @@
 //! The only place that spawns tasks. Every background task has a name, is owned here, and ends when the set is stopped.
 
-use super::courtesy::lower_priority;
+use super::background_priority::lower_priority;
 use std::any::Any;
 use std::future::Future;
 use std::pin::Pin;
@@ -107,9 +107,9 @@ impl TaskSet {
 
 #[cfg(test)]
 mod tests {
-    #[cfg(target_os = "linux")]
-    use super::super::courtesy::BACKGROUND_NICE;
     use super::*;
+    #[cfg(target_os = "linux")]
+    use crate::env::background_priority::BACKGROUND_NICE;
 
     #[tokio::test]
     async fn background_work_has_low_priority_and_stop_waits_for_it() {

@@ -17,15 +17,15 @@
 //! This module must not know the Raft library, watchers, deadlines, sockets or metrics.
 
 mod apply;
+mod dry_run;
+mod error;
 mod image;
 mod namespaces;
+mod new_history;
 mod read;
-mod renew;
 mod state;
-mod stop;
 #[cfg(test)]
 mod tests;
-mod trial;
 mod trim;
 mod writer;
 
@@ -33,10 +33,12 @@ pub use crate::compat::machine::*;
 #[doc(hidden)]
 pub use crate::compat::renamed::machine::*;
 pub(crate) use apply::{AppliedBatch, validate_command};
+pub(crate) use dry_run::DryRunOutcome;
 pub(crate) use image::Image;
 pub(crate) use image::restore::verify::{Spill, Verified};
 pub use namespaces::{Changes, DetachedEntry, Images, Machines, Readers};
 pub(crate) use namespaces::{EntryResult, FinishedEntry, SINGLE_GROUP, must_wait_for};
+pub use new_history::LeftOut;
 pub(crate) use read::{
     AccountChange, Coverage, NeedsRights, QueueOrder, QueuedKey, RequiredRights, RoleCoverage, UserResources,
 };
@@ -44,9 +46,7 @@ pub use read::{
     Authorized, Credentials, LeaseInfo, NamedTokenInfo, NarrowRight, Reader, Stats, TokenInfo, TokenLife, UserInfo,
     View,
 };
-pub use renew::LeftOut;
-pub(crate) use state::numbers::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_MAX};
+pub(crate) use state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_MAX};
 pub use state::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
-pub(crate) use trial::DryRunOutcome;
 pub use trim::{TrimStep, Trimmed};
 pub use writer::{LeaseChange, Machine, Options};

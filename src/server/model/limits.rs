@@ -192,7 +192,7 @@ pub const DISK_RESERVE_BYTES_DEFAULT: u64 = 256 << 20;
 pub const SHUTDOWN_S: u64 = 15;
 /// Maximum size of a message between members. A larger one closes its stream.
 pub const PEER_MESSAGE_BYTES_MAX: usize = WAL_RECORD_BYTES_MAX + (1 << 20);
-/// Maximum concurrent requests on one connection. This is the limit that all ports start from (`node::ports`).
+/// Maximum concurrent requests on one connection. This is the limit that all ports start from (`node::ports::limits`).
 pub const STREAMS_MAX: u32 = 256;
 /// Maximum calls handled concurrently on one peer connection. Further calls wait at the caller.
 pub const PEER_CALLS_MAX: usize = 256;

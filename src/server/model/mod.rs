@@ -19,16 +19,12 @@ pub mod guard;
 pub mod key;
 pub mod limits;
 pub(crate) mod log;
-pub(crate) mod moves;
 pub mod namespace;
 mod pattern;
 pub mod position;
 pub mod rate;
 pub mod read;
-mod rejection_kind;
 pub mod reply;
-pub(crate) mod reserved;
-pub(crate) mod rule;
 mod shell;
 
 #[doc(hidden)]
@@ -44,6 +40,7 @@ pub use command::{
     LeaseStart, Op, Proposal, PutOp, RangeOp, RangeSort, Revert, Reverted, SortOrder, Txn,
 };
 pub use event::{DeleteReason, Event, EventKind, EventPage, RevisionEvents, Stamp};
+pub(crate) use failure::rejection_kind::RejectionKind;
 pub use failure::{Failure, Fault, Outcome, Rejection, Why};
 pub use guard::Guard;
 pub use key::{HIDDEN_PREFIX, KeyRange};
@@ -55,7 +52,6 @@ pub use read::{
     Changed, ChangesOp, ChangesPage, Delimiter, DiffOp, DiffPage, Difference, HistoryItem, HistoryOp, HistoryPage,
     ListOp, ListPage,
 };
-pub(crate) use rejection_kind::RejectionKind;
 pub use reply::{KeyValue, OpReply, RangeReply, Reply, TxnReply};
 pub use shell::quote;
 

@@ -5,9 +5,9 @@
 //! for a request head that did not arrive in one piece.
 
 use super::authority::AuthorityRewriter;
+use super::counters::Counters;
 use super::drain::Drain;
 use super::ping::{ClientProbe, PingWriter, Pings};
-use super::share::Counters;
 use super::upgrade::Takeover;
 use hyper::StatusCode;
 use hyper::body::{Body, Frame, SizeHint};

@@ -1,12 +1,12 @@
 //! The accept loop and the life of each connection's task.
 
 use super::connection::{AckTimeout, Activity, Client, InFlightBody, OverCapacity, SilenceTracker, Socket, TickLimits};
-use super::greeting::{Encrypted, Unprotected, negotiate_tls};
+use super::connection_slots::{Slot, Slots};
+use super::handshake::{Encrypted, Unprotected, negotiate_tls};
 use super::limits::Limits;
+use super::log_throttle::LogThrottle;
 use super::ping::ClientProbe;
-use super::places::{Slot, Slots};
 use super::proxies::{Proxies, read_proxy_header};
-use super::quiet::LogThrottle;
 use super::tls::ServerTls;
 use super::upgrade::Takeover;
 use crate::env::TaskSet;

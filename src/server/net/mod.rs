@@ -7,28 +7,28 @@
 
 mod authority;
 mod connection;
+mod connection_slots;
+mod counters;
 mod drain;
-mod greeting;
+mod handshake;
 mod limits;
 mod listen;
+mod log_throttle;
 mod ping;
-mod places;
 mod proxies;
-mod quiet;
 pub(crate) mod relay;
-mod share;
 pub mod tls;
 mod upgrade;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::net::*;
 pub use connection::{AckTimeout, Client, OverCapacity};
-pub use greeting::{Encrypted, ServerName, Unprotected};
+pub use handshake::{Encrypted, ServerName, Unprotected};
 pub use limits::Limits;
 pub use listen::{Listener, Port};
+pub use log_throttle::LogThrottle;
 pub(crate) use ping::ClientProbe;
 pub use proxies::Proxies;
-pub use quiet::LogThrottle;
 pub use tenure_dial::{DialTimeouts, Security, Wire, root_cause};
 pub(crate) use upgrade::{UpgradeReply, Upgraded, accept_upgrade, is_upgrade_request, request_upgrade};
 

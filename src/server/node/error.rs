@@ -1,6 +1,6 @@
 //! Errors that keep a member from starting, or make it stop.
 
-use super::identity;
+use super::data_dir::identity;
 use crate::raft::StartError;
 use std::io;
 use std::time::Duration;

@@ -6,72 +6,44 @@
 //! served. Shutdown: leadership is transferred, the port closes and open requests get time to finish, waits and streams
 //! end, the log closes.
 
-mod addresses;
-mod asker;
-mod audit;
-mod backup_diff;
-mod backup_reader;
-pub mod backups;
-mod banner;
-mod certificates;
-mod chronicle;
 pub mod config;
-mod disk_watch;
+mod data_dir;
 #[doc(hidden)]
 pub mod doctor;
 mod error;
-mod etcd_dir;
-mod facts;
 mod fatal;
-mod forming;
-pub mod identity;
-mod keys;
-mod lobby;
-mod monitor;
-mod open_files;
-mod peer_port;
+mod join;
+mod metrics_scrape;
 mod ports;
-mod privacy;
-mod progress;
-mod reception;
-pub mod recover;
-pub mod reload;
-mod replica_dirs;
+mod recovery;
 mod reporter;
-pub mod rescue;
-pub mod restore;
-mod restore_forming;
-mod restore_mark;
-#[doc(hidden)]
-pub mod restore_parts;
-mod sampler;
-mod secret;
-mod signed;
 mod start;
-mod stores;
-mod supervisor;
-mod wiring;
-mod wrong_cluster;
+mod tasks;
 
 pub use crate::compat::node::run;
-pub(crate) use audit::Target as AuditTarget;
+pub use data_dir::identity;
 pub use error::NodeError;
+#[doc(hidden)]
+pub use recovery::restore_parts;
+pub use recovery::{backups, recover, restore};
+pub(crate) use tasks::audit_writer::Target as AuditTarget;
+pub use tasks::{reload, rescue};
 
 use crate::api;
 use crate::env::TaskSet;
 use crate::net::{Limits, Listener};
 use crate::raft::Groups;
 use crate::telemetry::{self, LogControl, Metrics, Registry};
-use banner::print_banner;
-use certificates::PortTls;
 use config::Settings;
 use error::io_error;
 use futures_util::FutureExt;
-use reload::ReadSettings;
+use ports::certificates::PortTls;
 use start::Node;
+use start::banner::print_banner;
 use std::sync::Arc;
 use std::time::Duration;
-use supervisor::SystemdNotifier;
+use tasks::reload::ReadSettings;
+use tasks::systemd::SystemdNotifier;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -98,8 +70,8 @@ pub(crate) fn run_with_settings(config: Settings, reread: ReadSettings) -> Resul
     for warning in config.warnings.iter().chain(&config.find_likely_mistakes()) {
         tracing::warn!("{warning}");
     }
-    privacy::make_new_files_private();
-    open_files::raise_limit();
+    data_dir::permissions::make_new_files_private();
+    start::open_files::raise_limit();
     // Leave one core to the log writer and the kernel. On two cores, one worker uses 20 to 25 percent less CPU time per
     // put than two workers, which keep waking each other.
     let workers = std::thread::available_parallelism().map_or(1, |cores| cores.get() - 1).max(1);
@@ -118,7 +90,7 @@ pub(crate) fn run_with_settings(config: Settings, reread: ReadSettings) -> Resul
 async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Result<(), NodeError> {
     // From here on SIGHUP does not end the process. It is handled once there is something to reload.
     let hangup = listen_for_signal(SignalKind::hangup())?;
-    etcd_dir::refuse_new_store_in_place_of_etcd(&config)?;
+    data_dir::etcd_dir::refuse_new_store_in_place_of_etcd(&config)?;
     let ports = start::bind_ports(config).await?;
     let mut registry = Registry::default();
     let node = start::open_data_dir(ports.config, Metrics::new(&mut registry))?;
@@ -133,18 +105,22 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     let joined = start::wait_for_cluster(&node, &peers, &listener, &supervisor).await?;
     let raft = start::start_raft(&node, &peers, joined).await?;
 
-    let services = wiring::start_service(&node, &files, &peers, &raft, records.out_of_service);
-    let background = wiring::start_background_tasks(&node, files, &mut peers, &raft, services, logs);
-    let state = wiring::build_api_state(&node, &raft.consensus, &background.reload, registry, listener.address());
+    let services = start::wiring::start_service(&node, &files, &peers, &raft, records.out_of_service);
+    let background = start::wiring::start_background_tasks(&node, files, &mut peers, &raft, services, logs);
+    let state =
+        start::wiring::build_api_state(&node, &raft.consensus, &background.reload, registry, listener.address());
     let state = Arc::new(state);
     reporter::install(&state);
-    tasks.spawn_until_stop("sampler", sampler::run(state.clone(), node.metrics.clone()));
-    tasks.spawn_until_stop("reload", reload::reload_on_sighup(hangup, reread, background.reload));
+    tasks.spawn_until_stop("sampler", tasks::sampler::run(state.clone(), node.metrics.clone()));
+    tasks.spawn_until_stop("reload", tasks::reload::reload_on_sighup(hangup, reread, background.reload));
     print_banner(config, &listener, &state.service, log_format(config).is_json(), node.clock.wall_ms());
     tasks.spawn("supervisor", supervisor.report_ready_and_stopping(state.service.clone()));
     monitor.serve(state.clone(), tasks);
-    tasks.spawn_until_stop("rescue", rescue::serve_password_reset(config.data_dir.clone(), state.service.clone()));
-    let handlers = api::Handlers::new(state, Arc::new(wiring::start_relay(&node, &raft)));
+    tasks.spawn_until_stop(
+        "rescue",
+        tasks::rescue::serve_password_reset(config.data_dir.clone(), state.service.clone()),
+    );
+    let handlers = api::Handlers::new(state, Arc::new(start::wiring::start_relay(&node, &raft)));
     peers.door.set_relay_handler(handlers.for_relayed_requests());
 
     let listener = listener.with_disconnect_token(background.disconnect);
@@ -174,8 +150,10 @@ async fn serve_until_stopped(
     let connections = TaskSet::new();
     let drain = within * DRAIN_PERCENT / 100;
     let handler = handlers.for_clients();
-    let allowed =
-        Limits { streams_max: node.config.streams_max, ..ports::build_limits(open_files::connection_limits().clients) };
+    let allowed = Limits {
+        streams_max: node.config.streams_max,
+        ..ports::limits::build_limits(start::open_files::connection_limits().clients)
+    };
     let serving = listener.serve(handler, allowed, connections.clone(), closing.clone(), drain);
     let mut serving = Box::pin(async {
         if !serving.await {

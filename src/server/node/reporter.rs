@@ -3,7 +3,7 @@
 
 use super::doctor;
 use crate::api;
-use crate::service::reports::{Document, Reporter};
+use crate::service::observe::reports::{Document, Reporter};
 use crate::service::{Context, Service};
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, Weak};

@@ -8,10 +8,10 @@
 //! growing, jittered pauses. It must not know what the bytes mean, or what handles them.
 
 mod admission;
-mod answerer;
 mod codec;
 mod exchange;
 mod frames;
+mod handler;
 mod hello;
 mod introduction;
 mod link;
@@ -26,7 +26,7 @@ mod tests;
 #[doc(hidden)]
 pub use crate::compat::renamed::peer::*;
 pub use admission::{JoinTimeKeys, KnownMembership};
-pub use answerer::Answerer;
+pub use handler::Answerer;
 pub use hello::Identity;
 pub use introduction::Introduction;
 pub use meet_client::MeetClient;

@@ -5,9 +5,9 @@
 //! a request that is not in the peer protocol gets an explanation, and is logged once.
 
 use super::admission::{Caller, JoinTimeKeys};
-use super::answerer::{Answerer, answer_call};
 use super::codec::{Call, CallResponse as Answered, Message, MessageCodec};
 use super::frames;
+use super::handler::{Answerer, answer_call};
 use super::hello::{HandshakeError, Hello, Identity};
 use super::introduction::Introduction;
 use super::recent_admissions::RecentAdmissions;

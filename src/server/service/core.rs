@@ -4,9 +4,9 @@
 //! Invariant: a core reads, writes and watches only its own namespace. It must not know any topic.
 
 use super::audit::Audit;
-use super::lessor::Lessor;
-use super::shares::NamespaceShare;
-use super::trial::DryRun;
+use super::kv::dry_run::DryRun;
+use super::leases::lessor::Lessor;
+use super::namespaces::member_usage::NamespaceShare;
 use super::{Answer, Consistency, Context, Header, ReadOptions, to_millis};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::machine::{Reader, View};

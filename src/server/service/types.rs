@@ -1,8 +1,8 @@
 //! The request and reply types of `service`, besides the model's own.
 
 use super::audit::{self, Trail};
-use super::certificates::Certificates;
-use super::trial::DryRun;
+use super::kv::dry_run::DryRun;
+use super::observe::certificates::Certificates;
 use crate::model::log::Command;
 use crate::model::{Caller, Failure, Fault, Fence, KeyRange, KeyValue, Outcome, Revision, RevisionEvents};
 pub use crate::model::{Delimiter, HistoryItem, HistoryOp, HistoryPage, ListOp, ListPage};

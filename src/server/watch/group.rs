@@ -7,10 +7,10 @@
 //!
 //! Invariant: every event below `next` that a member wants has been delivered for it, or lies before its `from`.
 
+use super::filter::EventFilter;
 use super::index::{Index, VisibleRanges};
 use super::live::{LiveWatchers, Mailbox, Registration, Shared};
 use super::ring::RingRead;
-use super::wanted::EventFilter;
 use crate::model::{KeyRange, Revision, RevisionEvents};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};

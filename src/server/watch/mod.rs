@@ -11,6 +11,7 @@
 //! a revision together. Progress never runs ahead of what was delivered. A gap is always reported as `Compacted`. This
 //! module must not know protocols, HTTP, JSON or protobuf.
 
+mod filter;
 mod group;
 mod hub;
 mod hubs;
@@ -19,18 +20,17 @@ mod intervals;
 mod live;
 mod ring;
 mod stored;
-mod wanted;
 mod watcher;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::watch::*;
+pub use filter::Kinds;
 pub use group::{Delivery, Group, Tag};
 pub use hub::{Hub, Lag, SlowWatch, Watched};
 pub use hubs::Hubs;
 pub use live::{HubOptions, Reader};
 pub use ring::events_bytes;
 pub use stored::LateHistory;
-pub use wanted::Kinds;
 pub use watcher::{Closed, KeyWait, WatchItem, WatchSpec, Watcher};
 
 use crate::model::{EventPage, Fault, KeyRange, Revision};

@@ -3,10 +3,10 @@
 //! Invariant: every matching event below `next` has been delivered or is in `ready`. While `behind` is false, nothing
 //! between `next` and the slot's hint matches, so the reader skips ahead to the hint.
 
+use super::filter::{EventFilter, Kinds};
 use super::group::{Group, Tag};
 use super::live::{Reader, Registration, Shared};
 use super::ring::{RingRead, events_bytes};
-use super::wanted::{EventFilter, Kinds};
 use crate::model::{EventPage, Fault, KeyRange, Revision, RevisionEvents};
 use std::collections::VecDeque;
 use std::future::Future;

@@ -5,11 +5,11 @@
 //! its path and the cause; every handshake verifies certificates, because sessions are never resumed. It must not know
 //! HTTP, or anything about the product.
 
-#[cfg(feature = "program")]
-mod about;
 mod address;
 mod algorithms;
 mod cause;
+#[cfg(feature = "program")]
+mod certificate_fields;
 mod client;
 #[cfg(feature = "program")]
 mod compat;
@@ -23,11 +23,11 @@ mod trust;
 #[cfg(feature = "program")]
 mod wire;
 
-#[cfg(feature = "program")]
-pub use about::{CertificateInfo, hash_public_key, key_hash, parse_certificate};
 pub use address::Address;
 pub use algorithms::name_key_type;
 pub use cause::root_cause;
+#[cfg(feature = "program")]
+pub use certificate_fields::{CertificateInfo, hash_public_key, key_hash, parse_certificate};
 pub use client::{ClientFiles, ClientTls};
 pub use explain::{explain, find_rejection_reason, format_unix_seconds, is_plaintext_peer};
 pub use files::{read_certificates, read_certified_key, read_key, read_revocations};

@@ -4,7 +4,7 @@
 //! (`TCP_NODELAY`); on Linux, a dialled connection gives up on a peer that acknowledges nothing.
 
 use super::ClientTls;
-use super::about::leaf_key_hash;
+use crate::certificate_fields::leaf_key_hash;
 use rustls::pki_types::ServerName;
 use std::io::{self, IoSlice};
 use std::pin::Pin;

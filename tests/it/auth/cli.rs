@@ -2,12 +2,12 @@
 //! works, and no secret is printed.
 
 use super::{Credentials, MemberClient, start_node};
-use crate::support::skip::{is_skipped_unless_linux, is_skipped_without};
 use crate::support::{Node, TempDataDir, binary_path};
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::time::Duration;
+use tenure_test_support::skip::{is_skipped_unless_linux, is_skipped_without};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 

@@ -10,9 +10,9 @@ mod cli;
 mod flood;
 pub(crate) mod matrix;
 mod signed;
+pub(crate) mod tls;
 
 use crate::support::members::Cluster;
-use crate::support::zeros::len_without_trailing_zeros;
 use crate::support::{Node, TempDataDir, eventually, http_client};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -20,6 +20,7 @@ use reqwest::{Method, RequestBuilder, Response};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
+use tenure_test_support::zeros::len_without_trailing_zeros;
 
 /// The time within which a revocation must end open watches, with a margin for a busy machine.
 const REVOCATION_DEADLINE: Duration = Duration::from_secs(1);

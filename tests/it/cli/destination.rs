@@ -2,11 +2,11 @@
 //! chose.
 
 use super::{Shell, run_to_completion};
-use crate::support::skip::is_skipped_without;
 use crate::support::{Node, TempDataDir, start_server};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::sync::mpsc;
+use tenure_test_support::skip::is_skipped_without;
 
 /// The environment and the `current` context point to `prod`. The contexts `staging` and `team` point to `staging`.
 /// The key `where` says which of them a command has reached.

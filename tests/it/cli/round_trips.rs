@@ -1,8 +1,6 @@
 //! Users' bytes survive printed files and `--curl` lines, and never reach a terminal as control characters.
 
 use super::Shell;
-use crate::support::settings::{choose_seed, short_or_long};
-use crate::support::skip::{is_skipped_unless_linux, is_skipped_without};
 use crate::support::start_server;
 use base64::prelude::*;
 use rand::prelude::*;
@@ -11,6 +9,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use tenure_cli::client::Entry;
+use tenure_test_support::settings::{choose_seed, short_or_long};
+use tenure_test_support::skip::{is_skipped_unless_linux, is_skipped_without};
 
 type KeyValues = BTreeMap<Vec<u8>, Vec<u8>>;
 

@@ -1,14 +1,14 @@
 //! Gives extreme values to every argument of every client command.
 
 use super::{Quantity, assert_no_failures, find_panic, find_server_panic, read_table};
-use crate::api::start_node;
 use crate::support::binary_path;
-use crate::support::ports::free_port;
+use crate::support::rest_client::start_node;
 use futures_util::{StreamExt, future, stream};
 use rustix::process::{Pid, Signal, kill_process};
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
+use tenure_test_support::ports::free_port;
 use tokio::process::Command;
 
 /// Their flags are the settings, which have a test of their own.

@@ -1,8 +1,8 @@
 //! Gives extreme values to every parameter and body field of the REST API, and to the numbers in etcd's API.
 
 use super::{I64_MAX, U64_MAX, assert_no_failures, find_server_panic, read_table};
-use crate::api::start_node;
-use crate::contract::{CONTRACT, Operation};
+use crate::support::contract::{CONTRACT, Operation};
+use crate::support::rest_client::start_node;
 use crate::support::run::run_tenure;
 use crate::support::{Node, http_client_builder};
 use futures_util::{StreamExt, future, stream};

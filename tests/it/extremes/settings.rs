@@ -1,7 +1,7 @@
 //! Gives extreme values to every setting, and runs a member with each value that is accepted.
 
 use super::{Quantity, U64_MAX, assert_no_failures, find_panic};
-use crate::api::TIMEOUT;
+use crate::support::rest_client::TIMEOUT;
 use crate::support::{binary_path, http_client};
 use futures_util::{StreamExt, future, stream};
 use rustix::process::{Pid, Signal, kill_process};

@@ -1,18 +1,18 @@
 //! With authentication on, the holder learns who a relayed client is. Only a member can tell it that.
 
 use super::{HOLDER, HOLDER_NAME, RELAY, RelayPair, read_header};
-use crate::api::{Api, TIMEOUT, pick};
-use crate::guards::log_in;
+use crate::auth::tls::TestCa;
+use crate::coordination::guards::log_in;
 use crate::support::grpc::{EtcdClient, etcd, to_bytes};
-use crate::support::skip::is_skipped_unless_linux;
+use crate::support::rest_client::{Api, TIMEOUT, pick};
 use crate::support::{eventually, http_client_builder};
-use crate::tls::TestCa;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http2::handshake;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv4Addr};
+use tenure_test_support::skip::is_skipped_unless_linux;
 use tokio::net::TcpStream;
 
 /// A source address that differs from the one that the members use.

@@ -1,9 +1,9 @@
 //! Backups, restores and recovery cover every group.
 
 use super::{HOLDER, RELAY, RelayPair, add_group, create_namespace, get_with_retries, send_with_retries};
-use crate::api::{Api, TIMEOUT};
 use crate::support::eventually;
 use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, TIMEOUT};
 use crate::support::run::{CommandOutput, run_tenure};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};

@@ -1,12 +1,12 @@
 //! Calls each of etcd's gRPC services through a relay, with streams in both directions.
 
 use super::{RELAY, RelayPair, create_namespace};
-use crate::api::TIMEOUT;
 use crate::support::eventually;
 use crate::support::grpc::{
     EtcdClient, delete_op, error_code_and_message, etcd, prefix_range_request, prefix_watch_request, to_bytes,
     txn_if_mod_revision,
 };
+use crate::support::rest_client::TIMEOUT;
 use tenure::model::limits::REQUEST_BYTES_MAX;
 use tenure_cli::client::etcd::pb::{v3electionpb as election, v3lockpb as lock};
 use tokio::sync::mpsc;

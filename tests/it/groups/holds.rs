@@ -1,8 +1,8 @@
 //! A relayed hold ends when its client disconnects or stops running, but not when the relay stops or dies.
 
 use super::{LineStream, RELAY, RelayPair};
-use crate::api::{Api, TIMEOUT};
-use crate::wrappers::start_blackhole_proxy;
+use crate::cli::wrappers::start_blackhole_proxy;
+use crate::support::rest_client::{Api, TIMEOUT};
 use http_body_util::Empty;
 use hyper::body::Bytes;
 use hyper::client::conn::http2::handshake;

@@ -1,10 +1,10 @@
 //! A namespace moves between group 0 and two other groups, while its clients stay connected to one member.
 
 use super::{HOLDER, LineStream, RELAY, RelayPair, add_group, get_with_retries};
-use crate::api::{Api, TIMEOUT, pick};
-use crate::guards::log_in;
+use crate::coordination::guards::log_in;
 use crate::support::eventually;
 use crate::support::grpc::{EtcdClient, prefix_watch_request};
+use crate::support::rest_client::{Api, TIMEOUT, pick};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 use tonic::Code;

@@ -3,10 +3,10 @@
 //! operation without a request in `auth::matrix` fails the test.
 
 use super::{HOLDER_NAME, LineStream, RelayPair, create_namespace, read_header};
-use crate::api::{Api, pick};
 use crate::auth::b64;
 use crate::auth::matrix::{GRPC_ONLY, list_grpc_methods, sample_etcd_request, sample_rest_request};
-use crate::contract::CONTRACT;
+use crate::support::contract::CONTRACT;
+use crate::support::rest_client::{Api, pick};
 use serde_json::{Value, json};
 
 /// Operations that are refused in this cluster, with their status. `relay` tests a restore, and `auth` a login.

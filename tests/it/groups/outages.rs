@@ -1,8 +1,8 @@
 //! What is kept and what is refused while a group's replica, or group 0, is gone.
 
 use super::{HOLDER, RELAY, RelayPair, add_group, create_namespace, get_with_retries, send_with_retries};
-use crate::api::{Api, TIMEOUT};
 use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, TIMEOUT};
 use crate::support::{binary_path, eventually};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

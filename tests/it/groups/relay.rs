@@ -1,13 +1,13 @@
 //! A relay passes on the namespace however it is named, and carries large bodies and streams in both directions.
 
 use super::{HOLDER_NAME, LineStream, RELAY, RelayPair, grpc, read_header};
-use crate::api::{Api, TIMEOUT, pick};
 use crate::auth::b64;
 use crate::support::grpc::{EtcdClient, etcd, to_bytes};
-use crate::support::ports::free_port;
+use crate::support::rest_client::{Api, TIMEOUT, pick};
 use crate::support::{eventually, http_client};
 use serde_json::{Value, json};
 use tenure::model::limits::REQUEST_BYTES_MAX;
+use tenure_test_support::ports::free_port;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;

@@ -2,10 +2,10 @@
 
 use super::auth::{enable_auth, with_token};
 use super::{LineStream, RelayPair};
-use crate::api::{Api, TIMEOUT};
 use crate::auth::b64;
-use crate::guards::log_in;
+use crate::coordination::guards::log_in;
 use crate::support::eventually;
+use crate::support::rest_client::{Api, TIMEOUT};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::task::JoinHandle;

@@ -2,9 +2,9 @@
 //! an election at any time, so the requests here are retried.
 
 use super::{LineStream, add_group, create_namespace, get_with_retries, read_header, send_with_retries};
-use crate::api::{Api, TIMEOUT, pick};
 use crate::support::eventually;
 use crate::support::members::{Client, Cluster, Outcome};
+use crate::support::rest_client::{Api, TIMEOUT, pick};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! The operations on continuous backups, without and with a backup location.
 
 use super::{ContractChecker, NO_HEADERS};
-use crate::backups_api::wait_until_restorable;
+use crate::backups::api::wait_until_restorable;
 use crate::support::members::Client;
 use crate::support::{Node, TempDataDir};
 use tempfile::TempDir;

@@ -2,10 +2,10 @@
 
 use super::links::PeerProxy;
 use crate::args::Dev;
-use crate::destination;
 use crate::env::TaskSet;
 use crate::exit::CliError;
 use crate::server_flags::END_WITH_FLAG;
+use crate::session::destination;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::SocketAddr;

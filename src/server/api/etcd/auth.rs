@@ -9,7 +9,7 @@ use super::errors::{INVALID_AUTH_MGMT, PERMISSION_NOT_GIVEN, etcd_error_to_statu
 use super::pb::authpb;
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::auth_server::Auth;
-use crate::api::credentials::client_ip;
+use crate::api::access::credentials::client_ip;
 use crate::model::{Access, KeyRange, Permission};
 use crate::service::Password;
 use authpb::permission::Type;

@@ -1,10 +1,10 @@
 //! etcd's `KV`: ranges, writes, transactions and compaction.
 
+use super::chunked_response::{self, ChunkedResponse};
 use super::convert::{self, header_to_proto};
 use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::kv_server::Kv;
-use super::pieces::{self, ChunkedResponse};
 use super::{GrpcHandler, ResponseStream};
 use crate::model::limits::TXN_OPS_MAX;
 use crate::model::log::{Op, OpReply, Reply, TxnReply};
@@ -197,7 +197,7 @@ impl GrpcHandler {
             return self.build_read_response(ChunkedResponse::from_message(reply)?);
         }
         let mut kvs = mem::take(&mut reply.kvs);
-        let mut admission = self.reserve_byte_budget(pieces::estimate_memory_bytes(&kvs))?;
+        let mut admission = self.reserve_byte_budget(chunked_response::estimate_memory_bytes(&kvs))?;
         while !rest.ended {
             tokio::task::yield_now().await;
             reply = match rest.next_page(self).await {
@@ -209,7 +209,8 @@ impl GrpcHandler {
                 }
                 Err(status) => return Err(status),
             };
-            let more = self.service().admission().extend(&mut admission, pieces::estimate_memory_bytes(&reply.kvs));
+            let more =
+                self.service().admission().extend(&mut admission, chunked_response::estimate_memory_bytes(&reply.kvs));
             more.map_err(|failure| self.audit_failure_to_status(&failure))?;
             kvs.append(&mut reply.kvs);
         }

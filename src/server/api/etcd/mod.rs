@@ -7,34 +7,33 @@
 //! Streams are built outside the gRPC methods. Inside them, the methods' lifetimes would make the compiler repeat the
 //! `Send` check of everything a stream holds.
 
-mod audited;
+mod audit;
 mod auth;
+mod call_metrics;
+mod chunked_response;
 mod cluster;
 mod concurrency;
 mod convert;
-mod direct;
 mod errors;
+mod fast_path;
 pub(super) mod gateway;
-mod given;
 mod health;
-mod json;
 mod kv;
 mod lease;
 mod maintenance;
-mod measured;
 mod methods;
 mod pb;
-mod pieces;
 mod relayed;
 mod watch;
 
-pub(super) use audited::ByGateway;
-pub(super) use measured::read_method_totals;
+pub(super) use audit::ByGateway;
+pub(super) use call_metrics::read_method_totals;
 
-use super::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
+use super::State;
+use super::access::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
+use super::access::resolve_namespace;
+use super::access::token_expiry::{TokenEnd, TokenLimits};
 use super::relay::{Relay, Relayed, RepeatableRequest, Reroute};
-use super::until::{TokenEnd, TokenLimits};
-use super::{State, addressed};
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::{AuthRefusal, Caller, Failure, Rejection, Why};
 use crate::net::{Encrypted, OverCapacity};
@@ -43,6 +42,7 @@ use crate::service::{Admission, Context, Service};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
+use chunked_response::{BudgetPolicy, attach_final_body};
 use errors::{NO_LEADER, etcd_error_to_status, failure_to_status, status_to_trailers, translate_size_error};
 use futures_util::stream::BoxStream;
 use hyper::body::Frame;
@@ -50,7 +50,6 @@ use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
 use methods::{CAMPAIGN, HEALTH_CHECK, LOCK, UNKNOWN_METHOD_ACCESS, WATCH, find_method};
 use pb::etcdserverpb as etcd;
-use pieces::{BudgetPolicy, attach_final_body};
 use std::convert::Infallible;
 use std::fmt;
 use std::ops::ControlFlow;
@@ -154,7 +153,7 @@ impl Etcd {
         if path != HEALTH_CHECK && extensions.get::<OverCapacity>().is_some() {
             return Err(failure_to_status(&Failure::not_proposed(Why::Overloaded)));
         }
-        let named = addressed::resolve_namespace(request.uri(), headers, extensions, &self.handler.state);
+        let named = resolve_namespace::resolve_namespace(request.uri(), headers, extensions, &self.handler.state);
         let named = named.map_err(|problem| Status::invalid_argument(format!("etcdserver: {}", problem.detail())))?;
         let (named, trail) = (named.as_deref(), extensions.get::<Arc<Trail>>().map(Arc::as_ref));
         let guard =
@@ -202,14 +201,15 @@ impl Etcd {
                     ControlFlow::Continue(request) => request,
                 };
         }
-        let counted = measured::begin_call_metrics(metrics, method);
-        let trail = audited::begin_audit_trail(self.handler.service(), method, &mut request);
-        let answer =
-            self.dispatch_to_service(measured::count_received_bytes(request, metrics), method.required_access).await;
+        let counted = call_metrics::begin_call_metrics(metrics, method);
+        let trail = audit::begin_audit_trail(self.handler.service(), method, &mut request);
+        let answer = self
+            .dispatch_to_service(call_metrics::count_received_bytes(request, metrics), method.required_access)
+            .await;
         if let Some(trail) = trail {
-            audited::end_trail_from_headers(&trail, answer.headers());
+            audit::end_trail_from_headers(&trail, answer.headers());
         }
-        measured::count_sent_bytes(answer, counted)
+        call_metrics::count_sent_bytes(answer, counted)
     }
 
     async fn dispatch_to_service(&self, mut request: Request, right: RequiredAccess) -> Response {
@@ -217,7 +217,7 @@ impl Etcd {
             Ok(admitted) => admitted,
             Err(status) => return status_response(status),
         };
-        let answer = match direct::try_serve_directly(&door, request, self.message_bytes_max).await {
+        let answer = match fast_path::try_serve_directly(&door, request, self.message_bytes_max).await {
             ControlFlow::Break(answer) => answer,
             ControlFlow::Continue(request) if matches!(request.uri().path(), LOCK | CAMPAIGN) => {
                 let mut wait = Box::pin(self.serve_with_tonic(door, request));
@@ -348,7 +348,7 @@ fn missing_namespace_status(named: Option<&str>, failure: &Failure) -> Option<St
 impl GrpcHandler {
     /// Returns a handle for one request in the namespace of `service`.
     fn for_request(&self, service: Service, request: &Request) -> Self {
-        let host = service.namespace().and_then(|_| addressed::request_host(request.uri(), request.headers()));
+        let host = service.namespace().and_then(|_| resolve_namespace::request_host(request.uri(), request.headers()));
         let scheme = if request.extensions().get::<Encrypted>().is_some() { "https" } else { "http" };
         let url = host.map(|host| format!("{scheme}://{host}").into());
         Self { state: Arc::clone(&self.state), service, url, trail: request.extensions().get().cloned() }

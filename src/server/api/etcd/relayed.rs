@@ -5,7 +5,7 @@
 use super::errors::{failure_to_status, status_to_trailers};
 use super::status_response;
 use crate::api::State;
-use crate::api::guard::{Protocol, RequiredAccess};
+use crate::api::access::guard::{Protocol, RequiredAccess};
 use crate::api::relay::{Relay, Route};
 use crate::model::{Failure, Outcome, Why};
 use axum::body::Body;

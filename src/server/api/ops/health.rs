@@ -2,10 +2,10 @@
 
 use super::text_response;
 use crate::api::call::{Call, NAMESPACE, Outcome};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
-use crate::api::rest::query::{AllowedParams, Query};
-use crate::api::status::Code;
+use crate::api::rest::codec::query::{AllowedParams, Query};
 use crate::service::{
     BACKUP, CERTIFICATE, Check, DISK_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE, WRONG_CLUSTER,
 };

@@ -3,8 +3,8 @@
 use super::text_response;
 use crate::api::State;
 use crate::api::call::{Call, Outcome};
-use crate::api::problem::Problem;
-use crate::api::status::Code;
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::service::Status;
 use crate::telemetry::etcd::register_cluster_version;
 use hyper::StatusCode;

@@ -1,17 +1,17 @@
 //! The endpoints outside `/v1`: health, version, metrics, the OpenAPI document and a cheat sheet.
 
+mod before_join;
 pub(crate) mod health;
-mod lobby;
 pub(crate) mod metrics;
 pub(crate) mod openapi;
 
-pub use lobby::respond_before_join;
+pub use before_join::respond_before_join;
 
 use super::ETCD_VERSION;
 use super::body::Body;
 use super::call::{ALWAYS, Call, Outcome, Reply};
 use super::json::Writer;
-use super::rest::query::AllowedParams;
+use super::rest::codec::query::AllowedParams;
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HOST, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Response, StatusCode};
 

@@ -8,7 +8,7 @@
 use super::envelope::{self, Headers, RequestHead, ResponseHead};
 use super::holds::{HoldTtl, keep_if_relay_is_lost};
 use crate::api::State;
-use crate::api::addressed::ResolvedNamespace;
+use crate::api::access::resolve_namespace::ResolvedNamespace;
 use crate::api::etcd::ByGateway;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::net::relay::{RelayBody, RelayReply};

@@ -4,9 +4,10 @@
 //! credentials: it only reads which namespace they claim.
 
 use super::Relayed;
-use crate::api::credentials::Credentials;
-use crate::api::guard::{Protocol, RequiredAccess, Scope};
-use crate::api::{State, addressed};
+use crate::api::State;
+use crate::api::access::credentials::Credentials;
+use crate::api::access::guard::{Protocol, RequiredAccess, Scope};
+use crate::api::access::resolve_namespace;
 use crate::model::group::GroupId;
 use crate::model::namespace::{DEFAULT_NAME, USER_NAMESPACE_HEADER};
 use crate::net::OverCapacity;
@@ -42,14 +43,14 @@ impl Route<'_> {
         {
             return None;
         }
-        let namespace = addressed::resolve_namespace(uri, headers, extensions, state).ok()?;
+        let namespace = resolve_namespace::resolve_namespace(uri, headers, extensions, state).ok()?;
         let group = self.find_group(parts, namespace.as_deref(), state).await?;
         Some(Destination { group, holders: state.service.groups().find_other_holders(group)?, namespace })
     }
 
     /// Returns `None` unless the request goes to a namespace other than `default`.
     pub(super) async fn find_group_of_movable_namespace(self, parts: &Parts, state: &State) -> Option<GroupId> {
-        let named = addressed::resolve_namespace(&parts.uri, &parts.headers, &parts.extensions, state).ok()?;
+        let named = resolve_namespace::resolve_namespace(&parts.uri, &parts.headers, &parts.extensions, state).ok()?;
         if self.required_access.scope == Scope::Member || named.as_deref() == Some(DEFAULT_NAME) {
             return None;
         }

@@ -9,7 +9,7 @@ use super::envelope::{self, Headers, RequestHead, ResponseHead};
 use super::holds::end_when_client_is_silent;
 use super::route::Destination;
 use crate::api::State;
-use crate::api::credentials::{client_ip, find_certified_name};
+use crate::api::access::credentials::{client_ip, find_certified_name};
 use crate::api::etcd::ByGateway;
 use crate::model::group::GroupId;
 use crate::model::{Failure, Outcome, Why};

@@ -1,15 +1,15 @@
 //! Changes under a prefix. `/v1/log` lists them newest first, and `/v1/diff` compares two revisions.
 
-use super::cursor::{Cursor, hash_filter_parts};
-use super::dto::{self, ValueDisplay};
+use super::codec::cursor::{Cursor, hash_filter_parts};
+use super::codec::keys::validate_key;
+use super::codec::query::{AllowedParams, Query};
+use super::codec::response::{self, ValueDisplay};
 use super::history::write_item;
-use super::keys::validate_key;
 use super::list::parse_key_range;
-use super::query::{AllowedParams, Query};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
-use crate::api::status::Code;
 use crate::model::limits::{
     HISTORY_PAGE_DEFAULT, HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX,
 };
@@ -36,7 +36,7 @@ const DIFF: AllowedParams = AllowedParams {
 };
 
 /// Hashes the query parameters that must not change between pages.
-fn hash_query_params(query: &Query, names: &[&str]) -> super::cursor::FilterHash {
+fn hash_query_params(query: &Query, names: &[&str]) -> super::codec::cursor::FilterHash {
     hash_filter_parts(names.iter().flat_map(|name| {
         let value = query.get_bytes(name);
         [if value.is_some() { name.as_bytes() } else { b"" }, value.unwrap_or_default()]
@@ -203,7 +203,7 @@ pub(super) fn write_differences(json: &mut Writer, items: &[Difference], values:
             }
         }
         json.write_i64("revision", *revision);
-        dto::write_time_and_author(json, stamp);
+        response::write_time_and_author(json, stamp);
         json.end_object();
     }
     json.end_array();

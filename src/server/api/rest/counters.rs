@@ -1,14 +1,14 @@
 //! Counters: `/v1/counters/{key}`. A counter is an ordinary key that holds a decimal int64 as text.
 
-use super::fields::QueryOrBodyParams;
-use super::keys::KEY_ENCODING;
+use super::codec::fields::QueryOrBodyParams;
+use super::codec::keys::KEY_ENCODING;
+use super::codec::query::AllowedParams;
+use super::codec::{idempotency, response};
 use super::kv::unexpected_reply_error;
-use super::query::AllowedParams;
 use super::ttl::validate_and_round_ttl;
-use super::{dto, idempotency};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, WRITE, parse_read_options};
+use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
 use crate::api::receive;
 use crate::model::log::{Op, OpReply, Reply, TxnReply};
 use crate::model::{KeyRange, KeyValue, LeaseChoice, RangeOp, Rejection};
@@ -82,14 +82,14 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {
             Some(&OpReply::Add { value, previous, clamped, .. }) => {
-                dto::write_counter_result(
+                response::write_counter_result(
                     &mut json,
-                    &dto::CounterResult { key: &key, value, previous, revision, clamped },
+                    &response::CounterResult { key: &key, value, previous, revision, clamped },
                 );
             }
             _ => return Err(unexpected_reply_error("another operation's reply")),
         },
-        Reply::Outcome { revision, .. } => dto::write_outcome_only_replay(&mut json, Some(&key), revision),
+        Reply::Outcome { revision, .. } => response::write_outcome_only_replay(&mut json, Some(&key), revision),
         _ => return Err(unexpected_reply_error("another command's reply")),
     }
     idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)

@@ -1,9 +1,9 @@
 //! A key's versions: `/v1/history/{key}`.
 
-use super::dto;
-use super::keys::KEY_ENCODING;
+use super::codec::keys::KEY_ENCODING;
+use super::codec::query::AllowedParams;
+use super::codec::response;
 use super::kv::key_not_found_error;
-use super::query::AllowedParams;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
 use crate::api::json::Writer;
 use crate::model::limits::{HISTORY_PAGE_DEFAULT, HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX};
@@ -111,14 +111,14 @@ pub(super) fn write_item(json: &mut Writer, item: &HistoryItem, keys_only: bool)
     match item {
         HistoryItem::Put(kv, stamp) => {
             write_put(json, kv, keys_only);
-            dto::write_time_and_author(json, stamp);
+            response::write_time_and_author(json, stamp);
         }
         HistoryItem::Delete { revision, reason, stamp } => {
             json.write_string("type", "delete");
             json.write_i64("revision", *revision);
             json.write_i64("version", 0);
-            json.write_string("reason", dto::delete_reason_name(*reason));
-            dto::write_time_and_author(json, stamp);
+            json.write_string("reason", response::delete_reason_name(*reason));
+            response::write_time_and_author(json, stamp);
         }
     }
 }

@@ -1,17 +1,17 @@
 //! `POST /v1/import`: reads NDJSON entries line by line and writes them in batched transactions.
 
-use super::fields::{Fields, RequestValue, parse_json_body};
-use super::idempotency;
-use super::keys::validate_key;
+use super::codec::fields::{Fields, RequestValue, parse_json_body};
+use super::codec::idempotency;
+use super::codec::keys::validate_key;
+use super::codec::query::AllowedParams;
 use super::kv::unexpected_reply_error;
-use super::query::AllowedParams;
 use super::ttl::{parse_lease_id, validate_and_round_ttl};
 use super::txn::parse_content_type;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE, reserve_byte_budget};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::{Applied, Code};
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
 use crate::api::receive::{BodyReader, too_large_error};
-use crate::api::status::{Applied, Code};
 use crate::model::limits::TXN_OPS_MAX;
 use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use crate::model::{
@@ -333,7 +333,7 @@ impl LineSplitter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::rest::dto::entry_to_json;
+    use crate::api::rest::codec::response::entry_to_json;
     use crate::model::KeyValue;
 
     #[test]

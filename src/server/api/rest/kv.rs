@@ -1,21 +1,21 @@
 //! Operations on a single key: `/v1/kv/{key}`.
 
-use super::conditions::{Conditions, ETagList, parse_etag_header, strong_etag, weak_etag};
-use super::fields::strip_byte_order_mark;
-use super::keys::KEY_ENCODING;
+use super::codec::conditions::{Conditions, ETagList, parse_etag_header, strong_etag, weak_etag};
+use super::codec::fields::strip_byte_order_mark;
+use super::codec::keys::KEY_ENCODING;
+use super::codec::media::{EXPECTED_MEDIA_TYPE, is_media_type};
+use super::codec::query::{AllowedParams, Query};
+use super::codec::{idempotency, response};
 use super::list::link_in_namespace;
-use super::media::{EXPECTED_MEDIA_TYPE, is_media_type};
-use super::query::{AllowedParams, Query};
 use super::ttl::{LEASE_PARAMS, format_lease_expiry, lease_choice_from_query};
-use super::{dto, idempotency};
 use crate::api::body::Body;
 use crate::api::call::{
     ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, WRITE, parse_read_options, strip_media_type_parameters,
 };
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::api::json::{Writer, parse};
-use crate::api::problem::Problem;
 use crate::api::receive;
-use crate::api::status::Code;
 use crate::model::limits::WAIT_MAX_MS;
 use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use crate::model::{Failure, Fault, KeyRange, KeyValue, LeaseChoice, PutOp, RangeOp, Revision, Why};
@@ -102,7 +102,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
         (false, Format::Raw) => raw_value_response(call, header, &mut kv)?,
         (false, Format::Json) => {
             let mut json = Writer::with_capacity(kv.value.len() + kv.key.len() + 160);
-            dto::write_entry_with_ttl(&mut json, &kv, dto::ValueDisplay::Shown, ttl_ms);
+            response::write_entry_with_ttl(&mut json, &kv, response::ValueDisplay::Shown, ttl_ms);
             call.json_response(StatusCode::OK, Some(header), json)?
         }
     };
@@ -306,7 +306,7 @@ impl ConditionalWrite {
             }
             Reply::Outcome { succeeded: true, revision } => {
                 let mut json = Writer::default();
-                dto::write_outcome_only_replay(&mut json, Some(&self.key), revision);
+                response::write_outcome_only_replay(&mut json, Some(&self.key), revision);
                 call.json_response(StatusCode::OK, Some(header), json)?
             }
             Reply::Outcome { .. } => {
@@ -324,7 +324,7 @@ impl ConditionalWrite {
             OpReply::MergePatch { version, lease, prev, .. } => (version, false, lease, prev),
             OpReply::Delete { deleted, prev } => {
                 let mut json = Writer::with_capacity(64);
-                dto::write_delete_result(&mut json, deleted, revision, self.prev_kv.then_some(&prev));
+                response::write_delete_result(&mut json, deleted, revision, self.prev_kv.then_some(&prev));
                 return call.json_response(StatusCode::OK, Some(header), json);
             }
             _ => return Err(unexpected_reply_error("another operation's reply")),
@@ -332,9 +332,9 @@ impl ConditionalWrite {
         let mut json = Writer::with_capacity(96 + self.key.len());
         let (previous, expires_at) = (prev.as_ref(), format_lease_expiry(call, lease));
         let expires_at = expires_at.as_deref();
-        dto::write_put_result(
+        response::write_put_result(
             &mut json,
-            &dto::PutResult { key: &self.key, revision, version, created, lease, expires_at, previous },
+            &response::PutResult { key: &self.key, revision, version, created, lease, expires_at, previous },
         );
         let status = if created { StatusCode::CREATED } else { StatusCode::OK };
         let mut answered = call.json_response(status, Some(header), json)?;
@@ -354,7 +354,7 @@ impl ConditionalWrite {
         let detail = self.conditions.describe_failure(&self.key, current.as_ref(), failed_if);
         let problem = Problem::new(Code::PreconditionFailed, detail);
         match current {
-            Some(kv) => problem.with_json_field("current", &dto::entry_to_json(&kv)),
+            Some(kv) => problem.with_json_field("current", &response::entry_to_json(&kv)),
             None => problem,
         }
     }

@@ -1,17 +1,17 @@
 //! Operations on key ranges at `/v1/kv`: paged JSON listings, streamed NDJSON listings and range deletes.
 
-use super::cursor::{Cursor, FilterHash, hash_filter_parts};
-use super::dto::{self, ValueDisplay};
-use super::idempotency;
+use super::codec::cursor::{Cursor, FilterHash, hash_filter_parts};
+use super::codec::dry_run::write_keys_and_watchers;
+use super::codec::idempotency;
+use super::codec::query::{AllowedParams, Query, parse_namespace_param};
+use super::codec::response::{self, ValueDisplay};
+use super::codec::streaming::{NDJSON, reply_with_stream};
 use super::kv::unexpected_reply_error;
-use super::query::{AllowedParams, Query, parse_namespace_param};
-use super::streaming::{NDJSON, reply_with_stream};
-use super::trial::write_keys_and_watchers;
 use crate::api::body::Body;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, parse_read_options};
+use crate::api::errors::problem::{Problem, ProblemContext};
+use crate::api::errors::status::Code;
 use crate::api::json::Writer;
-use crate::api::problem::{Problem, ProblemContext};
-use crate::api::status::Code;
 use crate::model::limits::{DRY_RUN_KEYS_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
 use crate::model::log::{Op, OpReply, Reply, TxnReply};
 use crate::model::{
@@ -214,7 +214,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     };
     let page = answer.body;
     let next = listing.next_cursor(&page);
-    let mut json = Writer::with_capacity(1024 + dto::estimate_json_size(&page.items));
+    let mut json = Writer::with_capacity(1024 + response::estimate_json_size(&page.items));
     write_page(&mut json, &listing.op, &page, next.as_deref(), &call.service);
     let mut answered = call.json_response(StatusCode::OK, Some(answer.header), json)?;
     add_next_page_link(call, next.as_deref(), &mut answered);
@@ -228,7 +228,7 @@ fn write_page(json: &mut Writer, op: &ListOp, page: &ListPage, next: Option<&str
         json.write_field_name("items");
         json.begin_array();
         for kv in &page.items {
-            dto::write_entry_with_ttl(
+            response::write_entry_with_ttl(
                 json,
                 kv,
                 ValueDisplay::from_keys_only(op.keys_only),
@@ -325,9 +325,9 @@ async fn stream_listing(call: &mut Call, context: Context, read: ReadOptions, li
 }
 
 fn page_to_ndjson(service: &Service, page: &ListPage, keys_only: bool) -> Bytes {
-    let mut json = Writer::with_capacity(dto::estimate_json_size(&page.items));
+    let mut json = Writer::with_capacity(response::estimate_json_size(&page.items));
     for kv in &page.items {
-        dto::write_entry_with_ttl(
+        response::write_entry_with_ttl(
             &mut json,
             kv,
             ValueDisplay::from_keys_only(keys_only),
@@ -412,11 +412,11 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {
             Some(OpReply::Delete { deleted, prev }) => {
-                dto::write_delete_result(&mut json, *deleted, revision, prev_kv.then_some(prev));
+                response::write_delete_result(&mut json, *deleted, revision, prev_kv.then_some(prev));
             }
             _ => return Err(unexpected_reply_error("another operation's reply")),
         },
-        Reply::Outcome { revision, .. } => dto::write_outcome_only_replay(&mut json, None, revision),
+        Reply::Outcome { revision, .. } => response::write_outcome_only_replay(&mut json, None, revision),
         _ => return Err(unexpected_reply_error("another command's reply")),
     }
     idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)

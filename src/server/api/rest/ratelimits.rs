@@ -1,16 +1,16 @@
 //! Rate limits: `/v1/ratelimits/{key}`. Each request carries the policy. The store keeps only the time at which the
 //! limit is fully refilled.
 
-use super::fields::QueryOrBodyParams;
-use super::keys::KEY_ENCODING;
+use super::codec::fields::QueryOrBodyParams;
+use super::codec::keys::KEY_ENCODING;
+use super::codec::query::{AllowedParams, Query};
+use super::codec::{idempotency, response};
 use super::kv::unexpected_reply_error;
-use super::query::{AllowedParams, Query};
-use super::{dto, idempotency};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
 use crate::api::receive;
-use crate::api::status::Code;
 use crate::model::Rate;
 use crate::model::limits::LEASE_TTL_MAX_MS;
 use crate::model::log::{OpReply, Reply, TxnReply};
@@ -130,7 +130,7 @@ pub(crate) async fn reset(call: &mut Call) -> Outcome {
     let mut json = Writer::with_capacity(64);
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {
-            Some(OpReply::Delete { deleted, .. }) => dto::write_delete_result(&mut json, *deleted, revision, None),
+            Some(OpReply::Delete { deleted, .. }) => response::write_delete_result(&mut json, *deleted, revision, None),
             _ => return Err(unexpected_reply_error("another operation's reply")),
         },
         _ => return Err(unexpected_reply_error("another command's reply")),

@@ -1,16 +1,16 @@
 //! `POST /v1/revert`: restores keys to an earlier revision.
 
 use super::changes::write_differences;
-use super::dto::ValueDisplay;
-use super::fields::QueryOrBodyParams;
-use super::idempotency;
-use super::query::AllowedParams;
-use super::trial::write_keys_and_watchers;
+use super::codec::dry_run::write_keys_and_watchers;
+use super::codec::fields::QueryOrBodyParams;
+use super::codec::idempotency;
+use super::codec::query::AllowedParams;
+use super::codec::response::ValueDisplay;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
 use crate::api::receive;
-use crate::api::status::Code;
 use crate::model::KeyRange;
 use crate::service::{ReadOptions, RevertOp};
 use hyper::StatusCode;
@@ -78,7 +78,7 @@ fn parse_revert_range(scalars: &mut QueryOrBodyParams<'_, '_>) -> Result<KeyRang
     let span = (scalars.take_bytes("start", "start_base64")?, scalars.take_bytes("end", "end_base64")?);
     let all = scalars.take_flag("all")?;
     match (key, prefix, span, all) {
-        (Some(key), None, (None, None), false) => Ok(KeyRange::key(super::keys::validate_key(key)?)),
+        (Some(key), None, (None, None), false) => Ok(KeyRange::key(super::codec::keys::validate_key(key)?)),
         (None, Some(prefix), (None, None), false) if !prefix.is_empty() => Ok(KeyRange::prefix(prefix)),
         (None, None, (Some(start), Some(end)), false) if !end.is_empty() => Ok(KeyRange { start, end: Some(end) }),
         (None, None, (None, None), true) => Ok(KeyRange::all()),

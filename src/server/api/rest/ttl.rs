@@ -1,16 +1,16 @@
 //! Time to live: `/v1/ttl/{key}`, and the `ttl`, `lease` and `keep_ttl` of writes.
 
-use super::fields::Fields;
-use super::keys::KEY_ENCODING;
-use super::query::{AllowedParams, Query};
-use super::{dto, idempotency};
+use super::codec::fields::Fields;
+use super::codec::keys::KEY_ENCODING;
+use super::codec::query::{AllowedParams, Query};
+use super::codec::{idempotency, response};
 use crate::api::State;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, WRITE, parse_read_options};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
 use crate::api::receive;
-use crate::api::rest::fields::QueryOrBodyParams;
-use crate::api::status::Code;
+use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::env::format_timestamp;
 use crate::model::limits::{LEASE_TTL_MAX_MS, LEASE_TTL_MIN_MS};
 use crate::model::{LeaseChoice, LeaseId};
@@ -146,7 +146,7 @@ fn respond_with_ttl(call: &mut Call, key: &[u8], answer: Answer<KeyTtl>) -> Outc
         json.write_u64("ttl_ms", ttl_ms);
         json.write_u64("remaining_ms", remaining_ms);
         json.write_string("expires_at", &format_expiry_time(&call.state, remaining_ms));
-        dto::write_lease_id(&mut json, lease);
+        response::write_lease_id(&mut json, lease);
     }
     json.end_object();
     idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
@@ -155,7 +155,7 @@ fn respond_with_ttl(call: &mut Call, key: &[u8], answer: Answer<KeyTtl>) -> Outc
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::rest::query::parse_duration;
+    use crate::api::rest::codec::query::parse_duration;
 
     #[test]
     fn ttls_are_bounded_and_rounded_up_to_the_granularity() {

@@ -2,11 +2,11 @@
 
 use super::{GroupShipper, TermState};
 use crate::backup::catalog::{Catalog, Image};
+use crate::backup::encryption::Seal;
 use crate::backup::error::BackupError;
-use crate::backup::place::PartSplitter;
-use crate::backup::proof::{self, Proof};
+use crate::backup::location::PartSplitter;
 use crate::backup::rebuild::panic_fault;
-use crate::backup::seal::Seal;
+use crate::backup::verify::{self, Proof};
 use crate::env::yield_if_background;
 use crate::machine::Verified;
 use crate::model::{Fault, LogPosition};
@@ -92,7 +92,7 @@ impl GroupShipper {
         else {
             return Ok(false);
         };
-        match proof::fetch_proof(&self.place, seal, &self.group_folder(), newest).await {
+        match verify::fetch_proof(&self.place, seal, &self.group_folder(), newest).await {
             Ok(Some(_)) => self.copy_key_object(seal, newest).await.map(|()| true),
             Err(error @ BackupError::Store { .. }) => Err(error),
             Ok(None) | Err(_) => Ok(false),
@@ -153,7 +153,7 @@ impl GroupShipper {
 
     async fn remove_scratch_dir(&self) -> io::Result<()> {
         let scratch = self.scratch.clone();
-        let cleared = self.tasks.run_low_priority("backup", move || proof::remove_scratch_dir(&scratch)).await;
+        let cleared = self.tasks.run_low_priority("backup", move || verify::remove_scratch_dir(&scratch)).await;
         cleared.unwrap_or_else(|| Err(io::Error::other("removing files panicked")))
     }
 
@@ -170,13 +170,13 @@ impl GroupShipper {
         self.remove_scratch_dir().await.map_err(local)?;
         std::fs::create_dir_all(&self.scratch).map_err(local)?;
         let fetched =
-            proof::download_image(&self.place, seal, &self.group_folder(), image, &self.scratch, &self.tasks).await;
+            verify::download_image(&self.place, seal, &self.group_folder(), image, &self.scratch, &self.tasks).await;
         let loaded = match fetched {
             Ok(file) => {
                 let (clock, scratch) = (self.clock.clone(), self.scratch.clone());
                 let load = move || {
                     let begun = clock.monotonic();
-                    let verified = proof::verify_image(&file, &scratch)?;
+                    let verified = verify::verify_image(&file, &scratch)?;
                     Ok((verified, clock.monotonic().saturating_sub(begun)))
                 };
                 self.tasks

@@ -1,12 +1,12 @@
 //! Applies changes to users, roles and tokens. The auth tables implement the changes; this module decides when they are
 //! allowed.
 
+use crate::machine::error::MachineError;
 use crate::machine::state::leases::owner_hash;
-use crate::machine::state::numbers::{AUTH_FEATURE_LEVEL, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
-use crate::machine::stop::MachineError;
+use crate::machine::state::scalars::{AUTH_FEATURE_LEVEL, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::machine::writer::Machine;
+use crate::model::auth::qualified_names::format_deleted_owner;
 use crate::model::log::{AuthCommand, Reply};
-use crate::model::reserved::format_deleted_owner;
 use crate::model::{AuthRefusal, Rejection};
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! Evaluates the compares of a transaction and its nested transactions, and picks their branches, before any write.
 
+use crate::machine::error::MachineError;
 use crate::machine::read::authority::{Authorized, AuthorizedOp};
 use crate::machine::read::{ReadSource, iter_live_keys};
 use crate::machine::state::index::{Direction, KeyRecord};
-use crate::machine::stop::MachineError;
 use crate::model::log::{OpReply, Txn, TxnReply};
 use crate::model::{Compare, CompareOp, CompareTarget};
 use std::cmp::Ordering;

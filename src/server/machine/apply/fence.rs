@@ -2,9 +2,9 @@
 //!
 //! Invariant: a claim is held only while it exists, no claim with an earlier token blocks it, and its lease is alive.
 
+use crate::machine::error::MachineError;
 use crate::machine::read::{LiveKey, ReadSource, iter_live_keys};
 use crate::machine::state::index::Direction;
-use crate::machine::stop::MachineError;
 use crate::model::claim::count_holders;
 use crate::model::failure::Holder;
 use crate::model::{ClaimKind, ClaimName, Fence, KeyValue, Rejection};

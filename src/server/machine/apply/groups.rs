@@ -4,17 +4,17 @@
 //! Invariants: a group's version rises with every change that the group has to follow; only one replica ever founds a
 //! group. `Machines` creates and deletes the stores themselves. This module must not know which group it runs in.
 
-use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
+use crate::machine::error::MachineError;
 use crate::machine::state::root::Root;
-use crate::machine::stop::MachineError;
+use crate::machine::state::scalars::FEATURE_LEVEL_0_3;
 use crate::machine::writer::Machine;
+use crate::model::group::moves::{Move, MoveId, MoveStage};
 use crate::model::group::{
     GROUP_0, GROUPS_MAX, GROUPS_PER_MEMBER_MAX, Group, GroupCommand, GroupId, GroupMembership, GroupTable, GroupUpdate,
     Placement, ReplicaId, Stage,
 };
 use crate::model::limits::LOST_REVISIONS;
 use crate::model::log::{NamespaceLimits, Reply};
-use crate::model::moves::{Move, MoveId, MoveStage};
 use crate::model::namespace::{check_hosts, check_name};
 use crate::model::{NamespaceId, Rejection};
 use std::collections::BTreeSet;

@@ -5,9 +5,9 @@
 //! because attaching them to it took the fence. This module must not know which API a command came from.
 
 use super::compare::BranchPlan;
+use crate::machine::error::MachineError;
 use crate::machine::read::authority::Authorized;
 use crate::machine::read::{ReadSource, View};
-use crate::machine::stop::MachineError;
 use crate::model::log::{Command, Op, Txn};
 use crate::model::{Caller, ClaimName, Compare, CompareOp, CompareTarget, Failure, Fence, KeyRange, PutOp};
 

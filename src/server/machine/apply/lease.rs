@@ -5,9 +5,9 @@
 //! decision about an earlier start never affects a later one. No timers run here.
 
 use super::LeaseChange;
-use super::work::OpenTxn;
+use super::txn_in_progress::OpenTxn;
+use crate::machine::error::MachineError;
 use crate::machine::state::leases::{self, LEASE_BYTES, Lease, label_bytes};
-use crate::machine::stop::MachineError;
 use crate::machine::writer::Machine;
 use crate::model::failure::TooMany;
 use crate::model::log::{OpReply, Reply};

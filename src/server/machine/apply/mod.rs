@@ -14,26 +14,26 @@ mod ops;
 mod patch;
 mod precheck;
 mod rate;
-mod reading;
+mod read_only;
 mod revert;
+mod txn_in_progress;
 mod validate;
-mod work;
 mod write;
 
 pub(crate) use validate::validate_command;
 
+use crate::machine::error::MachineError;
 use crate::machine::read::ReadSource;
 use crate::machine::read::authority::{Authorized, Authorizer};
 use crate::machine::state::cluster::NamespaceScope;
 use crate::machine::state::idempotency::Lookup;
-use crate::machine::state::numbers::{FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
 use crate::machine::state::root::{Limits, QuotaRejection, Root};
-use crate::machine::stop::MachineError;
+use crate::machine::state::scalars::{FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
 use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Outcome, Proposal, Reply};
 use crate::model::{Fault, LogPosition, Rejection, Revision, RevisionEvents};
+use txn_in_progress::OpenTxn;
 use validate::reject_cluster_command;
-use work::OpenTxn;
 
 /// The result of applying a batch.
 #[derive(Debug)]

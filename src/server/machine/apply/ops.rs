@@ -1,12 +1,12 @@
 //! Executes the individual write operations of a transaction.
 
 use super::patch::{self, PatchError};
-use super::work::OpenTxn;
+use super::txn_in_progress::OpenTxn;
 use super::write::KeyWrite;
+use crate::machine::error::MachineError;
 use crate::machine::read::authority::Authorized;
 use crate::machine::state::index::KeyRecord;
-use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
-use crate::machine::stop::MachineError;
+use crate::machine::state::scalars::FEATURE_LEVEL_0_3;
 use crate::model::key::REVISION_KEY;
 use crate::model::limits::REVISION_JUMP_MAX;
 use crate::model::log::{Op, OpReply};

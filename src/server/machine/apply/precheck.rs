@@ -5,7 +5,7 @@
 //! Invariant: it never rejects a transaction that would have succeeded.
 
 use super::compare::BranchPlan;
-use super::work::OpenTxn;
+use super::txn_in_progress::OpenTxn;
 use crate::machine::read::authority::{Authorized, AuthorizedOp};
 use crate::model::log::{Op, Txn};
 use crate::model::{LeaseChoice, LeaseId, PutOp, Rejection};

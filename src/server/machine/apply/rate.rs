@@ -6,10 +6,10 @@
 //! writes nothing. The decision depends only on log time, never on when the stored value's lease expires. A client that
 //! waits as long as a refusal says gets its permit, unless another client takes it.
 
-use super::work::OpenTxn;
+use super::txn_in_progress::OpenTxn;
 use super::write::KeyWrite;
-use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
-use crate::machine::stop::MachineError;
+use crate::machine::error::MachineError;
+use crate::machine::state::scalars::FEATURE_LEVEL_0_3;
 use crate::model::log::OpReply;
 use crate::model::{LeaseChoice, LeaseId, Rate, limits};
 use bytes::Bytes;

@@ -1,9 +1,9 @@
 //! Reverts keys to earlier values in a single revision. The command carries the values.
 
-use super::work::OpenTxn;
+use super::txn_in_progress::OpenTxn;
 use super::write::KeyWrite;
+use crate::machine::error::MachineError;
 use crate::machine::state::index::{Direction, KeyRecord};
-use crate::machine::stop::MachineError;
 use crate::machine::writer::Machine;
 use crate::model::log::Reply;
 use crate::model::{DeleteReason, LeaseChoice, Rejection, Revert, RevisionEvents};

@@ -1,11 +1,11 @@
 //! Writes one version of a key, a put or a tombstone, and updates its lease attachment, the hash and the byte counts.
 
-use super::work::{OpenTxn, SupersededVersion};
+use super::txn_in_progress::{OpenTxn, SupersededVersion};
+use crate::machine::error::MachineError;
 use crate::machine::read::iter_live_keys;
 use crate::machine::state::index::{Direction, Head, History, KeyRecord, ValueSlot};
-use crate::machine::state::numbers::logical_bytes;
+use crate::machine::state::scalars::logical_bytes;
 use crate::machine::state::{hash, leases};
-use crate::machine::stop::MachineError;
 use crate::model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection};
 use crate::storage::record::{Record, RecordKind};
 use bytes::Bytes;

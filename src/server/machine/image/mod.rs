@@ -15,8 +15,8 @@ use crate::machine::state::idempotency;
 #[cfg(debug_assertions)]
 use crate::machine::state::leases;
 use crate::machine::state::leases::{Lease, label_bytes};
-use crate::machine::state::numbers::Numbers;
 use crate::machine::state::root::{Limits, Root};
+use crate::machine::state::scalars::Numbers;
 use crate::machine::state::timeline::Timeline;
 use crate::machine::writer::Machine;
 use crate::model::group::GroupTable;

@@ -7,9 +7,9 @@
 use super::entry::{Entry, rejected_outcome};
 use super::{EntryResult, Machines, default_detached_error};
 use crate::machine::writer::{LeaseChange, Machine};
+use crate::model::group::moves::{Move, MoveId};
 use crate::model::group::{GROUP_0, GroupTable};
 use crate::model::log::{Batch, Outcome, Reply};
-use crate::model::moves::{Move, MoveId};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Fault, LogPosition, NamespaceId, Rejection};
 use crate::storage::mutant::GroupMutant;

@@ -7,11 +7,11 @@
 use super::rights::{NarrowRight, UserRights};
 use crate::machine::state::auth::{AuthState, User};
 use crate::machine::state::cluster::{ClusterState, NamespaceScope};
-use crate::machine::state::numbers::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::machine::state::root::Root;
+use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
+use crate::model::auth::qualified_names::{SEPARATOR, qualify_name};
 use crate::model::log::{AuthCommand, Command, Op, Txn};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::reserved::{SEPARATOR, qualify_name};
 use crate::model::{
     Account, AuthRefusal, Caller, Compare, CompareTarget, Fence, KeyRange, LeaseChoice, NamespaceId, Need, RangeOp,
     Rejection,

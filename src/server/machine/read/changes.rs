@@ -7,9 +7,9 @@
 
 use super::ReadSource;
 use super::authority::Authorized;
+use crate::machine::error::MachineError;
 use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
 use crate::machine::state::index::{Direction, KeyRecord, Place};
-use crate::machine::stop::MachineError;
 use crate::model::{Changed, ChangesOp, ChangesPage, HistoryItem, Revision, limits};
 use crate::storage::record;
 use std::collections::BTreeMap;

@@ -2,9 +2,9 @@
 
 use super::ReadSource;
 use super::authority::Authorized;
+use crate::machine::error::MachineError;
 use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
 use crate::machine::state::index::{Direction, KeyRecord, Place};
-use crate::machine::stop::MachineError;
 use crate::model::{DiffOp, DiffPage, Difference, KeyRange, KeyValue};
 use bytes::Bytes;
 

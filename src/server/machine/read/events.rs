@@ -1,8 +1,8 @@
 //! Rebuilds the events of past revisions from the stored records.
 
 use super::{ReadSource, record_into_key_value};
+use crate::machine::error::MachineError;
 use crate::machine::state::index::Place;
-use crate::machine::stop::MachineError;
 use crate::model::event::PrevRef;
 use crate::model::{Event, EventKind, EventPage, KeyValue, Rejection, Revision, RevisionEvents};
 use crate::storage::record::{Record, RecordKind};

@@ -5,7 +5,7 @@
 
 use super::{ReadSource, View};
 use crate::machine::state::index::{Direction, KeyRecord};
-use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
+use crate::machine::state::scalars::FEATURE_LEVEL_0_3;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::HIDDEN_END;
 use crate::model::{Fault, Guard, HIDDEN_PREFIX, KeyRange};

@@ -2,8 +2,8 @@
 
 use super::ReadSource;
 use super::authority::Authorized;
+use crate::machine::error::MachineError;
 use crate::machine::state::index::{KeyRecord, Place};
-use crate::machine::stop::MachineError;
 use crate::model::{HistoryItem, HistoryOp, HistoryPage};
 use crate::storage::record::RecordKind;
 

@@ -8,8 +8,8 @@
 use super::ReadSource;
 use super::authority::Authorized;
 use super::range::{ENTRY_OVERHEAD_BYTES, LiveKey, count_live_keys, iter_live_keys, sort_candidates};
+use crate::machine::error::MachineError;
 use crate::machine::state::index::Direction;
-use crate::machine::stop::MachineError;
 use crate::model::key::prefix_end;
 use crate::model::{Delimiter, KeyPattern, KeyRange, ListOp, ListPage, RangeSort, Revision, SortOrder};
 use bytes::Bytes;

@@ -2,9 +2,9 @@
 
 use super::ReadSource;
 use super::authority::Authorized;
+use crate::machine::error::MachineError;
 use crate::machine::state::index::{Direction, KeyRecord, Place};
 use crate::machine::state::root::Root;
-use crate::machine::stop::MachineError;
 use crate::model::{KeyRange, KeyValue, RangeOp, RangeReply, RangeSort, Revision, SortOrder};
 use bytes::Bytes;
 use std::cmp::Ordering;

@@ -6,8 +6,8 @@
 use super::iter_live_keys;
 use crate::machine::state::auth::User;
 use crate::machine::state::index::Direction;
-use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
 use crate::machine::state::root::Root;
+use crate::machine::state::scalars::FEATURE_LEVEL_0_3;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::REVISION_KEY;
 use crate::model::log::Op;

@@ -8,14 +8,14 @@ use super::{ReadSource, current_key_value, record_to_key_value};
 use crate::machine::state::auth::{NamedToken, User};
 use crate::machine::state::cluster::{ClusterState, NamespaceScope};
 use crate::machine::state::leases::Lease;
-use crate::machine::state::numbers::OWNERS_FEATURE_LEVEL;
 use crate::machine::state::root::{PublishedRoot, Root};
+use crate::machine::state::scalars::OWNERS_FEATURE_LEVEL;
+use crate::model::auth::qualified_names::Author;
 use crate::model::event::PrevRef;
 use crate::model::group::GroupTable;
+use crate::model::group::moves::MoveStage;
 use crate::model::log::NamespaceLimits;
-use crate::model::moves::MoveStage;
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::reserved::Author;
 use crate::model::{
     Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
     HistoryOp, HistoryPage, KeyPattern, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition,

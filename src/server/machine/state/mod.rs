@@ -10,10 +10,10 @@ pub(super) mod idempotency;
 pub(super) mod index;
 pub(super) mod leases;
 pub(super) mod namespaces;
-pub(super) mod numbers;
 mod packed;
 pub(super) mod root;
+pub(super) mod scalars;
 pub(super) mod timeline;
 pub(super) mod values;
 
-pub use numbers::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
+pub use scalars::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};

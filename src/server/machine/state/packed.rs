@@ -222,7 +222,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(crate::test_settings::short_or_long(24, 256)))]
+        #![proptest_config(ProptestConfig::with_cases(tenure_test_support::settings::short_or_long(24, 256)))]
         #[test]
         fn table_and_its_clones_agree_with_a_btree_map(steps in proptest::collection::vec(arbitrary_step(), 0..1500)) {
             let (mut packed, mut model) = (PackedTable::default(), BTreeMap::new());

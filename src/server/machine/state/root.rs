@@ -10,7 +10,7 @@ use super::idempotency;
 use super::index::Index;
 use super::leases::{AttachedKeys, Leases};
 use super::namespaces::Namespaces;
-use super::numbers::Numbers;
+use super::scalars::Numbers;
 use super::timeline::Timeline;
 use super::values::ValueCache;
 use crate::model::log::NamespaceLimits;

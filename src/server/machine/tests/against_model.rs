@@ -14,9 +14,9 @@ use crate::model::{
     Caller, Delimiter, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, ListOp, LogPosition, RangeSort, Rejection,
     RevisionEvents, SortOrder,
 };
-use crate::test_settings::short_or_long;
 use bytes::Bytes;
 use std::hash::{BuildHasher, Hasher};
+use tenure_test_support::settings::short_or_long;
 
 const ANYBODY: Caller = Caller::Anonymous;
 

@@ -7,9 +7,9 @@ use crate::model::{
     Access, AuthRefusal, Caller, Compare, CompareOp, CompareTarget, KeyRange, LeaseChoice, LogPosition, Need,
     PasswordHash, Permission, PutOp, RangeOp, Rejection, TokenHash, limits,
 };
-use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_test_support::settings::short_or_long;
 
 fn new_auth_rig() -> Rig {
     let mut rig = Rig::new();

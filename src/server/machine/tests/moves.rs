@@ -3,9 +3,9 @@
 use super::groups::Log;
 use super::namespaces::{LIMITS, put_in_namespace, system_proposal};
 use crate::machine::{LeaseChange, Machines, Options, View};
+use crate::model::group::moves::MoveId;
 use crate::model::group::{GroupCommand, GroupId};
 use crate::model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Proposal, Reply, Restore, RestoreKind};
-use crate::model::moves::MoveId;
 use crate::model::{Idempotency, NamespaceId, Rejection};
 use bytes::Bytes;
 

@@ -8,9 +8,9 @@ use crate::machine::{DetachedEntry, EntryResult, LeaseChange, Machine, Machines,
 use crate::model::failure::TooMany;
 use crate::model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Op, Outcome, Proposal, Reply, Txn};
 use crate::model::{Caller, Fault, LogPosition, NamespaceId, RangeOp, Rejection, RevisionEvents};
-use crate::test_settings::short_or_long;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use tenure_test_support::settings::short_or_long;
 
 pub(super) const LIMITS: NamespaceLimits =
     NamespaceLimits { bytes: 1 << 20, keys: None, leases: None, history_ms: None, requests: None, watches: None };

@@ -7,8 +7,8 @@ use super::auth::{
 };
 use super::support::{Rig, delete_op, put_op, put_op_with_lease};
 use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
+use crate::model::auth::rule::{Action, Target};
 use crate::model::log::{AuthCommand, Command, Op};
-use crate::model::rule::{Action, Target};
 use crate::model::{
     Access, Caller, DeleteReason, HistoryItem, HistoryOp, KeyRange, LeaseChoice, LeaseId, LeaseLabel, Need, Rejection,
     Stamp, limits,

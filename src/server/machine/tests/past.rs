@@ -8,9 +8,9 @@ use crate::model::log::{Command, Op, Reply, TxnReply};
 use crate::model::{
     Caller, ChangesOp, DeleteReason, DiffOp, HistoryItem, KeyRange, LeaseChoice, Rejection, Revert, Reverted, Revision,
 };
-use crate::test_settings::size_for_run;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use tenure_test_support::settings::size_for_run;
 
 const KEYS: u64 = 200;
 

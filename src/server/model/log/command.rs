@@ -2,8 +2,8 @@
 
 use super::{AuthCommand, NamespaceCommand, NamespaceLimits, Txn};
 use crate::model::codec::Since;
+use crate::model::group::moves::MoveId;
 use crate::model::group::{GroupCommand, GroupId};
-use crate::model::moves::MoveId;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
     Caller, DeleteReason, Fence, Idempotency, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, NamespaceId, Revert,

@@ -4,7 +4,7 @@
 //! expires.
 
 use super::TlsError;
-use super::mint::{Validity, build_certificate_params, to_tls_error};
+use super::builtin_ca::{Validity, build_certificate_params, to_tls_error};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey as _};

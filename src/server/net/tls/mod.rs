@@ -5,17 +5,17 @@
 //! Invariants: an unusable file replaces nothing. Only this module and that crate use rustls. It must not know who may do
 //! what.
 
+mod builtin_ca;
 mod keys;
 mod members;
-mod mint;
 mod server;
 mod suites;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::net_tls::*;
+pub use builtin_ca::{Authority, Holder, Issued, Validity, self_signed};
 pub use keys::{MemberKey, PublicKey, Signature, verify_endorsement};
 pub use members::{MemberTls, OutgoingTls};
-pub use mint::{Authority, Holder, Issued, Validity, self_signed};
 pub use server::{Certificate, ClientAuth, LoadedTls, Naming, ServerFiles, ServerTls};
 pub use suites::{Version, Versions};
 pub use tenure_dial::{

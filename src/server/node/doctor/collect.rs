@@ -4,11 +4,11 @@ use super::facts::{
     ClockOffset, ClusterFacts, GroupFacts, Known, MemberFacts, MemberReport, MoveFacts, ReplicaFacts, SAMPLE_INTERVAL,
     Settings, Status, View,
 };
-use super::page::Metrics;
+use super::metrics_page::Metrics;
 use crate::env::host_time;
 use crate::model::Need;
 use crate::service::groups::{GroupInfo, ReplicaInfo};
-use crate::service::reports::{Checkup, NoReport};
+use crate::service::observe::reports::{Checkup, NoReport};
 use crate::service::{ClusterMember, Context, RequiredRights, Service};
 use futures_util::future::{join, join_all};
 use std::collections::BTreeMap;

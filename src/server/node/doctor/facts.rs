@@ -1,6 +1,6 @@
 //! The facts that the checks evaluate. It must not know how they are collected.
 
-use super::page::Metrics;
+use super::metrics_page::Metrics;
 use crate::env::parse_timestamp;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::time::Duration;
 /// The pause between the two looks at each member. Some problems only count if they persist.
 pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// All facts collected about the cluster: the input of `judge`.
+/// All facts collected about the cluster: the input of `checks`.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterFacts {
     pub view: View,

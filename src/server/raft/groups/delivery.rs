@@ -5,11 +5,11 @@
 //! can be repeated by any replica of the source. This module must not know how the move is decided.
 
 use super::{GroupTransport, Groups};
+use crate::model::group::moves::Move;
 use crate::model::group::{GROUP_0, GroupId};
-use crate::model::moves::Move;
 use crate::model::{Failure, Why, codec};
 use crate::raft::handle::consensus::Consensus;
-use crate::raft::link::offer;
+use crate::raft::link::send_snapshot;
 use crate::raft::protocol::message::{Call, Meta, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError};
 use crate::raft::protocol::types::MemberId;
@@ -91,7 +91,7 @@ impl Delivery {
         let snapshot = Snapshot { meta: Meta::default(), snapshot: image.clone() };
         let purpose = Purpose::Stage { namespace: self.current.namespace, is_move: true };
         let timeout = Duration::from_millis(self.current.max_pause_ms);
-        let sent = offer::send_snapshot(&*self.transport, peer.clone(), purpose, snapshot, timeout).await;
+        let sent = send_snapshot::send_snapshot(&*self.transport, peer.clone(), purpose, snapshot, timeout).await;
         let error = match sent {
             Ok(Ok(())) => return Some(peer.id),
             Ok(Err::<(), Failure>(failure)) => failure.to_string(),

@@ -3,11 +3,11 @@
 //! Invariant: an image stays for as long as its move is under way here, because an entry that adopts it may still
 //! arrive. Later, such an entry is rejected without the file. This module must not know where the image came from.
 
+use crate::model::group::moves::MoveId;
 use crate::model::log::{Restore, RestoreKind};
-use crate::model::moves::MoveId;
 use crate::model::{Failure, Fault, Why};
 use crate::raft::handle::restore::{Restores, SWEEP_EVERY};
-use crate::raft::snapshots::apart::read_move_id;
+use crate::raft::snapshots::temp_export::read_move_id;
 use crate::raft::state::restored::{Digest, RestoreTarget};
 use std::sync::Arc;
 

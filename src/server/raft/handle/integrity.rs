@@ -17,7 +17,7 @@ use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
 use crate::raft::link::agreement::{DivergenceStatus, compute_verdicts};
-use crate::raft::link::{offer, to_millis};
+use crate::raft::link::{send_snapshot, to_millis};
 use crate::raft::protocol::message::{Call, Purpose, Verdict};
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::MemberId;
@@ -177,7 +177,8 @@ impl Integrity {
                 return Err(Failure::not_proposed(Why::NotReady));
             };
             let peer = Peer { id: to, member };
-            let sent = offer::send_snapshot::<()>(&*link.transport, peer, Purpose::Repair, snapshot, within).await;
+            let sent =
+                send_snapshot::send_snapshot::<()>(&*link.transport, peer, Purpose::Repair, snapshot, within).await;
             sent.map_err(|error| Failure::Fault(error.to_string()))
         };
         tokio::time::timeout(within, sending).await.unwrap_or(Err(Failure::not_proposed(Why::Timeout)))

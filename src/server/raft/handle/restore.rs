@@ -15,14 +15,14 @@ use crate::model::{Caller, Failure, Fault, NamespaceId, Outcome, Rejection, Revi
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
-use crate::raft::link::offer;
+use crate::raft::link::send_snapshot;
 use crate::raft::protocol::message::{Call, Meta, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::{LogBatch, MemberId};
-use crate::raft::snapshots::apart::read_move_id;
 use crate::raft::snapshots::seed::find_restore_digests;
 use crate::raft::snapshots::staging::FETCH_RETRY_PAUSE;
 use crate::raft::snapshots::stored::SnapshotHandle;
+use crate::raft::snapshots::temp_export::read_move_id;
 use crate::raft::state::restored::{Digest, RestoreTarget};
 use crate::storage::snapshot::VerifiedImport;
 use futures_util::future::join_all;
@@ -177,7 +177,7 @@ impl Restores {
         let purpose = Purpose::Stage { namespace, is_move: false };
         let stored = SnapshotHandle::Staged { digest, bytes, snapshots: self.replica.snapshots.clone() };
         let snapshot = Snapshot { meta: Meta::default(), snapshot: stored };
-        let sent = offer::send_snapshot::<Result<(), Failure>>(
+        let sent = send_snapshot::send_snapshot::<Result<(), Failure>>(
             &*self.replica.link.transport,
             peer,
             purpose,

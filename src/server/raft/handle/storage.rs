@@ -1,7 +1,7 @@
 //! This member's log and snapshots, as backups and health checks need them.
 
 use crate::machine::Images;
-use crate::model::moves::MoveId;
+use crate::model::group::moves::MoveId;
 use crate::model::{Failure, Fault, LogPosition, NamespaceId, Rejection, Revision};
 use crate::raft::handle::replica::Replica;
 use crate::raft::settings::DiskStall;

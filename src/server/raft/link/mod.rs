@@ -4,8 +4,8 @@ pub(super) mod agreement;
 pub(super) mod barrier;
 pub(super) mod commit_notices;
 pub(super) mod network;
-pub(super) mod offer;
 pub(super) mod read_index;
+pub(super) mod send_snapshot;
 pub(super) mod stall;
 pub(super) mod transfer;
 

@@ -7,7 +7,7 @@
 
 use crate::model::{Fault, codec};
 use crate::raft::link::commit_notices::CommitNotices;
-use crate::raft::link::offer;
+use crate::raft::link::send_snapshot;
 use crate::raft::log::store::LogStore;
 use crate::raft::protocol::message::{Call, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError};
@@ -337,7 +337,7 @@ impl NetSnapshot<Types> for Client {
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let stored = snapshot.snapshot.clone();
         let exchange = async {
-            let offer = offer::announce_snapshot(
+            let offer = send_snapshot::announce_snapshot(
                 &*self.transport,
                 self.peer(),
                 Purpose::Install(vote),

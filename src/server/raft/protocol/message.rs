@@ -3,7 +3,7 @@
 //! Invariant: messages that a released version sends or understands keep their bytes, so variants are only ever
 //! appended, and a new field is marked with `codec::Since`.
 
-use crate::model::moves::MoveId;
+use crate::model::group::moves::MoveId;
 use crate::model::namespace::{DEFAULT_ID, NamespaceId};
 use crate::model::{Fault, LogPosition};
 use crate::raft::protocol::incarnation::Incarnation;

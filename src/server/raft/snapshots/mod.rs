@@ -6,7 +6,6 @@
 //! never loses log entries; a received snapshot replaces the state machine only after it is published. The state
 //! machine defines a snapshot's contents, and `storage` its layout on disk.
 
-pub(super) mod apart;
 mod builder;
 mod schedule;
 pub(super) mod seed;
@@ -14,6 +13,7 @@ pub(super) mod spool;
 pub(super) mod staging;
 pub(super) mod state_machine;
 pub(super) mod stored;
+pub(super) mod temp_export;
 
 use crate::env::{Clock, TaskSet, yield_if_background};
 use crate::machine::{Images, Machines};

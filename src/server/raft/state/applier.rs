@@ -11,7 +11,7 @@ use crate::model::{Fault, LogPosition, NamespaceId, Revision, limits};
 use crate::raft::log::flushed::FlushTracker;
 use crate::raft::log::store::to_io_error;
 use crate::raft::protocol::types::Outcomes;
-use crate::raft::state::marks::HashHistory;
+use crate::raft::state::recent_hashes::HashHistory;
 use crate::raft::state::restored::{Digest, PreparedBackup, RestoreTarget, Restored};
 use crate::raft::state::tail::LogTail;
 use crate::storage::Fatal;

@@ -1,8 +1,8 @@
 //! Whole members in one process, over simulated disks and an in-memory transport.
 
-mod away;
 pub(crate) mod cluster;
 mod divergence;
+mod long_commands;
 mod order;
 mod purged;
 mod single;

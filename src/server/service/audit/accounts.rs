@@ -3,7 +3,7 @@
 //! It must not know passwords, tokens or their hashes. A token's id does not help to find the token.
 
 use crate::machine::AccountChange;
-use crate::model::rule::Rule;
+use crate::model::auth::rule::Rule;
 use serde_json::{Value, json};
 
 pub(super) fn describe_change(change: &AccountChange) -> Value {

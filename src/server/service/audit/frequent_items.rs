@@ -119,7 +119,7 @@ mod tests {
     /// Compares with exact counts, for distributions from uniform to heavily skewed.
     #[test]
     fn counts_stay_within_their_reported_error_bounds() {
-        for seed in 0..crate::test_settings::short_or_long(10, 60) {
+        for seed in 0..tenure_test_support::settings::short_or_long(10, 60) {
             let (entropy, most) = (SeededEntropy::new(seed), 1 + usize::try_from(seed).unwrap() % 40);
             let (mut heaviest, mut exact) = (FrequencyCounter::new(most), BTreeMap::<u64, (u64, u64)>::new());
             let steepness = seed % 5;

@@ -12,7 +12,7 @@ mod frequent_items;
 mod latency;
 mod observations;
 mod recent;
-mod terms;
+mod request_summary;
 mod trail;
 
 #[doc(hidden)]
@@ -20,7 +20,7 @@ pub use crate::compat::renamed::service_audit::*;
 pub use frequent_items::{FrequentItem, FrequentItems};
 pub use observations::{Observation, OperationStats, RequestStats};
 pub(crate) use recent::RECENT_LINES_MAX;
-pub use terms::Ending;
+pub use request_summary::Ending;
 pub(super) use trail::is_mutating;
 pub use trail::{AuthMethod, Request, Trail};
 

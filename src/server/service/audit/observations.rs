@@ -5,7 +5,7 @@
 
 use super::frequent_items::{FrequencyCounter, FrequentItems};
 use super::latency::LatencyHistogram;
-use super::terms::{AuditTarget, Ending};
+use super::request_summary::{AuditTarget, Ending};
 use crate::model::KeyRange;
 use crate::model::limits::TOP_REQUESTS_MAX;
 use parking_lot::{Mutex, RwLock};

@@ -2,7 +2,7 @@
 
 use super::accounts::describe_change;
 use super::observations::{self, Recorder};
-use super::terms::{AuditTarget, Ending};
+use super::request_summary::{AuditTarget, Ending};
 use super::{AuditedReads, Line, Log};
 use crate::env::host_time;
 use crate::machine::AccountChange;
@@ -206,13 +206,13 @@ impl Trail {
         }
     }
 
-    pub(in super::super) fn record_account_changes(&self, changes: Vec<AccountChange>, is_exact: bool) {
+    pub(in crate::service) fn record_account_changes(&self, changes: Vec<AccountChange>, is_exact: bool) {
         let mut notes = self.notes.lock();
         notes.has_raced |= !is_exact;
         notes.account_changes.extend(changes);
     }
 
-    pub(in super::super) fn record_read(&self, range: &KeyRange) {
+    pub(in crate::service) fn record_read(&self, range: &KeyRange) {
         // Record the keys only if the log or an observation needs them.
         if self.log.as_ref().is_some_and(|log| log.options.reads != AuditedReads::None) {
             self.notes.lock().add_target(AuditTarget::from_range(range));
@@ -228,7 +228,7 @@ impl Trail {
     ///
     /// # Errors
     /// `Unaudited`: the line could not be written.
-    pub(in super::super) fn ensure_auditable(&self) -> Result<(), Failure> {
+    pub(in crate::service) fn ensure_auditable(&self) -> Result<(), Failure> {
         if self.log.as_ref().is_some_and(|log| log.should_reject_changes()) {
             Err(Failure::not_proposed(Why::Unaudited))
         } else {
@@ -236,16 +236,16 @@ impl Trail {
         }
     }
 
-    pub(in super::super) fn add_namespace_target(&self, name: &str) {
+    pub(in crate::service) fn add_namespace_target(&self, name: &str) {
         self.notes.lock().add_target(AuditTarget::Namespace(name.to_owned()));
     }
 
-    pub(in super::super) fn add_member_target(&self, name: &str) {
+    pub(in crate::service) fn add_member_target(&self, name: &str) {
         self.notes.lock().add_target(AuditTarget::Member(name.to_owned()));
     }
 
     /// Records a proposed command, and its reply if there was one.
-    pub(in super::super) fn record_proposal(
+    pub(in crate::service) fn record_proposal(
         &self,
         command: &Command,
         reply: Option<&Reply>,
@@ -269,7 +269,7 @@ impl Trail {
     }
 
     /// Marks the request as a dry run.
-    pub(in super::super) fn mark_dry_run(&self) {
+    pub(in crate::service) fn mark_dry_run(&self) {
         self.notes.lock().is_dry_run = true;
     }
 
@@ -517,7 +517,7 @@ impl Notes {
 }
 
 /// Whether the command could change something. A write whose condition fails changes nothing, but is still audited.
-pub(in super::super) fn is_mutating(command: &Command) -> bool {
+pub(in crate::service) fn is_mutating(command: &Command) -> bool {
     match command {
         Command::Txn(txn) => has_writes(txn),
         Command::Fenced { command, .. } | Command::In { command, .. } => is_mutating(command),

@@ -10,7 +10,7 @@ use crate::machine::{
 };
 use crate::model::log::{AuthCommand, Command, Reply};
 use crate::model::{AuthRefusal, Caller, Failure, Need, PasswordHash, ROOT, Rejection};
-use crate::service::replicated::is_version_at_least;
+use crate::service::cluster::replicated::is_version_at_least;
 use crate::service::{Accounts, Answer, Context, ReadOptions, mark_outcome_unknown};
 use futures_util::future::join_all;
 use std::net::IpAddr;

@@ -6,31 +6,31 @@
 
 mod accounts;
 mod callers;
-mod checker;
 pub mod jwt;
-mod keeper;
 mod names;
 mod open_tokens;
 mod password;
-mod places;
+mod password_checker;
+mod password_queue;
 mod policy;
 mod review;
 mod roles;
+mod tasks;
 mod tokens;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::service_auth::*;
 pub(crate) use callers::EntryRefusal;
-pub(super) use checker::PasswordState;
-pub use keeper::run;
 pub(crate) use open_tokens::OpenToken;
 pub use password::Password;
+pub(super) use password_checker::PasswordState;
 pub(crate) use policy::PasswordPolicy;
 pub(crate) use review::Grant;
 pub use review::Verdict;
 pub(super) use roles::PlanLock;
 pub(crate) use roles::RoleEdit;
 pub use roles::{RoleInfo, StoredRole};
+pub use tasks::run;
 pub(super) use tokens::TokenState;
 pub use tokens::{KeyHolder, Token};
 

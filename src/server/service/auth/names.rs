@@ -4,8 +4,8 @@
 
 use crate::machine::View;
 use crate::model::Rejection;
+use crate::model::auth::qualified_names::SEPARATOR;
 use crate::model::log::AuthCommand;
-use crate::model::reserved::SEPARATOR;
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_security::GeneralSecurityProfile as _;
 use unicode_security::general_security_profile::IdentifierType;

@@ -4,7 +4,7 @@
 //! result, right or wrong, is cached only under a keyed hash of the password together with the stored hash, so a
 //! password change invalidates it; nothing here prints or keeps a password.
 
-use super::places::{KeyedHash, QueueSlots};
+use super::password_queue::{KeyedHash, QueueSlots};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::model::{Failure, NamespaceId, PasswordHash, Rejection, Why, limits};
 use argon2::password_hash::SaltString;

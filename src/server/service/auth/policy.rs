@@ -4,7 +4,7 @@
 //! passwords wait equally long, so the wait reveals nothing. It must not know any password except a new one.
 
 use super::Password;
-use super::places::truncate_ipv6_to_subnet;
+use super::password_queue::truncate_ipv6_to_subnet;
 use crate::model::{Failure, Rejection};
 use quick_cache::sync::Cache;
 use sha2::{Digest, Sha256};

@@ -4,7 +4,7 @@
 //! not decide any right itself.
 
 use crate::machine::{Coverage, RequiredRights, RoleCoverage};
-use crate::model::reserved::qualify_name;
+use crate::model::auth::qualified_names::qualify_name;
 use crate::model::{Failure, Need, ROOT, Rejection};
 use crate::service::{Answer, Auth, Context, ReadOptions};
 

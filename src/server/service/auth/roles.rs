@@ -6,8 +6,8 @@
 use super::reject_auth;
 use crate::machine::{FEATURE_LEVEL_0_3, View};
 use crate::model::auth::ON_CALL;
+use crate::model::auth::rule::{Rule, list_rules};
 use crate::model::log::AuthCommand;
-use crate::model::rule::{Rule, list_rules};
 use crate::model::{
     Access, AuthRefusal, BuiltinRole, Caller, Failure, KeyRange, Need, Permission, ROOT, Rejection, Why,
 };

@@ -4,8 +4,8 @@
 //! and a result that is never received leaves the queue when dropped. A request with an idempotency key is the
 //! exception: its claim stays until its lease ends, so that a repetition finds it.
 
-use super::place::{Confirmed, QueuedClaim};
 use super::queue::{QueueHead, read_semaphore_limit};
+use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, ClaimRequest, Hold, Session, txns};
 use crate::machine::View;
 use crate::model::log::{Reply, Txn, TxnReply};

@@ -5,8 +5,8 @@
 //! This module must not know the format of the stream.
 
 use super::Claim;
-use super::place::QueuedClaim;
 use super::queue::QueueHead;
+use super::queue_position::QueuedClaim;
 use crate::model::{Failure, Why};
 use crate::net::ClientProbe;
 use std::time::Duration;

@@ -9,10 +9,12 @@
 
 mod acquire;
 mod election;
+pub(super) mod etcd_queues;
 mod hold;
-mod place;
 mod put;
 mod queue;
+pub(super) mod queue_orders;
+mod queue_position;
 mod release;
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@
 //! claim in the queue until its lease expires. This module must not know how ids are written in requests.
 
 use super::acquire::{ClaimProposal, Submitted, missing_claim_error};
-use super::place::{Confirmed, QueuedClaim};
+use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, ClaimRequest, Session, txns};
 use crate::model::{Failure, LeaseId, Rejection, Revision};
 use crate::service::{Answer, Claims, Context, mark_outcome_unknown, to_millis};

@@ -1,6 +1,6 @@
 //! Reads, releases and force-releases claims.
 
-use super::place::{Confirmed, QueuedClaim};
+use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, txns};
 use crate::model::{Caller, ClaimKind, ClaimName, Failure, HIDDEN_PREFIX, Idempotency, LeaseId, Rejection};
 use crate::service::{Answer, Claims, Context, ReadOptions};

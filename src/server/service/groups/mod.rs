@@ -15,7 +15,7 @@ mod replica;
 mod status;
 mod supervisor;
 
-pub use crate::model::moves::MoveStage;
+pub use crate::model::group::moves::MoveStage;
 pub use replica::{ReplicaBackups, ReplicaParts, ReplicaStore};
 pub use status::{GroupInfo, GroupState, MoveInfo, ReplicaInfo};
 pub use supervisor::Supervisor;

@@ -6,8 +6,8 @@
 //! who asked for the move.
 
 use super::duties::TableWatch;
+use crate::model::group::moves::{Move, MoveStage};
 use crate::model::group::{GROUP_0, GroupCommand, GroupId};
-use crate::model::moves::{Move, MoveStage};
 use crate::model::{Failure, Rejection};
 use crate::raft::{self, Peer, TargetReplicas, build_replica_node};
 use crate::service::{Groups, Service};

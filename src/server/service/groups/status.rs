@@ -4,10 +4,10 @@
 //!
 //! This module must not know how the description is shown to a client.
 
+use crate::model::group::moves::{Move, MoveStage};
 use crate::model::group::{GROUP_0, Group, GroupId, ReplicaId, Stage};
-use crate::model::moves::{Move, MoveStage};
 use crate::model::{Failure, NamespaceId, codec};
-use crate::service::cluster::DESCRIBE_TIMEOUT;
+use crate::service::cluster::membership::DESCRIBE_TIMEOUT;
 use crate::service::namespaces::NamespaceReport;
 use crate::service::questions::Question;
 use crate::service::{Answer, Groups, KnownMember, MemberRole, MemberStanding};

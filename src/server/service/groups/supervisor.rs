@@ -10,7 +10,7 @@ use super::replica::{ReplicaBackups, ReplicaParts, ReplicaStore, RunningReplica}
 use crate::model::Fault;
 use crate::model::group::{Group, GroupCommand, GroupId, GroupTable};
 use crate::raft::{self, build_replica_node};
-use crate::service::compactor::AutoCompact;
+use crate::service::kv::compactor::AutoCompact;
 use crate::service::{GroupMutant, Service};
 use crate::storage::Fatal;
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! The format of records and blocks: round trips, golden bytes, and damage of every kind.
 
 use super::*;
-use crate::test_settings::short_or_long;
 use proptest::prelude::*;
+use tenure_test_support::settings::short_or_long;
 
 fn arbitrary_kind() -> impl Strategy<Value = RecordKind> {
     prop_oneof![

@@ -3,8 +3,8 @@
 //! same rules with real threads.
 
 use super::*;
-use crate::test_settings::short_or_long;
 use proptest::prelude::*;
+use tenure_test_support::settings::short_or_long;
 
 const KEYS: [&str; 7] = ["a", "a/1", "a/2", "b", "c", "_tenure/locks/x", "_tenure0"];
 

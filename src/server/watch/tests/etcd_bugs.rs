@@ -1,7 +1,7 @@
 //! Regression tests for the bugs in etcd's table of watch bugs that the hub alone could have, named by etcd's issue
 //! number. The machine's tests cover #17247 (a transaction's values in a cache), #17780 (the revision goes back),
 //! #18667 (reading a compacted revision inside a transaction) and #19179 (a delete at the compacted revision). Bugs
-//! that need several members are in `tests/it/etcd_bugs.rs` (#15220, #15271 and #20221 again) and
+//! that need several members are in `tests/it/etcd/watch_bugs.rs` (#15220, #15271 and #20221 again) and
 //! `tests/chaos/etcd_issues.rs` (#20418, a stale read after a leader change).
 
 use super::*;

@@ -2,9 +2,9 @@
 
 use super::super::index::{Index, VisibleRanges, to_visible_ranges};
 use super::*;
-use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_test_support::settings::short_or_long;
 
 fn arbitrary_key() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![

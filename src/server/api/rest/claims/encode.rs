@@ -1,8 +1,8 @@
 //! Claims and their queues as JSON.
 
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
-use crate::api::status::Code;
 use crate::model::{ClaimKind, Fence, Revision};
 use crate::service::claims::{Claim, ClaimPutResult, ClaimQueue};
 

@@ -3,7 +3,7 @@
 
 mod election;
 mod encode;
-mod hold;
+pub(in crate::api) mod hold;
 mod put;
 mod request;
 
@@ -11,10 +11,10 @@ pub(crate) use election::{get_or_wait_for_leader, observe, put_or_proclaim};
 pub(crate) use hold::post as hold;
 pub(crate) use put::put_claim;
 
-use super::cursor::{Cursor, hash_filter_parts};
-use super::idempotency;
+use super::codec::cursor::{Cursor, hash_filter_parts};
+use super::codec::idempotency;
+use super::codec::query::AllowedParams;
 use super::list::add_next_page_link;
-use super::query::AllowedParams;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, parse_read_options};
 use crate::api::json::Writer;
 use crate::api::receive;

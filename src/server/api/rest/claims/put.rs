@@ -8,13 +8,13 @@ use super::request::{
     ClaimParams, claim_id_from_path, claim_id_to_lease, claim_name_from_path, has_json_body, validate_election_value,
 };
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
 use crate::api::receive;
-use crate::api::rest::fence::{TENURE_FENCE, is_valid_fencing_token};
-use crate::api::rest::fields::QueryOrBodyParams;
-use crate::api::rest::query::AllowedParams;
-use crate::api::status::Code;
+use crate::api::rest::codec::fence::{TENURE_FENCE, is_valid_fencing_token};
+use crate::api::rest::codec::fields::QueryOrBodyParams;
+use crate::api::rest::codec::query::AllowedParams;
 use crate::model::{ClaimKind, ClaimName, Failure, Rejection, Revision};
 use crate::service::claims::ClaimPut;
 use hyper::StatusCode;

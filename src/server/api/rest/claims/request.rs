@@ -1,13 +1,13 @@
 //! Reads the path, query and body of requests for locks, semaphores and elections.
 
 use crate::api::call::{ALWAYS, Call, NAMESPACE, strip_media_type_parameters};
-use crate::api::problem::Problem;
-use crate::api::rest::fence::validate_claim_name;
-use crate::api::rest::fields::{Fields, QueryOrBodyParams};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
+use crate::api::rest::codec::fence::validate_claim_name;
+use crate::api::rest::codec::fields::{Fields, QueryOrBodyParams};
+use crate::api::rest::codec::query::{AllowedParams, Query, percent_decode, require_positive};
 use crate::api::rest::leases::parse_metadata;
-use crate::api::rest::query::{AllowedParams, Query, percent_decode, require_positive};
 use crate::api::rest::ttl::{parse_lease_id, validate_and_round_ttl};
-use crate::api::status::Code;
 use crate::model::limits::{CLAIM_WAIT_MAX_MS, ELECTION_VALUE_BYTES_MAX, LEASE_NAME_BYTES_MAX};
 use crate::model::{ClaimKind, ClaimName, LeaseId, LeaseLabel};
 use crate::service::claims::{ClaimRequest, Session};

@@ -1,7 +1,7 @@
 //! Tests of JSON transactions: the documented example, each form of compare, and invalid input.
 
 use super::*;
-use crate::api::problem::ProblemContext;
+use crate::api::errors::problem::ProblemContext;
 use crate::model::RangeReply;
 
 const NO_LEASE_TIMES: LeaseTimeLookup<'static> = LeaseTimeLookup { ttl_ms: &|_| None, expires_at: &|_| None };

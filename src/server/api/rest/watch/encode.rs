@@ -3,9 +3,9 @@
 //! Invariant: every line but the last of a revision is marked `partial`. A line has an event id only if the stream can
 //! be resumed after it.
 
-use super::super::dto::{self, ValueDisplay};
+use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
+use crate::api::rest::codec::response::{self, ValueDisplay};
 use crate::model::{Event, EventKind, KeyValue, Revision};
 use crate::service::Change;
 
@@ -135,13 +135,13 @@ fn write_event_fields(
         EventKind::Delete(reason) => {
             json.write_i64("revision", change.events.revision);
             json.write_store_key(&event.kv.key);
-            json.write_string("reason", dto::delete_reason_name(reason));
+            json.write_string("reason", response::delete_reason_name(reason));
         }
     }
-    dto::write_time_and_author(json, &change.events.stamp);
+    response::write_time_and_author(json, &change.events.stamp);
     if let Some(previous) = previous.filter(|_| shape.prev) {
         json.write_field_name("previous");
-        dto::write_entry(json, previous, ValueDisplay::from_keys_only(!shape.values));
+        response::write_entry(json, previous, ValueDisplay::from_keys_only(!shape.values));
     }
 }
 
@@ -164,7 +164,7 @@ fn write_put_fields(json: &mut Writer, kv: &KeyValue, shape: EventOptions) {
     json.write_i64("version", kv.version);
     json.write_i64("create_revision", kv.create_revision);
     json.write_bool("created", kv.version == 1);
-    dto::write_lease_id(json, kv.lease);
+    response::write_lease_id(json, kv.lease);
 }
 
 #[cfg(test)]

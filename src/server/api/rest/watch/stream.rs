@@ -1,13 +1,13 @@
 //! Serves a watch as a stream of lines, with backpressure. The next step is requested only after the previous one has
 //! been handed to the connection.
 
-use super::super::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
 use super::encode::{EventOptions, EventWriter, Format};
+use crate::api::access::credentials::client_ip;
 use crate::api::body::Body;
 use crate::api::call::{Call, Outcome};
-use crate::api::credentials::client_ip;
-use crate::api::problem::Problem;
+use crate::api::errors::problem::Problem;
 use crate::api::relay::ResumeParams;
+use crate::api::rest::codec::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
 use crate::env::Clock;
 use crate::model::{Failure, Rejection};
 use crate::service::{Context, WatchRequest, WatchStep, WatchStream};

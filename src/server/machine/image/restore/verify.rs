@@ -8,7 +8,7 @@ use super::{ImageLoader, RestoredMachines, WRITTEN_TWICE, corrupt_image_error, d
 use crate::machine::image::{NAMESPACE, RECORDS};
 use crate::machine::state::hash;
 use crate::machine::state::index::KeyRecord;
-use crate::machine::state::numbers::logical_bytes;
+use crate::machine::state::scalars::logical_bytes;
 use crate::machine::state::values::ValueCache;
 use crate::machine::writer::{Machine, Options};
 use crate::model::namespace::DEFAULT_ID;

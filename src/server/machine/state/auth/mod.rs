@@ -7,14 +7,14 @@
 
 mod hashes;
 mod image;
-mod keys;
+mod named_tokens;
 mod ranges;
 mod roots;
 
 pub(in crate::machine) use image::PortableAuth;
 
 use super::hash::HashSum;
-use super::numbers::{FEATURE_LEVEL_0_3, Numbers, OWNERS_FEATURE_LEVEL};
+use super::scalars::{FEATURE_LEVEL_0_3, Numbers, OWNERS_FEATURE_LEVEL};
 use crate::model::auth::ON_CALL;
 use crate::model::key::{COMPACT_KEY, union};
 use crate::model::log::AuthCommand;

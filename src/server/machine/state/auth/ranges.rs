@@ -112,7 +112,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(crate::test_settings::short_or_long(100, 600)))]
+        #![proptest_config(ProptestConfig::with_cases(tenure_test_support::settings::short_or_long(100, 600)))]
 
         #[test]
         fn range_is_covered_exactly_if_all_its_keys_are(

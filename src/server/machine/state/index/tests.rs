@@ -2,10 +2,10 @@
 
 use super::node::{INNER_MAX, LEAF_MAX, Node, Summary};
 use super::*;
-use crate::test_settings::short_or_long;
 use bytes::Bytes;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
+use tenure_test_support::settings::short_or_long;
 
 /// Maps each key to its newest revision and whether it is live. Every key also has an older version at revision 1.
 type Model = BTreeMap<u16, (Revision, bool)>;

@@ -1,5 +1,5 @@
 //! Signed tokens (JWT): those from a company's identity provider (`provider`), and the kind that etcd issues with
-//! `--auth-token=jwt` (`own`).
+//! `--auth-token=jwt` (`etcd_style`).
 //!
 //! Invariants: a token is valid only if it is signed by a key for exactly its algorithm, so a public key is never used
 //! as an HMAC secret and unsigned tokens are refused; times must be numbers, and are compared with this member's wall
@@ -7,7 +7,7 @@
 
 mod crypto;
 pub(crate) mod device;
-mod own;
+mod etcd_style;
 mod provider;
 mod rules;
 #[cfg(test)]
@@ -15,7 +15,7 @@ mod tests;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::service_auth_jwt::*;
-pub use own::{OwnTokens, SignMethod};
+pub use etcd_style::{OwnTokens, SignMethod};
 pub use provider::{Provider, ProviderKeys, Settings as ProviderSettings};
 pub use rules::{Rules, RulesError};
 

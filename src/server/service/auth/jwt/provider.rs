@@ -4,7 +4,7 @@
 //! unknown key triggers a fetch and waits for it.
 
 use super::{Bearer, Rules, crypto, reject_token, validate_time_claims};
-use crate::model::reserved::SEPARATOR;
+use crate::model::auth::qualified_names::SEPARATOR;
 use crate::model::{AuthRefusal, Caller, limits};
 use futures_util::future::BoxFuture;
 use jsonwebtoken::errors::ErrorKind;

@@ -1,6 +1,6 @@
 //! Maps the claims of an identity provider's token to roles.
 
-use crate::model::reserved::{SEPARATOR, qualify_name};
+use crate::model::auth::qualified_names::{SEPARATOR, qualify_name};
 use crate::model::{ROOT, limits};
 use serde_json::{Map, Value};
 use std::str::FromStr;

@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::storage::sled::SledFactory;
-use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
+use tenure_test_support::settings::short_or_long;
 
 #[derive(Debug, Clone)]
 enum Step {

@@ -4,7 +4,7 @@ use super::harness::*;
 use crate::storage::mutant::Mutant;
 use crate::storage::simdisk::{Operation, SimDisk, Survivors};
 use crate::storage::wal::Threading;
-use crate::test_settings::short_or_long;
+use tenure_test_support::settings::short_or_long;
 
 const SEGMENT_BYTES: u64 = 2048;
 

@@ -5,10 +5,10 @@ use crate::storage::simdisk::SimDisk;
 use crate::storage::wal::record::{self, Checkpoint, Kind};
 use crate::storage::wal::recover::replay_concatenated_segments;
 use crate::storage::wal::{fuzz_recover, segment};
-use crate::test_settings::short_or_long;
 use bytes::Bytes;
 use proptest::prelude::*;
 use std::path::Path;
+use tenure_test_support::settings::short_or_long;
 
 /// Returns the concatenated segments of a valid log.
 fn valid_log_bytes() -> Vec<u8> {

@@ -2,8 +2,8 @@
 
 use super::harness::*;
 use crate::storage::simdisk::{SimDisk, Survivors};
-use crate::test_settings::short_or_long;
 use proptest::prelude::*;
+use tenure_test_support::settings::short_or_long;
 
 #[derive(Debug, Clone)]
 enum Step {

@@ -1,0 +1,203 @@
+//! `auth`, `login` and `logout`: turning authentication on and off, and storing a login.
+
+use super::tokens::{json_request, resource_path, send_and_print};
+use crate::args::{Global, Login, ResetRoot};
+use crate::client::{Credentials, Error, Method, Request, format_api_duration, oidc};
+use crate::commands::listing::{format_cell, join_cells};
+use crate::exit::CliError;
+use crate::node::rescue;
+use crate::runtime::block_on;
+use crate::session::credentials::{self, read_login, read_new_login};
+use crate::session::logins;
+use crate::session::{Session, print_note};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const AUTH: &str = "/v1/auth";
+const LOGIN: &str = "/v1/auth/login";
+pub(super) const WHOAMI: &str = "/v1/auth/whoami";
+const ROOT: &str = "root";
+const PASSWORD_OPTIONS_HINT: &str = "--password-file FILE, or as NAME:PASSWORD";
+/// Lifetime of the login that `auth enable` creates for root.
+const FIRST_LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
+
+pub(crate) fn reset_root_password(args: &ResetRoot, global: &Global) -> Result<(), CliError> {
+    let password = read_login(ROOT, global.password_file.as_deref(), "--password-file FILE")?.password;
+    block_on(async {
+        let reset = rescue::reset_root(&args.data_dir, &password).await;
+        reset.map_err(|error| {
+            let hint = "--data-dir must be the data directory of a member running on this host, and you must run this \
+                 command as its owner"
+                .to_owned();
+            CliError::io(&args.data_dir.display().to_string(), &error).with_hint(hint)
+        })
+    })?;
+    print_note("changed root's password on all members; earlier tokens are no longer valid");
+    Ok(())
+}
+
+pub(crate) async fn show_status(session: &mut Session) -> Result<(), CliError> {
+    send_and_print_line(session, &Request::new(Method::Get, AUTH), |auth| {
+        let state = if auth["enabled"] == json!(true) { "on" } else { "off" };
+        format!("authentication is {state}")
+    })
+    .await
+}
+
+pub(crate) async fn disable(session: &mut Session) -> Result<(), CliError> {
+    send_and_print_line(session, &json_request(Method::Put, AUTH, &json!({"enabled": false})), |_| {
+        "authentication is off: every request may do everything".to_owned()
+    })
+    .await
+}
+
+/// Turns authentication on. Also sets root's password and logs in, so that the user is not locked out of the next
+/// command.
+pub(crate) fn enable(global: &Global) -> Result<(), CliError> {
+    let mut session = Session::open_with_credentials(global, Credentials::default())?;
+    session.reject_curl("turning authentication on")?;
+    block_on(async {
+        match session.send(&Request::new(Method::Get, AUTH)).await {
+            // With authentication on, an anonymous client cannot read this status.
+            Err(CliError::Client(Error::Refused(problem))) if problem.status == 401 => {
+                return report_already_on(&mut session);
+            }
+            Ok(answer) if answer.json::<Value>()?["enabled"] == true => {
+                return report_already_on(&mut session);
+            }
+            asked => drop(asked?),
+        }
+        let root = match session.send(&Request::new(Method::Get, "/v1/users/root")).await {
+            Ok(answer) => Some(answer.json::<Value>()?),
+            Err(CliError::Client(Error::Refused(problem))) if problem.status == 404 => None,
+            Err(error) => return Err(error),
+        };
+        let comes_by_certificate = root.as_ref().is_some_and(|root| root["has_password"] == json!(false));
+        let password = if comes_by_certificate {
+            None
+        } else {
+            let user = global.user.as_ref().map_or(ROOT, |user| &user.0);
+            let credentials::Login { name, password, .. } =
+                read_new_login(user, global.password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
+            if name != ROOT {
+                return Err(CliError::Usage("the first user must be root, who manages the other users".to_owned()));
+            }
+            Some(password)
+        };
+        let mut roles = root.as_ref().and_then(|root| root["roles"].as_array().cloned()).unwrap_or_default();
+        if !roles.contains(&json!(ROOT)) {
+            roles.push(json!(ROOT));
+        }
+        let mut user = json!({"roles": roles});
+        if let Some(password) = &password {
+            user["password"] = json!(password);
+        }
+        let request = if root.is_some() {
+            json_request(Method::Patch, resource_path("/v1/users", ROOT), &user)
+        } else {
+            user["name"] = json!(ROOT);
+            json_request(Method::Post, "/v1/users", &user)
+        };
+        session.send(&request).await?;
+        session.send(&json_request(Method::Put, AUTH, &json!({"enabled": true}))).await?;
+        session.out.print_line("authentication is on")?;
+        print_note(
+            "requests without a user, token or certificate are now rejected; to undo this, run `tenure auth disable`",
+        );
+        match password {
+            Some(password) => log_in_with_password(&mut session, ROOT, &password, FIRST_LOGIN_TTL).await,
+            None => Ok(()),
+        }
+    })
+}
+
+fn report_already_on(session: &mut Session) -> Result<(), CliError> {
+    print_note("root's password has not changed; `tenure user passwd root` sets a new one");
+    session.out.print_line("authentication is on already")
+}
+
+pub(crate) fn run_login(args: &Login, global: &Global) -> Result<(), CliError> {
+    let mut session = Session::open_with_credentials(global, Credentials::default())?;
+    session.reject_curl_with_secrets()?;
+    if args.oidc {
+        return block_on(log_in_with_oidc(&mut session, global));
+    }
+    let user = args.login.as_ref().or(global.user.as_ref());
+    let Some(user) = user else { return Err(CliError::Usage("specify the user: tenure login NAME".to_owned())) };
+    let credentials::Login { name, password, untrimmed } =
+        read_login(&user.0, global.password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
+    block_on(async {
+        match (log_in_with_password(&mut session, &name, &password, args.lasts).await, untrimmed) {
+            (Err(CliError::Client(Error::Refused(problem))), Some(untrimmed)) if problem.status == 401 => {
+                log_in_with_password(&mut session, &name, &untrimmed, args.lasts).await
+            }
+            (outcome, _) => outcome,
+        }
+    })
+}
+
+/// Logs in through the OIDC device flow. The user confirms a code in a browser, which need not be on this host.
+async fn log_in_with_oidc(session: &mut Session, global: &Global) -> Result<(), CliError> {
+    let ways: Value = session.send(&Request::new(Method::Get, LOGIN)).await?.json()?;
+    let (Some(issuer), Some(client_id)) = (ways["oidc"]["issuer"].as_str(), ways["oidc"]["client_id"].as_str()) else {
+        let hint = "start the members with --oidc-issuer, or log in with a password: tenure login NAME".to_owned();
+        return Err(CliError::other("this cluster has no identity provider".to_owned()).with_hint(hint));
+    };
+    let provider = oidc::Provider::discover(issuer, client_id).await?;
+    let device = provider.start_device_flow().await?;
+    match &device.verification_uri_complete {
+        Some(uri) => print_note(&format!("open {uri} and confirm the code {}", device.user_code)),
+        None => print_note(&format!("open {} and enter the code {}", device.verification_uri, device.user_code)),
+    }
+    let oidc::Tokens { id_token: token, refresh_token } = provider.wait_for_confirmation(&device).await?;
+    // Store the token only if the cluster accepts it.
+    let mut known = Session::open_with_credentials(global, Credentials::from_token(&token)?)?;
+    let found: Value = known.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
+    let login =
+        logins::Login::Issued { token, refresh_token, issuer: issuer.to_owned(), client_id: client_id.to_owned() };
+    logins::store_or_remove(session.login_scope(), Some(&login))?;
+    match found["user"].as_str() {
+        Some(user) => print_note(&format!("logged in as {user}, with the roles {}", join_cells(&found["roles"]))),
+        None => print_note("logged in; authentication is off, so every request is allowed"),
+    }
+    Ok(())
+}
+
+async fn log_in_with_password(
+    session: &mut Session,
+    name: &str,
+    password: &str,
+    lasts: Duration,
+) -> Result<(), CliError> {
+    let body = json!({"user": name, "password": password, "ttl": format_api_duration(lasts)});
+    let answer: Value = session.send(&json_request(Method::Post, LOGIN, &body)).await?.json()?;
+    let login = answer["token"].as_str().map(|token| logins::Login::Token(token.to_owned()));
+    logins::store_or_remove(session.login_scope(), login.as_ref())?;
+    print_note(&format!(
+        "logged in as {name} until {}; to log out, run `tenure logout`",
+        format_cell(&answer["expires_at"])
+    ));
+    Ok(())
+}
+
+pub(crate) async fn logout(session: &mut Session) -> Result<(), CliError> {
+    let request = Request::new(Method::Post, "/v1/auth/logout");
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    match session.send(&request).await {
+        // The token was already invalid.
+        Err(CliError::Client(Error::Refused(problem))) if problem.status == 401 => {}
+        sent => drop(sent?),
+    }
+    logins::store_or_remove(session.login_scope(), None)?;
+    session.out.print_line("logged out")
+}
+
+async fn send_and_print_line(
+    session: &mut Session,
+    request: &Request,
+    say: impl FnOnce(&Value) -> String,
+) -> Result<(), CliError> {
+    send_and_print(session, request, |found| vec![say(found)]).await.map(drop)
+}

@@ -1,0 +1,89 @@
+//! `role`: what each role allows.
+//!
+//! Invariant: a command that takes rights away says on standard error how to put them back.
+
+use super::rules::{describe_rights, describe_rule, options_to_rules, rule_to_option, split_rules_by_action};
+use super::tokens::{ROLES, USERS, fetch_or_null, send_and_print, send_and_report};
+use crate::args::{RoleCommand, RoleSet};
+use crate::client::{Method, Request, quote};
+use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
+use crate::exit::CliError;
+use crate::session::{Session, print_note};
+use serde_json::{Value, json};
+
+fn role_request(method: Method, name: &str) -> Request {
+    Request::for_named_resource(method, ROLES, name, "")
+}
+
+pub(crate) async fn run_role_command(session: &mut Session, command: &RoleCommand) -> Result<(), CliError> {
+    match command {
+        RoleCommand::List => {
+            let row = |role: &Value| {
+                vec![
+                    format_cell(&role["name"]),
+                    array_items(&role["rules"]).iter().map(describe_rule).collect::<Vec<_>>().join("; "),
+                ]
+            };
+            fetch_and_print_list(session, ROLES, "roles", &["NAME", "ALLOWS"], row).await
+        }
+        RoleCommand::Show(role) => show_role(session, &role.name).await,
+        RoleCommand::Set(set) => change_rules(session, set, Method::Put, "rules").await,
+        RoleCommand::Grant(set) => change_rules(session, set, Method::Patch, "grant").await,
+        RoleCommand::Revoke(set) => change_rules(session, set, Method::Patch, "revoke").await,
+        RoleCommand::Rename { name, new_name } => {
+            let request = role_request(Method::Patch, name).with_json_body(&json!({"name": new_name}));
+            send_and_report(session, &request, &format!("role {name} is now called {new_name}")).await?;
+            if fetch_or_null(session, &Request::new(Method::Get, "/v1/auth/login")).await["oidc"].is_object() {
+                print_note(&format!("if a rule in oidc-roles assigns the role {name}, change it there too"));
+            }
+            Ok(())
+        }
+        RoleCommand::Remove(role) => {
+            send_and_report(session, &role_request(Method::Delete, &role.name), &format!("role {} is gone", role.name))
+                .await
+        }
+    }
+}
+
+async fn show_role(session: &mut Session, name: &str) -> Result<(), CliError> {
+    let found = fetch_or_null(session, &Request::new(Method::Get, USERS)).await;
+    let holders = array_items(&found["users"]).iter().filter(|user| array_items(&user["roles"]).contains(&json!(name)));
+    let holders: Value = holders.map(|user| user["name"].clone()).collect();
+    let title =
+        if found.is_null() { name.to_owned() } else { format!("{name}, with the users {}", join_cells(&holders)) };
+    send_and_print(session, &role_request(Method::Get, name), |role| {
+        [vec![title], describe_rights(&role["rules"])].concat()
+    })
+    .await
+    .map(drop)
+}
+
+/// Sends the rules as `field`, and shows which rights were added and removed.
+async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, field: &str) -> Result<(), CliError> {
+    let (name, rules) = (&set.name, options_to_rules(set));
+    if rules.is_empty() && method == Method::Patch {
+        return Err(CliError::Usage(format!(
+            "specify the permission to {field}, such as --read app/ or --take-lock deploy"
+        )));
+    }
+    let before = fetch_or_null(session, &role_request(Method::Get, name)).await;
+    let request = role_request(method, name).with_json_body(&json!({field: rules}));
+    let after = send_and_print(session, &request, |_| vec![format!("role {name} is as said")]).await?;
+    // A new role has no difference to show.
+    let Some(after) = after.filter(|_| before["builtin"] == false) else { return Ok(()) };
+    let (before, after) = (split_rules_by_action(&before["rules"]), split_rules_by_action(&after["rules"]));
+    let removed: Vec<&Value> = before.iter().filter(|rule| !after.contains(rule)).collect();
+    after
+        .iter()
+        .filter(|rule| !before.contains(rule))
+        .for_each(|rule| print_note(&format!("added: {}", describe_rule(rule))));
+    removed.iter().for_each(|rule| print_note(&format!("removed: {}", describe_rule(rule))));
+    if !removed.is_empty() {
+        let options: Vec<String> = removed.into_iter().map(rule_to_option).collect();
+        print_note(&format!("to undo this: tenure role grant {} {}", quote(name.as_bytes()), options.join(" ")));
+    }
+    if after.is_empty() && method == Method::Put {
+        print_note("to look at a role without changing it, use `tenure role show`");
+    }
+    Ok(())
+}

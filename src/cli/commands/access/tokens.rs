@@ -1,0 +1,122 @@
+//! `token`, and the requests that it shares with `user`, `role` and `namespace`.
+
+use crate::args::{TokenAdd, TokenCommand};
+use crate::client::{Method, Request, encode_component, format_api_duration};
+use crate::commands::listing::{fetch_and_print_list, format_cell};
+use crate::exit::CliError;
+use crate::output::Mode;
+use crate::session::{Session, print_note};
+use serde_json::{Value, json};
+
+pub(super) const USERS: &str = "/v1/users";
+pub(super) const ROLES: &str = "/v1/roles";
+const TOKENS: &str = "/v1/tokens";
+
+pub(in crate::commands) fn resource_path(root: &str, name: &str) -> String {
+    format!("{root}/{}", encode_component(name.as_bytes()))
+}
+
+pub(in crate::commands) fn json_request(method: Method, path: impl Into<String>, body: &Value) -> Request {
+    Request::new(method, path).with_json_body(body)
+}
+
+pub(crate) async fn run_token_command(session: &mut Session, command: &TokenCommand) -> Result<(), CliError> {
+    match command {
+        TokenCommand::List => {
+            let names = ["id", "name", "user", "created_at", "expires_at", "last_used_at"];
+            let row = |token: &Value| names.map(|name| format_cell(&token[name])).to_vec();
+            fetch_and_print_list(
+                session,
+                TOKENS,
+                "tokens",
+                &["ID", "NAME", "USER", "CREATED", "ENDS", "LAST USED"],
+                row,
+            )
+            .await
+        }
+        TokenCommand::Add(add) => add_token(session, add).await,
+        TokenCommand::Revoke(revoke) => {
+            let request = Request::new(Method::Delete, resource_path(TOKENS, &revoke.id));
+            send_and_report(session, &request, &format!("token {} has ended", revoke.id)).await
+        }
+    }
+}
+
+async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let mut token = json!({"name": add.name});
+    match &add.holder {
+        Some(user) => token["user"] = json!(user),
+        None if add.roles.is_empty() => {
+            return Err(CliError::Usage("specify who the token is for: --as USER or --role NAME".to_owned()));
+        }
+        None => token["roles"] = json!(add.roles),
+    }
+    if let Some(lasts) = add.lasts {
+        token["ttl"] = json!(format_api_duration(lasts));
+    }
+    let request = json_request(Method::Post, TOKENS, &token);
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    warn_about_operator_role(session, &add.roles).await;
+    if mode != Mode::Human {
+        return session.out.print_raw_json(&answer.body);
+    }
+    let made: Value = answer.json()?;
+    session.out.print_line(format_cell(&made["token"]))?;
+    print_note(&format!(
+        "save this token now: it is not shown again; to revoke it, run `tenure token revoke {}`",
+        format_cell(&made["id"])
+    ));
+    Ok(())
+}
+
+/// Sends a change and prints `said`, or the response in the JSON modes.
+pub(in crate::commands) async fn send_and_report(
+    session: &mut Session,
+    request: &Request,
+    said: &str,
+) -> Result<(), CliError> {
+    send_and_print(session, request, |_| vec![said.to_owned()]).await.map(drop)
+}
+
+/// Sends a request and prints the response; in human mode, as the lines that `describe` returns. Returns `None` with
+/// `--curl`.
+pub(in crate::commands) async fn send_and_print(
+    session: &mut Session,
+    request: &Request,
+    describe: impl FnOnce(&Value) -> Vec<String>,
+) -> Result<Option<Value>, CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let Some(answer) = session.send_or_print_curl(request).await? else { return Ok(None) };
+    let found = answer.json()?;
+    if mode == Mode::Human {
+        describe(&found).iter().try_for_each(|line| session.out.print_line(line))?;
+    } else {
+        session.out.print_raw_json(&answer.body)?;
+    }
+    session.out.flush()?;
+    Ok(Some(found))
+}
+
+/// Fetches something that only adds to a command's report. Returns null if that fails, and after `--curl`.
+pub(in crate::commands) async fn fetch_or_null(session: &Session, request: &Request) -> Value {
+    if session.is_curl_mode() {
+        return Value::Null;
+    }
+    session.client.send(request).await.and_then(|answer| answer.json()).unwrap_or_default()
+}
+
+pub(super) async fn warn_about_operator_role(session: &Session, roles: &[String]) {
+    // A namespace's operator cannot change members, and a store may have its own role of that name.
+    let is_granted =
+        roles.iter().any(|role| role == "operator") && session.client.namespace().is_none_or(|name| name == "default");
+    if is_granted
+        && fetch_or_null(session, &Request::for_named_resource(Method::Get, ROLES, "operator", "")).await["builtin"]
+            != false
+    {
+        print_note(
+            "warning: the role operator is as powerful as root: its users can add their own member, and use it to \
+             read all data or reset root's password. The role on-call cannot do that",
+        );
+    }
+}

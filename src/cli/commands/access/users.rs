@@ -1,0 +1,173 @@
+//! `user` and `passwd`: accounts, their roles and their passwords.
+//!
+//! Invariants: a command that takes roles away says on standard error how to put them back; no output shows a password.
+
+use super::auth::WHOAMI;
+use super::rules::describe_rights;
+use super::tokens::{USERS, fetch_or_null, json_request, send_and_print, send_and_report, warn_about_operator_role};
+use crate::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
+use crate::client::{Kind, Method, Request, quote};
+use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
+use crate::exit::CliError;
+use crate::session::credentials::{Login, ask_current_password, read_new_login};
+use crate::session::{Session, print_note};
+use serde_json::{Value, json};
+
+const PASSWORD_OPTIONS_HINT: &str = "--new-password-file FILE, or as NAME:PASSWORD";
+
+pub(super) fn user_request(method: Method, name: &str) -> Request {
+    Request::for_named_resource(method, USERS, name, "")
+}
+
+pub(crate) async fn run_user_command(session: &mut Session, command: &UserCommand) -> Result<(), CliError> {
+    match command {
+        UserCommand::List => {
+            fetch_and_print_list(session, USERS, "users", &["NAME", "ROLES", "PASSWORD", "LAST LOG-IN"], |user| {
+                describe_user(user).to_vec()
+            })
+            .await
+        }
+        UserCommand::Show(user) => {
+            let describe = |user: &Value| {
+                let [name, roles, password, login] = describe_user(user);
+                let head = vec![
+                    format!("{name}, with the roles {roles}"),
+                    format!("password: {password}; last log-in: {login}"),
+                ];
+                let holdings = [describe_tokens(&user["holdings"]), describe_leases(&user["holdings"])].concat();
+                [head, describe_rights(&user["rules"]), holdings.iter().map(|held| format!("has {held}")).collect()]
+                    .concat()
+            };
+            send_and_print(session, &user_request(Method::Get, &user.name).flag("details", true), describe)
+                .await
+                .map(drop)
+        }
+        UserCommand::Add(add) => add_user(session, add).await,
+        UserCommand::Passwd(passwd) => {
+            session.reject_curl_with_secrets()?;
+            let Login { name, password, .. } =
+                read_new_login(&passwd.login.0, passwd.new_password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
+            let request = user_request(Method::Patch, &name).with_json_body(&json!({"password": password}));
+            send_and_report(session, &request, &describe_new_password(&name)).await?;
+            warn_if_empty_password(&name, &password);
+            Ok(())
+        }
+        UserCommand::Roles(user) => replace_roles(session, user).await,
+        UserCommand::Remove(user) => remove_user(session, user).await,
+    }
+}
+
+fn describe_user(user: &Value) -> [String; 4] {
+    let password = if user["has_password"] == true { "yes" } else { "no" };
+    [format_cell(&user["name"]), join_cells(&user["roles"]), password.to_owned(), format_cell(&user["last_login_at"])]
+}
+
+fn describe_tokens(holdings: &Value) -> Vec<String> {
+    array_items(&holdings["tokens"])
+        .iter()
+        .map(|token| format!("token {} ({})", format_cell(&token["name"]), format_cell(&token["id"])))
+        .collect()
+}
+
+fn describe_leases(holdings: &Value) -> Vec<String> {
+    let leases = array_items(&holdings["leases"]).iter().map(|id| format!("lease {}", format_cell(id)));
+    let claims = array_items(&holdings["claims"])
+        .iter()
+        .map(|claim| format!("a claim on the {} {}", format_cell(&claim["kind"]), format_cell(&claim["name"])));
+    let more = holdings["more"].as_u64().filter(|more| *more > 0).map(|more| format!("{more} more leases and claims"));
+    leases.chain(claims).chain(more).collect()
+}
+
+fn describe_new_password(name: &str) -> String {
+    format!("user {name} has the new password; tokens from before have ended")
+}
+
+fn warn_if_empty_password(name: &str, password: &str) {
+    if password.is_empty() {
+        print_note(&format!("warning: the password was empty, so {name} has no password and cannot log in with one"));
+    }
+}
+
+async fn add_user(session: &mut Session, add: &UserAdd) -> Result<(), CliError> {
+    session.reject_curl_with_secrets()?;
+    let mut user = json!({"name": add.login.0, "roles": add.roles});
+    if !add.no_password {
+        let Login { name, password, .. } =
+            read_new_login(&add.login.0, add.new_password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
+        (user["name"], user["password"]) = (json!(name), json!(password));
+    }
+    let name = format_cell(&user["name"]);
+    send_and_report(session, &json_request(Method::Post, USERS, &user), &format!("user {name} is there")).await?;
+    user["password"].as_str().into_iter().for_each(|password| warn_if_empty_password(&name, password));
+    warn_about_operator_role(session, &add.roles).await;
+    Ok(())
+}
+
+async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRoles) -> Result<(), CliError> {
+    let before: Vec<String> = array_items(&fetch_or_null(session, &user_request(Method::Get, name)).await["roles"])
+        .iter()
+        .map(format_cell)
+        .collect();
+    let request = user_request(Method::Patch, name).with_json_body(&json!({"roles": roles}));
+    send_and_report(session, &request, &format!("user {name} has the roles {}", join_cells(&json!(roles)))).await?;
+    let removed: Vec<&String> = before.iter().filter(|role| !roles.contains(role)).collect();
+    if !removed.is_empty() {
+        print_note(&format!("removed the roles {}", join_cells(&json!(removed))));
+        let words: Vec<String> =
+            [name].into_iter().chain(roles).chain(removed).map(|word| quote(word.as_bytes())).collect();
+        print_note(&format!("to undo this: tenure user roles {}", words.join(" ")));
+    }
+    if roles.is_empty() {
+        print_note("to look at a user without changing anything, use `tenure user show`");
+    }
+    warn_about_operator_role(session, roles).await;
+    Ok(())
+}
+
+async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemove) -> Result<(), CliError> {
+    let request = user_request(Method::Delete, name).flag("all", *all);
+    let answer = send_and_print(session, &request, |_| vec![format!("user {name} is gone")]).await?.unwrap_or_default();
+    describe_tokens(&answer["holdings"]).iter().for_each(|token| print_note(&format!("ended: {token}")));
+    let leases = describe_leases(&answer["holdings"]);
+    leases.iter().for_each(|lease| print_note(&format!("{}: {lease}", if *all { "ended" } else { "left behind" })));
+    if !all && !leases.is_empty() {
+        print_note(&format!(
+            "they remain until they expire; to revoke them now: tenure user rm --all {}",
+            quote(name.as_bytes())
+        ));
+    }
+    Ok(())
+}
+
+pub(crate) async fn change_own_password(session: &mut Session, args: &Passwd) -> Result<(), CliError> {
+    session.reject_curl_with_secrets()?;
+    let me: Value = session.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
+    let Some(name) = me["user"].as_str() else {
+        return Err(CliError::Usage("authentication is off: name the user with `tenure user passwd NAME`".to_owned()));
+    };
+    let on_account = |method| user_request(method, name).with_optional_param("ns", me["user_namespace"].as_str());
+    let account = session.client.send(&on_account(Method::Get)).await.and_then(|answer| answer.json::<Value>());
+    match account {
+        Ok(account) if account["has_password"] == true && !name.contains(':') => {}
+        Err(error) if error.kind() != Kind::NotFound => return Err(error.into()),
+        _ => {
+            return Err(CliError::other(format!(
+                "{name} does not log in with a password in this cluster: contact root or your identity provider"
+            )));
+        }
+    }
+    let mut body = json!({});
+    if me["via"] != "password" {
+        body["current_password"] = json!(ask_current_password(name)?);
+    }
+    let Login { password, .. } = read_new_login(name, args.new_password_file.as_deref(), "--new-password-file FILE")?;
+    if password.is_empty() {
+        return Err(CliError::Usage("the new password is empty: nothing was changed".to_owned()));
+    }
+    body["password"] = json!(password);
+    send_and_report(session, &on_account(Method::Patch).with_json_body(&body), &describe_new_password(name)).await?;
+    if me["via"] == "token" {
+        print_note(&format!("log in again: tenure login {}", quote(name.as_bytes())));
+    }
+    Ok(())
+}

@@ -1,0 +1,7 @@
+//! The commands that take backups and get data back.
+
+pub(crate) mod recover;
+pub(crate) mod restore;
+mod restore_groups;
+mod restore_keys;
+pub(crate) mod snapshot;

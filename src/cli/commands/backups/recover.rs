@@ -1,0 +1,108 @@
+//! `recover`: creates a new cluster, offline, from a surviving member of one that lost its quorum. With `--group`,
+//! it saves the survivor's replica of a lost group instead.
+
+use super::restore::TempDirGuard;
+use super::snapshot::print_restore_outcome;
+use crate::args::Recover;
+use crate::client::quote;
+use crate::commands::transfer::export::AtomicFile;
+use crate::exit::{CliError, OTHER};
+use crate::node::recover::{recover_group, recover_member};
+use crate::node::restore::{Outcome, Plan, RestoreError, Source};
+use crate::output::{Mode, Printer};
+use crate::session::print_note;
+use serde_json::json;
+
+const COMPARE_SURVIVORS: &str = "if several members survived, compare them before you continue: the one with the highest \
+                                 term, then the highest log entry, has the most data";
+
+pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+    let mode = mode.require_one_of(Mode::BASIC)?;
+    if let Some(group) = args.group {
+        return save_group(args, group, mode, out);
+    }
+    let mut plan = Plan::new(&args.name);
+    plan.keep_leases = args.keep_leases;
+    let outcome = recover_member(&args.data_dir, &args.into, &plan).map_err(explain_failure)?;
+    let (Outcome { source, revision, keys, .. }, into) = (&outcome, args.into.to_string_lossy());
+    let text = format!(
+        "recovered {keys} keys into {into}: revision {revision} (found up to revision {}, log entry {} of term {})",
+        source.moment.revision, source.last.index, source.last.term
+    );
+    let fields = json!({
+        "into": into,
+        "former_cluster_id": format!("{:016x}", source.cluster_id),
+        "keys": keys,
+        "revision": revision,
+        "found_revision": source.moment.revision,
+        "last_index": source.last.index,
+        "last_term": source.last.term,
+    });
+    print_restore_outcome(&outcome, text, fields, mode, out)?;
+    warn_if_stopped_early(source);
+    let leases = if args.keep_leases { "" } else { "leases, " };
+    print_note(&format!(
+        "writes that reached only the lost members are gone; {leases}locks and idempotency keys were dropped"
+    ));
+    print_note(COMPARE_SURVIVORS);
+    print_note(
+        "never start the old cluster's members on their old data again: delete that data once the new cluster is \
+         serving",
+    );
+    print_note(&format!(
+        "next: tenure serve --name {} --data-dir {}; then add other members with --join",
+        quote(args.name.as_bytes()),
+        quote(args.into.as_os_str().as_encoded_bytes())
+    ));
+    out.flush()
+}
+
+fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+    let shown = args.into.to_string_lossy();
+    if args.into.exists() {
+        let hint = Some("name a file that does not exist yet".to_owned());
+        return Err(CliError::Failed { message: format!("{shown} already exists"), hint, code: OTHER });
+    }
+    let (mut target, scratch) = (AtomicFile::create(&args.into)?, TempDirGuard::new("recover"));
+    let (file, source, names) = recover_group(&args.data_dir, group, scratch.path()).map_err(explain_failure)?;
+    target.copy_from(&file)?;
+    target.commit()?;
+    warn_if_stopped_early(&source);
+    let (index, term) = (source.last.index, source.last.term);
+    if mode != Mode::Human {
+        out.print_json(&json!({ "into": shown, "namespaces": names, "last_index": index, "last_term": term }))?;
+        return out.flush();
+    }
+    let names = names.join(", ");
+    out.print_line(format!("saved group {group} to {shown}: {names} (up to log entry {index} of term {term})"))?;
+    out.flush()?;
+    print_note(COMPARE_SURVIVORS);
+    print_note(&format!(
+        "next: tenure snapshot restore {} --lost-group {group} --confirm tenure; in a new cluster, create each \
+         namespace and restore it with --ns instead",
+        quote(args.into.as_os_str().as_encoded_bytes())
+    ));
+    Ok(())
+}
+
+fn explain_failure(error: RestoreError) -> CliError {
+    let hint = match error {
+        RestoreError::NotEmpty { .. } => "name a directory that does not exist yet",
+        RestoreError::BadSnapshot(_) => {
+            "try the directory of another member, or a backup with `tenure snapshot restore`"
+        }
+        RestoreError::Identity(_) | RestoreError::Io(_) => {
+            "--data-dir must be the data directory of a member, and that member must be stopped"
+        }
+    };
+    CliError::Failed { message: error.to_string(), hint: Some(hint.to_owned()), code: OTHER }
+}
+
+fn warn_if_stopped_early(source: &Source) {
+    if let Some(index) = source.stopped_at {
+        print_note(&format!(
+            "warning: log entry {index} restored a backup that never reached this member, so this is the state before \
+             that restore. Prefer another member, or that backup"
+        ));
+    }
+}

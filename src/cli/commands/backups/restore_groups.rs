@@ -1,0 +1,139 @@
+//! Restores a snapshot file into a running cluster with several Raft groups: all of it, or one lost group's namespaces.
+//!
+//! Invariants: each namespace is replaced in one step; group 0 comes last, because restoring it replaces the cluster's
+//! users and may end this command's login; the confirmation and authentication are checked before the first step. This
+//! module must not know the format of the file.
+
+use super::restore::TempDirGuard;
+use super::snapshot::{build_restore_request, restore_error_to_cli, upload_backup};
+use crate::args::RestoreTarget;
+use crate::client::{Method, Request};
+use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::listing::array_items;
+use crate::exit::{CliError, NOT_FOUND, OTHER, UNAVAILABLE};
+use crate::node::restore_parts::SnapshotSplitter;
+use crate::output::Mode;
+use crate::session::{Session, print_note};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+fn get(path: &str) -> Request {
+    Request::new(Method::Get, path)
+}
+
+fn index_groups_by_namespace(listed: &Value) -> BTreeMap<String, u64> {
+    let placement = |namespace: &Value| Some((namespace["name"].as_str()?.to_owned(), namespace["group"].as_u64()?));
+    array_items(&listed["namespaces"]).iter().filter_map(placement).collect()
+}
+
+/// Restores the namespaces that are not in group 0, and returns the file for group 0. If the cluster has none, or will
+/// refuse the restore anyway, it returns the file as it is.
+pub(super) async fn restore_other_groups(
+    session: &mut Session,
+    file: &Path,
+    target: &RestoreTarget,
+    scratch: &TempDirGuard,
+) -> Result<PathBuf, CliError> {
+    if target.lost_namespace.is_some() || session.client.namespace().is_some_and(|name| name != "default") {
+        return Ok(file.to_owned());
+    }
+    let groups = fetch_or_null(session, &get("/v1/groups")).await;
+    let groups = array_items(&groups["groups"]);
+    if !groups.iter().any(|group| group["id"] != 0 && group["namespaces"] != 0) || !is_confirmed(session, target).await
+    {
+        return Ok(file.to_owned());
+    }
+    if let Some(down) = groups.iter().find(|group| group["namespaces"] != 0 && group["leader"].is_null()) {
+        let message = format!("group {} has no leader, so nothing was restored", down["id"]);
+        return Err(CliError::new(UNAVAILABLE, message)
+            .with_hint("bring it back first, or restore it with --lost-group".to_owned()));
+    }
+    let mut backup = SnapshotSplitter::open(file, scratch.path()).map_err(restore_error_to_cli)?;
+    let may_open = target.without_auth || backup.is_auth_enabled();
+    if !backup.is_whole_cluster() || !(may_open || fetch_or_null(session, &get("/v1/auth")).await["enabled"] == false) {
+        return Ok(file.to_owned());
+    }
+    let running = index_groups_by_namespace(&session.send(&get("/v1/namespaces")).await?.json()?);
+    let missing = backup.list_missing_namespaces();
+    if let Some(name) = missing.iter().find(|name| running.get(*name) == Some(&0)) {
+        let message = format!("the backup lacks the data of the namespace {name}, so nothing was restored");
+        return Err(CliError::new(OTHER, message)
+            .with_hint("delete that namespace, or move it out of group 0 to keep it as it is".to_owned()));
+    }
+    for (name, group) in running.iter().filter(|(_, group)| **group != 0) {
+        let Some(part) = backup.write_namespace(name, *group).map_err(restore_error_to_cli)? else { continue };
+        // A restore of the whole cluster does not ask about each namespace's authentication either.
+        let request = build_restore_request(Some(name), true, target.keep_leases).with("ns", name);
+        upload_backup(session, &request, &part).await.inspect_err(|_| {
+            print_note(&format!("the restore stopped at the namespace {name}: run this command again to finish it"));
+        })?;
+        print_note(&format!("restored the namespace {name} in group {group}"));
+    }
+    warn_about_missing_namespaces(&missing);
+    backup.write_rest().map_err(restore_error_to_cli)
+}
+
+async fn is_confirmed(session: &Session, target: &RestoreTarget) -> bool {
+    let cluster = fetch_or_null(session, &get("/v1/cluster")).await;
+    target.confirm.as_deref().is_some_and(|confirmed| cluster["name"] == confirmed || cluster["id"] == confirmed)
+}
+
+pub(super) fn warn_about_missing_namespaces(names: &[String]) {
+    if !names.is_empty() {
+        print_note(&format!(
+            "warning: the data of these namespaces is missing, and not restored: {}. Restore each with --ns from another \
+             backup, or from a member of its group with `tenure recover --group`",
+            names.join(", ")
+        ));
+    }
+}
+
+/// Restores the namespaces of a lost group into group 0.
+pub(super) async fn restore_lost_group(
+    session: &mut Session,
+    file: &Path,
+    group: u64,
+    target: &RestoreTarget,
+) -> Result<(), CliError> {
+    session.reject_curl("restoring a lost group")?;
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let mut lost = index_groups_by_namespace(&session.send(&get("/v1/namespaces")).await?.json()?);
+    lost.retain(|_, placed| *placed == group);
+    if lost.is_empty() {
+        let message = format!("group {group} has no namespaces");
+        return Err(
+            CliError::new(NOT_FOUND, message).with_hint("`tenure ns ls` shows the group of each namespace".to_owned())
+        );
+    }
+    let scratch = TempDirGuard::new("parts");
+    let mut backup = SnapshotSplitter::open(file, scratch.path()).map_err(restore_error_to_cli)?;
+    let (mut restored, mut missing) = (Vec::new(), Vec::new());
+    for name in lost.into_keys() {
+        let Some(part) = backup.write_namespace(&name, group).map_err(restore_error_to_cli)? else {
+            missing.push(name);
+            continue;
+        };
+        let request = build_restore_request(target.confirm.as_deref(), false, target.keep_leases);
+        let request = request.with("lost_namespace", &name);
+        let answer: Value = upload_backup(session, &request, &part).await?.json()?;
+        if mode == Mode::Human {
+            let (time, revision) = (answer["backup_time"].as_str().unwrap_or_default(), &answer["revision"]);
+            session.out.print_line(format!("restored {name} into group 0: as of {time}, revision {revision}"))?;
+            session.out.flush()?;
+        }
+        restored.push(json!({ "name": name, "revision": answer["revision"], "backup_time": answer["backup_time"] }));
+    }
+    if !missing.is_empty() {
+        let message = format!("the backup lacks these namespaces of group {group}: {}", missing.join(", "));
+        return Err(CliError::new(OTHER, message)
+            .with_hint("restore each from another backup with --lost-namespace, or delete it".to_owned()));
+    }
+    if mode != Mode::Human {
+        return session.out.print_json(&json!({ "namespaces": restored }));
+    }
+    print_note(&format!(
+        "next: `tenure group add` a new group, `tenure ns move` these namespaces there, and `tenure group remove {group}`"
+    ));
+    Ok(())
+}

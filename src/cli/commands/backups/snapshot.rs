@@ -1,0 +1,303 @@
+//! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
+
+use super::restore::TempDirGuard;
+use super::restore_groups::{restore_lost_group, restore_other_groups, warn_about_missing_namespaces};
+use crate::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
+use crate::client::{Answer, Body, Method, Request};
+use crate::commands::transfer::export::{AtomicFile, open_upload};
+use crate::env::format_timestamp;
+use crate::exit::CliError;
+use crate::node::config::parse;
+use crate::node::restore::{LeftOut, Outcome, Plan, RestoreError, inspect as inspect_file, restore_file};
+use crate::output::progress::Progress;
+use crate::output::{Mode, Printer};
+use crate::session::{Session, print_note};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use std::path::Path;
+
+const DIGEST_BYTES: usize = 32;
+
+pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let mut request =
+        Request::new(Method::Get, "/v1/snapshot").flag("skip_other_groups", args.skip_other_groups).streaming();
+    request.save_as = Some(args.file.clone());
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let shown = args.file.display().to_string();
+    if !args.force && args.file.exists() {
+        return Err(CliError::Failed {
+            message: format!("{shown} already exists"),
+            hint: Some("add --force to replace it once the new backup is complete".to_owned()),
+            code: crate::exit::OTHER,
+        });
+    }
+    let mut stream = session.open_stream(&request).await?;
+    let revision: Option<i64> = stream.header("tenure-revision").and_then(|text| text.parse().ok());
+    let mut target = AtomicFile::create(&args.file)?;
+    let mut progress = Progress::for_bytes("saving", stream.content_length());
+    let mut trailer = DigestVerifier::default();
+    while let Some(chunk) = stream.next_chunk().await? {
+        trailer.update(&chunk);
+        target.write_bytes(&chunk)?;
+        progress.advance(chunk.len());
+    }
+    let digest =
+        trailer.verify().map_err(|why| CliError::other(format!("the backup is damaged: {why}; nothing was saved")))?;
+    let bytes = progress.amount_done();
+    drop(progress);
+    target.commit()?;
+    if mode != Mode::Human {
+        return session
+            .out
+            .print_json(&json!({ "file": shown, "bytes": bytes, "revision": revision, "sha256": digest }));
+    }
+    let at = revision.map(|revision| format!(", revision {revision}")).unwrap_or_default();
+    session.out.print_line(format!("saved {shown}: {bytes} bytes{at}, sha256 {digest}"))
+}
+
+/// Checks that a stream ends with the SHA-256 of everything before it.
+#[derive(Debug, Default)]
+struct DigestVerifier {
+    hasher: Sha256,
+    /// The last bytes seen; they may turn out to be the digest.
+    tail: Vec<u8>,
+}
+
+impl DigestVerifier {
+    fn update(&mut self, chunk: &[u8]) {
+        self.tail.extend_from_slice(chunk);
+        let body = self.tail.len().saturating_sub(DIGEST_BYTES);
+        self.hasher.update(&self.tail[..body]);
+        self.tail.drain(..body);
+    }
+
+    fn verify(self) -> Result<String, &'static str> {
+        if self.tail.len() < DIGEST_BYTES {
+            return Err("it is shorter than its own checksum");
+        }
+        let computed = self.hasher.finalize();
+        if computed[..] != self.tail[..] {
+            return Err("its SHA-256 does not match its content");
+        }
+        Ok(computed.iter().map(|byte| format!("{byte:02x}")).collect())
+    }
+}
+
+pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+    let mode = mode.require_one_of(Mode::BASIC)?;
+    let report = inspect_file(&args.file).map_err(restore_error_to_cli)?;
+    if mode != Mode::Human {
+        out.print_json(&json!({
+            "revision": report.revision,
+            "compacted_revision": report.compacted_revision,
+            "cluster_id": format!("{:x}", report.cluster_id),
+            "applied_index": report.applied_index,
+            "applied_term": report.applied_term,
+            "keys": report.keys,
+            "bytes": report.bytes,
+            "sha256": report.sha256,
+        }))?;
+        return out.flush();
+    }
+    for (name, value) in [
+        ("revision", report.revision.to_string()),
+        ("compacted", report.compacted_revision.to_string()),
+        ("cluster", format!("{:x}", report.cluster_id)),
+        ("applied", format!("index {} of term {}", report.applied_index, report.applied_term)),
+        ("keys", report.keys.to_string()),
+        ("bytes", report.bytes.to_string()),
+        ("sha256", report.sha256),
+    ] {
+        out.print_line(format!("{name:<10} {value}"))?;
+    }
+    out.flush()
+}
+
+/// The answer to a restore. Members of 0.2.0 send only the revision.
+#[derive(Default, serde::Deserialize)]
+#[serde(default)]
+struct Replaced {
+    revision: i64,
+    backup_time: Option<String>,
+    left_out: LeftOut,
+    missing_members: Vec<String>,
+}
+
+/// Replaces the data of a running cluster. `shown` is the backup as the user named it.
+pub(crate) async fn restore_running_cluster(
+    session: &mut Session,
+    file: &Path,
+    shown: &str,
+    target: &RestoreTarget,
+) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    if let Some(group) = target.lost_group {
+        return restore_lost_group(session, file, group, target).await;
+    }
+    let request = build_restore_request(target.confirm.as_deref(), target.without_auth, target.keep_leases)
+        .with_optional_param("lost_namespace", target.lost_namespace.as_ref());
+    if session.print_if_curl(&request.clone().body(Body::File(file.to_owned())))? {
+        return Ok(());
+    }
+    let scratch = TempDirGuard::new("parts");
+    let rest = restore_other_groups(session, file, target, &scratch).await?;
+    let answer = upload_backup(session, &request, &rest).await.inspect_err(|_| {
+        if rest != file {
+            print_note("the restore stopped at group 0: run this command again to finish it");
+        }
+    })?;
+    if mode != Mode::Human {
+        return session.out.print_raw_json(&answer.body);
+    }
+    let Replaced { revision, backup_time, left_out, missing_members } = answer.json()?;
+    session.out.print_line(format!("restored {shown}: revision {revision}"))?;
+    session.out.flush()?;
+    if let Some(time) = backup_time {
+        note_time_and_omissions(&time, left_out);
+    }
+    if !missing_members.is_empty() {
+        print_note(&format!(
+            "these members are unreachable and will catch up when they return: {}",
+            missing_members.join(", ")
+        ));
+    }
+    Ok(())
+}
+
+pub(super) fn build_restore_request(confirm: Option<&str>, without_auth: bool, keep_leases: bool) -> Request {
+    Request::new(Method::Post, "/v1/restore")
+        .header("Content-Type", "application/octet-stream")
+        .with_optional_param("confirm", confirm)
+        .flag("without_auth", without_auth)
+        .flag("keep_leases", keep_leases)
+        .streaming()
+}
+
+pub(super) async fn upload_backup(session: &mut Session, request: &Request, file: &Path) -> Result<Answer, CliError> {
+    let upload = open_upload(file).await?;
+    // The upload stream can be sent only once, so first find a member that responds.
+    session.send(&Request::new(Method::Get, "/v1/status")).await?;
+    session.client.upload(request, upload).await.map_err(|error| {
+        let opens =
+            error.problem().is_some_and(|problem| problem.more.get("parameter") == Some(&json!("without_auth")));
+        let failed = CliError::from(error);
+        if opens { failed.with_hint("add --without-auth to restore it anyway".to_owned()) } else { failed }
+    })
+}
+
+pub(crate) fn restore_to_data_dir(
+    file: &Path,
+    data_dir: &Path,
+    target: &RestoreTarget,
+    mode: Mode,
+    out: &mut Printer,
+) -> Result<(), CliError> {
+    let mode = mode.require_one_of(Mode::BASIC)?;
+    let outcome = restore_file(file, data_dir, &build_restore_plan(target)?).map_err(restore_error_to_cli)?;
+    let (Outcome { source, revision, keys, .. }, dir) = (&outcome, data_dir.to_string_lossy());
+    let before = source.moment.revision;
+    let text = format!(
+        "restored {keys} keys into {dir}: revision {revision} (the backup's {before}; older ones count as compacted)"
+    );
+    let fields = json!({ "data_dir": dir, "keys": keys, "bytes": source.file_bytes, "revision": revision, "snapshot_revision": before });
+    print_restore_outcome(&outcome, text, fields, mode, out)
+}
+
+/// Prints a command's text or JSON about a fresh data directory, and adds the backup's time and what was left out.
+pub(super) fn print_restore_outcome(
+    outcome: &Outcome,
+    text: String,
+    mut fields: Value,
+    mode: Mode,
+    out: &mut Printer,
+) -> Result<(), CliError> {
+    let (time, missing) = (format_timestamp(outcome.source.moment.at_ms), &outcome.source.missing_namespaces);
+    warn_about_missing_namespaces(missing);
+    if mode != Mode::Human {
+        if !missing.is_empty() {
+            fields["missing_namespaces"] = json!(missing);
+        }
+        (fields["backup_time"], fields["left_out"]) = (json!(time), json!(outcome.left_out));
+        out.print_json(&fields)?;
+        return out.flush();
+    }
+    out.print_line(text)?;
+    out.flush()?;
+    note_time_and_omissions(&time, outcome.left_out);
+    Ok(())
+}
+
+fn note_time_and_omissions(time: &str, LeftOut { leases, keys, claims, .. }: LeftOut) {
+    print_note(&format!("the last write in the restored state is from {time}"));
+    if leases > 0 {
+        print_note(&format!(
+            "skipped {keys} keys with a lease or TTL, and {leases} leases; use --keep-leases to restore them"
+        ));
+    }
+    if claims > 0 {
+        print_note(&format!("skipped {claims} claims on locks, semaphores and elections; claims are never restored"));
+    }
+}
+
+pub(super) fn restore_error_to_cli(error: RestoreError) -> CliError {
+    let hint = match error {
+        RestoreError::NotEmpty { .. } => Some("name a directory that does not exist yet".to_owned()),
+        RestoreError::BadSnapshot(_) | RestoreError::Identity(_) | RestoreError::Io(_) => None,
+    };
+    CliError::Failed { message: error.to_string(), hint, code: crate::exit::OTHER }
+}
+
+/// Builds the plan for a fresh data directory, and checks that its flags are consistent.
+pub(super) fn build_restore_plan(target: &RestoreTarget) -> Result<Plan, CliError> {
+    let (flags, name) = (&target.etcdutl, &target.name);
+    let mut plan = Plan::new(name);
+    if let Some(members) = &flags.initial_cluster {
+        let wrong = |why: String| CliError::Usage(format!("--initial-cluster: {why}"));
+        plan.initial_cluster = parse::initial_cluster(members).map_err(wrong)?;
+        let own = plan.initial_cluster.iter().find(|(member, _)| member == name);
+        let (_, url) =
+            own.ok_or_else(|| wrong(format!("it has no member {name}; use --name to specify which member this is")))?;
+        let advertised = flags.initial_advertise_peer_urls.as_deref().map(parse::peer_url).transpose();
+        let advertised = advertised.map_err(|why| CliError::Usage(format!("--initial-advertise-peer-urls: {why}")))?;
+        if let Some(advertised) = advertised.filter(|advertised| advertised != url) {
+            return Err(wrong(format!(
+                "{name} has the URL {url}, but --initial-advertise-peer-urls says {advertised}"
+            )));
+        }
+    }
+    if flags.wal_dir.is_some() {
+        print_note("--wal-dir is ignored: the log is stored in the `wal` subdirectory of --data-dir");
+    }
+    plan.initial_cluster_token = flags.initial_cluster_token.clone().unwrap_or_default();
+    plan.keep_leases = target.keep_leases || flags.initial_cluster.is_some();
+    plan.bump_revision = flags.bump_revision.unwrap_or_default();
+    Ok(plan)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn verify_in_chunks(bytes: &[u8], chunk: usize) -> Result<String, &'static str> {
+        let mut trailer = DigestVerifier::default();
+        bytes.chunks(chunk).for_each(|chunk| trailer.update(chunk));
+        trailer.verify()
+    }
+
+    #[test]
+    fn digest_is_verified_for_any_chunk_size() {
+        let body: Vec<u8> = (0..=255).cycle().take(1000).collect();
+        let file = [body.clone(), Sha256::digest(&body).to_vec()].concat();
+        for chunk in [1, 7, 31, 32, 33, 1000, 5000] {
+            assert_eq!(verify_in_chunks(&file, chunk).unwrap().len(), 64);
+            let mut flipped = file.clone();
+            flipped[500] ^= 1;
+            assert!(verify_in_chunks(&flipped, chunk).is_err());
+            assert!(verify_in_chunks(&file[..file.len() - 1], chunk).is_err());
+        }
+        assert!(verify_in_chunks(b"short", 5).is_err());
+    }
+}

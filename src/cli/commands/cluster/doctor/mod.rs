@@ -1,0 +1,72 @@
+//! `doctor`: examines a cluster and recommends what to do.
+//!
+//! Invariants: everything reported was just measured or read, and examining changes nothing. This module collects the
+//! facts over the client ports (`collect`) and prints the findings. The checks are in `node::doctor`.
+
+mod collect;
+pub(super) mod members;
+
+use crate::args::Doctor;
+use crate::exit::{self, CliError};
+use crate::node::doctor::facts::ClusterFacts;
+use crate::node::doctor::{Finding, Level, build_json_report, run_checks};
+use crate::output::{Mode, escape_multiline};
+use crate::session::Session;
+use crate::session::destination::qualify_cluster_commands;
+use owo_colors::Style;
+
+const PERMISSION_HINT: &str = "with authentication on, reading the members' settings requires a cluster user with \
+    the role `on-call` or `root`: pass --user NAME";
+
+pub(crate) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    session.reject_curl("checking all members")?;
+    let examined = Box::pin(examine_cluster(session))
+        .await
+        .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;
+    let findings = run_checks(&examined);
+    match mode {
+        Mode::Human => print_findings(session, &examined, &findings)?,
+        Mode::Ndjson => findings.iter().try_for_each(|finding| session.out.print_json_line(finding))?,
+        _ => session.out.print_json(&build_json_report(&examined, &findings))?,
+    }
+    // Notes are informational and need no action.
+    if findings.iter().any(|finding| finding.level != Level::Note) {
+        return Err(CliError::SilentExit(exit::UNHEALTHY));
+    }
+    Ok(())
+}
+
+async fn examine_cluster(session: &Session) -> Result<ClusterFacts, CliError> {
+    collect::collect_facts(session, members::discover_members(session).await?).await
+}
+
+fn print_findings(session: &mut Session, examined: &ClusterFacts, findings: &[Finding]) -> Result<(), CliError> {
+    for finding in findings {
+        let (label, style) = match finding.level {
+            Level::Now => ("NOW ", Style::new().bright_red().bold()),
+            Level::Soon => ("SOON", Style::new().yellow().bold()),
+            Level::Note => ("NOTE", Style::new().cyan()),
+        };
+        let label = session.out.colourize(label, style);
+        session.out.print_raw_line(format!("{label}  {}", escape_multiline(&finding.problem)))?;
+        session.out.print_lines(qualify_cluster_commands(&format!("      {}", finding.advice)))?;
+        if !finding.command.is_empty() {
+            session.out.print_lines(qualify_cluster_commands(&format!("      $ {}", finding.command)))?;
+        }
+    }
+    let looked = examined.member_reports().count();
+    let (all, revision) = (examined.members.len(), examined.view.revision);
+    let who = match (looked, all) {
+        (0, _) => "no member".to_owned(),
+        (1, 1) => "one member".to_owned(),
+        _ => format!("{looked} of {all} members"),
+    };
+    let needs = findings.iter().filter(|finding| finding.level != Level::Note).count();
+    let verdict = match needs {
+        0 => "nothing needs doing".to_owned(),
+        1 => "one thing needs doing".to_owned(),
+        needs => format!("{needs} things need doing"),
+    };
+    session.out.print_line(format!("looked at {who}, at revision {revision}: {verdict}"))
+}

@@ -1,0 +1,149 @@
+//! `group`: showing and changing the Raft groups that store namespaces.
+//!
+//! This module must not know how the server changes a group.
+
+use super::member::MEMBER_CHANGE_TIMEOUT;
+use crate::args::{GroupCommand, GroupPlacement};
+use crate::client::{Method, Request, format_api_duration};
+use crate::commands::access::tokens::{json_request, send_and_print};
+use crate::commands::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
+use crate::exit::{CliError, OUTCOME_UNKNOWN};
+use crate::session::Session;
+use serde_json::{Value, json};
+
+const GROUPS: &str = "/v1/groups";
+
+pub(crate) async fn run_group_command(session: &mut Session, command: &GroupCommand) -> Result<(), CliError> {
+    match command {
+        GroupCommand::List => list_groups(session).await,
+        GroupCommand::Add(placement) => place_group(session, Method::Post, GROUPS, placement).await,
+        GroupCommand::Set { group, placement } => {
+            place_group(session, Method::Patch, &format!("{GROUPS}/{group}"), placement).await
+        }
+        GroupCommand::Remove { group } => {
+            let request = Request::new(Method::Delete, format!("{GROUPS}/{group}"));
+            send_and_print(session, &request, |_| vec![format!("group {group} is removed")]).await.map(drop)
+        }
+        GroupCommand::Leader { group, to } => move_leader(session, *group, to.as_deref()).await,
+    }
+}
+
+async fn list_groups(session: &mut Session) -> Result<(), CliError> {
+    let request = Request::new(Method::Get, GROUPS);
+    let Some(groups) = fetch_or_print_items(session, &request, "groups").await? else { return Ok(()) };
+    let columns = ["GROUP", "STATE", "LEADER", "NAMESPACES", "MEMBERS", "REPLICAS"];
+    session.out.print_table(&columns, groups.iter().map(group_table_row).collect())?;
+    match groups.iter().find_map(|group| group.get("move")) {
+        Some(current) => session.out.print_line(format_move(current)),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn format_move(current: &Value) -> String {
+    let what =
+        current["namespace"].as_str().map_or_else(|| "a namespace".to_owned(), |name| format!("namespace {name}"));
+    format!(
+        "{what} is moving from group {} to group {}: {}",
+        current["from"],
+        current["to"],
+        format_cell(&current["stage"])
+    )
+}
+
+async fn move_leader(session: &mut Session, group: u64, to: Option<&str>) -> Result<(), CliError> {
+    let request = Request::new(Method::Post, format!("{GROUPS}/{group}/leader")).with_optional_param("to", to);
+    let describe = |moved: &Value| vec![format!("{} leads group {group}", format_cell(&moved["leader"]))];
+    match send_and_print(session, &request, describe).await {
+        // The usual hint is to promote the member, which gives it no vote in this group.
+        Err(CliError::Client(error)) if group > 0 && error.has_code("not-a-voter") => Err(CliError::from(error)
+            .with_hint(format!(
+                "choose a member with a voting replica of group {group}; `tenure group ls` lists them"
+            ))),
+        outcome => outcome.map(drop),
+    }
+}
+
+fn group_table_row(group: &Value) -> Vec<String> {
+    let mut row = ["id", "state", "leader", "namespaces"].map(|name| format_cell(&group[name])).to_vec();
+    row.extend([join_cells(&group["members"]), format_replicas(group)]);
+    row
+}
+
+/// Lists the members that have a replica, and marks learners and unreachable replicas.
+fn format_replicas(group: &Value) -> String {
+    let format_replica = |replica: &Value| {
+        let member = format_cell(&replica["member"]);
+        match (replica["role"] == "learner", replica["state"] == "unreachable") {
+            (false, false) => member,
+            (true, false) => format!("{member} (learner)"),
+            (false, true) => format!("{member} (unreachable)"),
+            (true, true) => format!("{member} (learner, unreachable)"),
+        }
+    };
+    join_cells(&array_items(&group["replicas"]).iter().map(format_replica).collect())
+}
+
+/// Adds or changes a group, and fails unless it is ready in time.
+async fn place_group(
+    session: &mut Session,
+    method: Method,
+    path: &str,
+    placement: &GroupPlacement,
+) -> Result<(), CliError> {
+    let body = json!({ "members": placement.members, "wait": format_api_duration(placement.wait) });
+    let request = json_request(method, path, &body).with_wait(placement.wait + MEMBER_CHANGE_TIMEOUT);
+    let describe = |group: &Value| match group["state"].as_str() {
+        Some("ready") => vec![format!("group {} is ready on {}", group["id"], join_cells(&group["members"]))],
+        _ => Vec::new(),
+    };
+    match send_and_print(session, &request, describe).await {
+        Ok(Some(group)) if group["state"] != "ready" => Err(unfinished_error(&group)),
+        Ok(_) => Ok(()),
+        // The usual hint names --idempotency-key, which these requests do not take.
+        Err(error) if error.exit_code() == OUTCOME_UNKNOWN => {
+            Err(error.with_hint("check with `tenure group ls` whether it took effect before you retry".to_owned()))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// The exit code is not `UNAVAILABLE`, which promises that nothing happened: a script that then repeated `group add`
+/// would add a second group.
+fn unfinished_error(group: &Value) -> CliError {
+    let message = format!(
+        "group {} is still {}: it should run on {}; its replicas so far: {}",
+        group["id"],
+        format_cell(&group["state"]),
+        join_cells(&group["members"]),
+        format_replicas(group)
+    );
+    let hint = "it continues by itself while those members are running, so do not repeat this command; `tenure group \
+                ls` shows the progress";
+    CliError::Failed { message, hint: Some(hint.to_owned()), code: OUTCOME_UNKNOWN }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unfinished_change_names_its_replicas_and_does_not_claim_that_nothing_happened() {
+        let replica = |member, role, state| json!({"member": member, "role": role, "state": state});
+        let replicas = [
+            replica("n4", "voter", "leader"),
+            replica("n5", "voter", "unreachable"),
+            replica("n6", "learner", "follower"),
+            replica("n7", "learner", "unreachable"),
+        ];
+        let error = unfinished_error(
+            &json!({"id": 2, "state": "changing", "members": ["n4", "n6", "n7"], "replicas": replicas}),
+        );
+        assert_eq!(
+            error.message(),
+            "group 2 is still changing: it should run on n4, n6, n7; its replicas so far: n4, n5 (unreachable), \
+             n6 (learner), n7 (learner, unreachable)"
+        );
+        let document: Value = serde_json::from_str(&error.to_problem_json()).unwrap();
+        assert_eq!((error.exit_code(), &document["applied"]), (OUTCOME_UNKNOWN, &json!("unknown")));
+    }
+}

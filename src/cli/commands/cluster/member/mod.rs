@@ -1,0 +1,99 @@
+//! `member` and `leader`: showing and changing membership and leadership.
+
+mod replace;
+
+use crate::args::{LeaderCommand, MemberAdd, MemberCommand};
+use crate::client::{Method, Request, format_api_duration, quote};
+use crate::commands::listing::{fetch_and_print_list, format_cell};
+use crate::exit::CliError;
+use crate::output::Mode;
+use crate::session::{Session, print_note};
+use replace::{MEMBERS, SYSTEMD_HINT};
+use serde_json::Value;
+use std::time::Duration;
+use tenure_dial::Address;
+
+/// Time allowed for a membership change itself, in addition to the wait for learners.
+pub(super) const MEMBER_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+const CLIENT_PORT: u16 = 2379;
+const PEER_PORT: u16 = 2380;
+
+pub(crate) async fn run_member_command(session: &mut Session, command: &MemberCommand) -> Result<(), CliError> {
+    match command {
+        MemberCommand::List => list_members(session).await,
+        MemberCommand::Add(MemberAdd { name, peer_url, client_url }) => {
+            let peer_url = parse_peer_url(peer_url)?;
+            let client_url = client_url.as_deref().map(|text| parse_client_url(session, text)).transpose()?;
+            let request = Request::new(Method::Post, MEMBERS)
+                .with("name", name)
+                .with("peer_url", &peer_url)
+                .with_optional_param("client_url", client_url.as_ref());
+            let Some(added) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
+            session.out.print_line(format!("added {name} as a learner; on its host run"))?;
+            session.out.print_line(format!("  {}", format_cell(&added["join"])))?;
+            print_note(SYSTEMD_HINT);
+            print_note(&format!("once it has caught up: tenure member promote {}", quote(name.as_bytes())));
+            Ok(())
+        }
+        MemberCommand::Promote(promote) => {
+            let request = Request::for_named_resource(Method::Post, MEMBERS, &promote.member, "/promote")
+                .with("wait", format_api_duration(promote.wait))
+                .with_optional_param("max_lag", promote.max_lag)
+                .with_wait(promote.wait + MEMBER_CHANGE_TIMEOUT);
+            if session.fetch_or_print_json::<Value>(&request).await?.is_some() {
+                session.out.print_line(format!("{} votes", promote.member))?;
+            }
+            Ok(())
+        }
+        MemberCommand::Remove(remove) => {
+            let request =
+                Request::for_named_resource(Method::Delete, MEMBERS, &remove.member, "").flag("force", remove.force);
+            if session.fetch_or_print_json::<Value>(&request).await?.is_some() {
+                session.out.print_line(format!("{} is no member any more", remove.member))?;
+            }
+            Ok(())
+        }
+        MemberCommand::Replace(args) => replace::replace_member(session, args).await,
+    }
+}
+
+fn parse_peer_url(text: &str) -> Result<String, CliError> {
+    let url = Address::parse(text).and_then(|address| address.to_url("http", PEER_PORT));
+    url.map_err(|why| CliError::other(format!("PEER_URL: {why}")))
+}
+
+/// Without a scheme, the new member is assumed to use TLS if this command does.
+fn parse_client_url(session: &Session, text: &str) -> Result<String, CliError> {
+    let has_tls = session.client.endpoints().iter().any(|endpoint| endpoint.tls().is_some());
+    let scheme = if has_tls { "https" } else { "http" };
+    let url = Address::parse(text).and_then(|address| address.to_url(scheme, CLIENT_PORT));
+    url.map_err(|why| CliError::other(format!("--client-url: {why}")))
+}
+
+pub(crate) async fn show_or_move_leader(
+    session: &mut Session,
+    command: Option<&LeaderCommand>,
+) -> Result<(), CliError> {
+    if let Some(LeaderCommand::Move { to }) = command {
+        let request = Request::new(Method::Post, "/v1/cluster/leader").with_optional_param("to", to.as_ref());
+        let Some(moved) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
+        return session.out.print_line(format!("{} leads", format_cell(&moved["leader"])));
+    }
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let request = Request::new(Method::Get, "/v1/cluster");
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    let cluster: Value = answer.json()?;
+    let leader = cluster["leader"].as_str();
+    match (mode, leader) {
+        (Mode::Human, Some(leader)) => session.out.print_line(leader),
+        (Mode::Human, None) => Err(CliError::other("no leader is known")),
+        _ => session.out.print_json(&serde_json::json!({ "leader": leader, "term": cluster["term"] })),
+    }
+}
+
+async fn list_members(session: &mut Session) -> Result<(), CliError> {
+    let names = ["name", "id", "role", "state", "lag_entries", "peer_url", "client_url"];
+    let row = |member: &Value| names.map(|name| format_cell(&member[name])).to_vec();
+    fetch_and_print_list(session, MEMBERS, "members", &["NAME", "ID", "ROLE", "STATE", "LAG", "PEER", "CLIENT"], row)
+        .await
+}

@@ -1,0 +1,170 @@
+//! `member replace`: says how to start the new member, waits for it, and has the cluster swap the two.
+//!
+//! Invariant: after the first request, the old member is named by id, so a repeated request cannot begin a second
+//! replacement. It keeps no state: running the command again continues where it was interrupted.
+
+use super::MEMBER_CHANGE_TIMEOUT;
+use crate::args::MemberReplace;
+use crate::client::{Answer, Error, Kind, Method, Request, format_api_duration};
+use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::listing::{array_items, format_cell};
+use crate::env::host_time;
+use crate::exit::{CliError, OUTCOME_UNKNOWN};
+use crate::output::Mode;
+use crate::session::{Session, print_note};
+use serde_json::Value;
+use std::time::Duration;
+
+pub(super) const MEMBERS: &str = "/v1/cluster/members";
+pub(super) const SYSTEMD_HINT: &str = "with systemd, set TENURE_JOIN and TENURE_JOIN_TOKEN in /etc/default/tenure to \
+    the last two values, and start the service instead";
+/// The default wait is long because someone has to go to the host and type the command.
+const DEFAULT_WAIT: Duration = Duration::from_secs(600);
+const WAIT_WITH_NAME: Duration = Duration::from_secs(60);
+/// One request waits at most this long, which is below the idle timeouts of proxies.
+const REQUEST_WAIT_MAX: Duration = Duration::from_secs(20);
+const RETRY_DELAY: Duration = Duration::from_millis(300);
+
+pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) -> Result<(), CliError> {
+    let (mode, is_in_place) = (session.mode.require_one_of(Mode::BASIC)?, args.name.is_none());
+    if is_in_place {
+        session.reject_curl("replacing a member under its own name")?;
+    }
+    let wait = args.wait.unwrap_or(if is_in_place { DEFAULT_WAIT } else { WAIT_WITH_NAME });
+    let peer_url = args.peer_url.as_deref().map(super::parse_peer_url).transpose()?;
+    let request = replace_request(&args.old)
+        .with_optional_param("name", args.name.as_ref())
+        .with_optional_param("peer_url", peer_url.as_ref());
+    if session.print_if_curl(&with_wait(&request, wait))? {
+        return Ok(());
+    }
+    let answer =
+        match session.client.send(&request.clone().flag("prepare", true).with_wait(MEMBER_CHANGE_TIMEOUT)).await {
+            Ok(answer) => {
+                let new: Value = answer.json()?;
+                // With three arguments, scripts expect one line on standard output.
+                print_start_command(session, &new, is_in_place && mode == Mode::Human)?;
+                print_note(&format!("waiting up to {} for it to catch up", humantime::format_duration(wait)));
+                wait_for_swap(session, &new, wait).await.map_err(|error| explain_replace_failure(error, &new))?
+            }
+            // Members before 0.3.0 do everything in one request.
+            Err(error)
+                if error
+                    .problem()
+                    .and_then(|problem| problem.more.get("parameter"))
+                    .is_some_and(|name| name == "prepare") =>
+            {
+                if is_in_place {
+                    return Err(CliError::other(
+                        "that member is too old for this: use `tenure member remove`, then `tenure member add`",
+                    ));
+                }
+                session.send(&with_wait(&request, wait)).await?
+            }
+            Err(error) => return Err(error.into()),
+        };
+    let new: Value = answer.json()?;
+    let name = format_cell(&new["name"]);
+    wait_for_replicas(session, &name, wait).await?;
+    if mode != Mode::Human {
+        return session.out.print_raw_json(&answer.body);
+    }
+    let verb = if new["role"] == "voter" { "votes" } else { "is" };
+    session
+        .out
+        .print_line(format!("{name} {verb} in the place of {}", if is_in_place { "the old member" } else { &args.old }))
+}
+
+/// Waits until the member's groups have all their replicas, so that the next member can be stopped safely.
+async fn wait_for_replicas(session: &Session, name: &str, wait: Duration) -> Result<(), CliError> {
+    let deadline = host_time() + wait;
+    loop {
+        let found = fetch_or_null(session, &Request::new(Method::Get, "/v1/groups")).await;
+        let mut held =
+            array_items(&found["groups"]).iter().filter(|group| array_items(&group["members"]).contains(&name.into()));
+        let Some(group) = held.find(|group| group["state"] != "ready") else { return Ok(()) };
+        if group["state"] == "lost" || host_time() >= deadline {
+            let message = format!(
+                "{name} has replaced the old member, but group {} is {}",
+                group["id"],
+                format_cell(&group["state"])
+            );
+            let hint = "do not run this command again: `tenure doctor` says what the group needs".to_owned();
+            return Err(CliError::Failed { message, hint: Some(hint), code: OUTCOME_UNKNOWN });
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+fn replace_request(old: &str) -> Request {
+    Request::for_named_resource(Method::Post, MEMBERS, old, "/replace")
+}
+
+fn with_wait(request: &Request, wait: Duration) -> Request {
+    request.clone().with("wait", format_api_duration(wait)).with_wait(wait + MEMBER_CHANGE_TIMEOUT)
+}
+
+fn print_start_command(session: &mut Session, new: &Value, is_for_stdout: bool) -> Result<(), CliError> {
+    let name = format_cell(&new["name"]);
+    let Some(command) = new["join"].as_str() else {
+        print_note(&format!("the new {name} has already joined"));
+        return Ok(());
+    };
+    for line in [format!("on the host of the new {name}, with an empty data directory, run"), format!("  {command}")] {
+        if is_for_stdout {
+            session.out.print_line(line)?;
+        } else {
+            print_note(&line);
+        }
+    }
+    session.out.flush()?;
+    print_note(SYSTEMD_HINT);
+    Ok(())
+}
+
+async fn wait_for_swap(session: &Session, new: &Value, wait: Duration) -> Result<Answer, Error> {
+    let swap = replace_request(&format_cell(&new["replaces"]))
+        .with("name", format_cell(&new["name"]))
+        .with("peer_url", format_cell(&new["peer_url"]));
+    let old = Request::for_named_resource(Method::Get, MEMBERS, &format_cell(&new["replaces"]), "");
+    let (was_voter, deadline) = (fetch_or_null(session, &old).await["role"] != "learner", host_time() + wait);
+    loop {
+        let error = match session
+            .client
+            .send(&with_wait(&swap, deadline.saturating_sub(host_time()).min(REQUEST_WAIT_MAX)))
+            .await
+        {
+            Ok(answer) => return Ok(answer),
+            Err(error) => error,
+        };
+        if error.kind() == Kind::NotFound {
+            // The old member is gone: an earlier request may have made the swap and lost its answer.
+            let found = session
+                .client
+                .send(&Request::for_named_resource(Method::Get, MEMBERS, &format_cell(&new["id"]), ""))
+                .await?;
+            let is_swapped = found.json::<Value>()?["role"] == "voter" || !was_voter;
+            return if is_swapped { Ok(found) } else { Err(error) };
+        }
+        let is_busy =
+            error.problem().is_some_and(|problem| matches!(&*problem.code, "learner-behind" | "change-in-progress"));
+        if host_time() >= deadline || !(is_busy || matches!(error.kind(), Kind::Unavailable | Kind::OutcomeUnknown)) {
+            return Err(error);
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+fn explain_replace_failure(error: Error, new: &Value) -> CliError {
+    let (name, id) = (format_cell(&new["name"]), format_cell(&new["id"]));
+    let is_late = error.has_code("learner-behind");
+    let error = if is_late {
+        CliError::from(error).with_message(format!("the new {name} has not started, or has not caught up yet"))
+    } else {
+        error.into()
+    };
+    error.with_hint(format!(
+        "check `tenure member ls`, then run this command again to continue; to abandon the new member, run `tenure \
+         member remove {id}`"
+    ))
+}

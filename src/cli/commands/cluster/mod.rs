@@ -1,0 +1,9 @@
+//! The commands that inspect and operate a cluster.
+
+pub(crate) mod config;
+pub(crate) mod doctor;
+pub(crate) mod groups;
+pub(crate) mod member;
+pub(crate) mod namespaces;
+pub(crate) mod status;
+pub(crate) mod top;

@@ -1,0 +1,173 @@
+//! `namespace`: managing namespaces and their limits.
+
+use crate::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceSet};
+use crate::client::{Method, Request, format_api_duration};
+use crate::commands::access::tokens::{json_request, resource_path, send_and_print, send_and_report};
+use crate::commands::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
+use crate::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
+use crate::session::Session;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const NAMESPACES: &str = "/v1/namespaces";
+/// How long a move may take besides its pause.
+const MOVE_OVERHEAD: Duration = Duration::from_secs(30);
+
+/// Formats a usage as `USED of LIMIT`, or as `USED` if there is no limit.
+fn format_usage(namespace: &Value, name: &str) -> String {
+    match &namespace[format!("max_{name}")] {
+        Value::Null => format_cell(&namespace[name]),
+        limit => format!("{} of {limit}", namespace[name]),
+    }
+}
+
+fn namespace_table_row(namespace: &Value) -> Vec<String> {
+    // The server reports zeros if no member of the namespace's group responds.
+    let is_unavailable = namespace["unavailable"] == true;
+    let [revision, keys, bytes, leases] = ["revision", "keys", "bytes", "leases"]
+        .map(|name| if is_unavailable { "unavailable".to_owned() } else { format_usage(namespace, name) });
+    vec![
+        format_cell(&namespace["name"]),
+        revision,
+        keys,
+        bytes,
+        leases,
+        format_cell(&namespace["max_history"]),
+        join_cells(&namespace["hosts"]),
+    ]
+}
+
+/// Members before 0.3.0 do not report a group.
+fn is_outside_group_zero(namespace: &Value) -> bool {
+    namespace["group"].as_u64().is_some_and(|group| group > 0)
+}
+
+fn settings_to_json(set: &NamespaceSet) -> Value {
+    let mut wanted = json!({});
+    if let Some(limit) = set.max_keys {
+        wanted["max_keys"] = json!(limit.0);
+    }
+    if let Some(bytes) = set.max_bytes {
+        wanted["max_bytes"] = json!(bytes);
+    }
+    if let Some(limit) = set.max_leases {
+        wanted["max_leases"] = json!(limit.0);
+    }
+    if let Some(limit) = set.max_history {
+        wanted["max_history"] = json!(limit.0.map(format_api_duration));
+    }
+    for (name, limit) in [("max_requests", set.max_requests), ("max_watches", set.max_watches)] {
+        if let Some(limit) = limit {
+            wanted[name] = json!(limit.0);
+        }
+    }
+    if let Some(hosts) = &set.hosts {
+        let hosts: Vec<_> = hosts.iter().filter(|host| !host.is_empty()).collect();
+        wanted["hosts"] = json!(hosts);
+    }
+    wanted
+}
+
+pub(crate) async fn run_namespace_command(session: &mut Session, command: &NamespaceCommand) -> Result<(), CliError> {
+    match command {
+        NamespaceCommand::List => list_namespaces(session).await,
+        NamespaceCommand::Create(create) => create_namespace(session, create).await,
+        NamespaceCommand::Show(of) => {
+            send_and_print_namespace(session, &Request::new(Method::Get, resource_path(NAMESPACES, &of.name))).await
+        }
+        NamespaceCommand::Set(set) => {
+            send_and_print_namespace(
+                session,
+                &json_request(Method::Patch, resource_path(NAMESPACES, &set.of.name), &settings_to_json(set)),
+            )
+            .await
+        }
+        NamespaceCommand::Move(wanted) => move_namespace(session, wanted).await,
+        NamespaceCommand::Delete(delete) => {
+            let name = &delete.of.name;
+            let request = Request::new(Method::Delete, resource_path(NAMESPACES, name))
+                .with_optional_param("confirm", delete.confirm.as_ref());
+            let outcome = send_and_report(session, &request, &format!("namespace {name} is gone")).await;
+            outcome.map_err(|error| match error.exit_code() {
+                CONDITION_FAILED => error.with_hint(format!("to delete it anyway, add `--confirm {name}`")),
+                _ => error,
+            })
+        }
+    }
+}
+
+async fn list_namespaces(session: &mut Session) -> Result<(), CliError> {
+    let request = Request::new(Method::Get, NAMESPACES);
+    let Some(namespaces) = fetch_or_print_items(session, &request, "namespaces").await? else { return Ok(()) };
+    let mut columns = vec!["NAME", "REVISION", "KEYS", "BYTES", "LEASES", "HISTORY", "HOSTS"];
+    let mut rows: Vec<_> = namespaces.iter().map(namespace_table_row).collect();
+    if namespaces.iter().any(is_outside_group_zero) {
+        // HOSTS stays last, because a narrow terminal truncates the last column.
+        let at = columns.len() - 1;
+        columns.insert(at, "GROUP");
+        for (row, namespace) in rows.iter_mut().zip(&namespaces) {
+            row.insert(at, format_cell(&namespace["group"]));
+        }
+    }
+    session.out.print_table(&columns, rows)
+}
+
+async fn create_namespace(session: &mut Session, create: &NamespaceCreate) -> Result<(), CliError> {
+    let name = &create.settings.of.name;
+    let mut body = settings_to_json(&create.settings);
+    body["name"] = json!(name);
+    if let Some(group) = create.group {
+        body["group"] = json!(group);
+    }
+    let said = format!("namespace {name} is there: --ns {name}, or TENURE_NAMESPACE, works in it");
+    send_and_print(session, &json_request(Method::Post, NAMESPACES, &body), |_| vec![said]).await.map(drop)
+}
+
+async fn move_namespace(session: &mut Session, wanted: &NamespaceMove) -> Result<(), CliError> {
+    let NamespaceMove { of, group, max_pause } = wanted;
+    let body = json!({ "group": group, "max_pause": format_api_duration(*max_pause) });
+    let path = format!("{}/move", resource_path(NAMESPACES, &of.name));
+    let request = json_request(Method::Post, path, &body).with_wait(*max_pause + MOVE_OVERHEAD);
+    let said = format!("namespace {} is in group {group}", of.name);
+    send_and_print(session, &request, |_| vec![said]).await.map(drop).map_err(explain_failed_move)
+}
+
+fn explain_failed_move(error: CliError) -> CliError {
+    let hint = match &error {
+        CliError::Client(refusal) if refusal.has_code("move-undone") => {
+            "check with `tenure group ls` that both groups have a leader; for a large namespace, raise --max-pause"
+        }
+        CliError::Client(refusal) if refusal.has_code("change-in-progress") => {
+            "retry once `tenure group ls` no longer shows it"
+        }
+        _ if error.exit_code() == OUTCOME_UNKNOWN => {
+            "the cluster finishes or undoes the move by itself: repeat this command to wait for it"
+        }
+        _ => return error,
+    };
+    error.with_hint(hint.to_owned())
+}
+
+async fn send_and_print_namespace(session: &mut Session, request: &Request) -> Result<(), CliError> {
+    let Some(found) = session.fetch_or_print_json::<Value>(request).await? else { return Ok(()) };
+    let names = ["name", "revision", "keys", "bytes", "leases", "history", "hosts"];
+    let mut lines: Vec<_> = names.into_iter().zip(namespace_table_row(&found)).collect();
+    if is_outside_group_zero(&found) {
+        let members = array_items(&found["members"]).iter().map(|member| member["name"].clone()).collect();
+        lines.extend([("group", format_cell(&found["group"])), ("members", join_cells(&members))]);
+    }
+    lines.iter().try_for_each(|(name, value)| session.out.print_line(format!("{name:<10} {value}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unavailable_namespace_is_not_shown_as_empty() {
+        let mut namespace = json!({"name": "a", "revision": 0, "keys": 0, "max_keys": 9, "bytes": 0, "leases": 0});
+        assert_eq!(namespace_table_row(&namespace)[1..5], ["0", "0 of 9", "0", "0"]);
+        namespace["unavailable"] = json!(true);
+        assert_eq!(namespace_table_row(&namespace)[1..5], ["unavailable"; 4]);
+    }
+}

@@ -1,0 +1,126 @@
+//! `top`: current activity, summed over all members.
+
+mod show;
+mod sum;
+
+use super::doctor::members::{self, DiscoveredCluster, MemberEndpoint, describe_unless_denied};
+use crate::args::Top;
+use crate::client::{Endpoint, Kind, Method, Request, format_api_duration};
+use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::listing::array_items;
+use crate::exit::{self, CliError};
+use crate::output::Mode;
+use crate::session::Session;
+use futures_util::future::{join, join_all};
+use rustix::termios::tcgetwinsize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use sum::{Report, Seen};
+
+/// Time allowed for a member's response, in addition to the sampling period.
+const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
+const ROWS: usize = 10;
+const ROWS_MIN: usize = 3;
+const PERMISSION_HINT: &str =
+    "with authentication on, this command requires the role `root` because it shows keys: pass --user NAME";
+
+pub(crate) async fn top(session: &mut Session, args: &Top) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    if session.print_if_curl(&build_top_request(args).flag("sizes", true))? {
+        return Ok(());
+    }
+    let goes_on = mode == Mode::Human && session.out.is_terminal() && !args.once;
+    loop {
+        let report = Box::pin(collect_report(session, args))
+            .await
+            .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;
+        match mode {
+            Mode::Human => {
+                if goes_on {
+                    session.out.clear_screen()?;
+                }
+                show::print_report(&mut session.out, &report, args.rows.unwrap_or_else(|| rows_per_list(goes_on)))?;
+            }
+            Mode::Ndjson => session.out.print_json_line(&report)?,
+            _ => session.out.print_json(&report)?,
+        }
+        if !goes_on {
+            return Ok(());
+        }
+        session.out.flush()?;
+    }
+}
+
+fn build_top_request(args: &Top) -> Request {
+    Request::new(Method::Get, "/v1/top").with("for", format_api_duration(args.lasts)).with_wait(args.lasts)
+}
+
+/// Returns the number of rows per list. When refreshing, all lists must fit on the terminal.
+fn rows_per_list(goes_on: bool) -> usize {
+    let height = tcgetwinsize(std::io::stdout()).map(|size| usize::from(size.ws_row)).ok();
+    let height = height.filter(|height| goes_on && *height > 0);
+    height.map_or(ROWS, |height| (height.saturating_sub(show::FRAME_LINES) / show::LIST_COUNT).clamp(ROWS_MIN, ROWS))
+}
+
+async fn collect_report(session: &Session, args: &Top) -> Result<Report, CliError> {
+    // Look up the members each time, since membership can change.
+    let DiscoveredCluster { member_endpoints: places, silent_endpoints: silent, .. } =
+        members::discover_members(session).await?;
+    // All members have the same keys, so only one computes the sizes, preferably not the leader.
+    let answering = |place: &&MemberEndpoint| place.endpoint.is_ok();
+    let sums = places.iter().filter(answering).min_by_key(|place| place.member.state == "leader");
+    let sums = sums.map(|place| place.member.id.clone());
+    let asked = places.iter().map(|place| async {
+        let with_sizes = sums.as_ref() == Some(&place.member.id);
+        let endpoint = match &place.endpoint {
+            Ok(endpoint) => endpoint,
+            Err(why) => return Ok(Err(why.clone())),
+        };
+        let answer = fetch_member_stats(session, endpoint, build_top_request(args).flag("sizes", with_sizes));
+        // A stalled member must not hold up the report of the others.
+        let answer = tokio::time::timeout(args.lasts + RESPONSE_MARGIN, answer).await;
+        answer.unwrap_or_else(|_| Ok(Err("timed out".to_owned())))
+    });
+    let mut seen = Vec::new();
+    let mut missing: BTreeMap<String, String> = silent.into_iter().map(|silent| (silent.url, silent.reason)).collect();
+    let (answers, groups) = join(join_all(asked), fetch_groups(session, args.lasts + RESPONSE_MARGIN)).await;
+    for (place, answer) in places.iter().zip(answers) {
+        match answer? {
+            Ok(answer) => seen.push(answer),
+            Err(why) => drop(missing.insert(place.member.name.clone(), why)),
+        }
+    }
+    if seen.is_empty() {
+        let each: Vec<String> = missing.into_iter().map(|(name, why)| format!("{name}: {why}")).collect();
+        return Err(CliError::Failed {
+            message: format!("no member returned usage statistics: {}", each.join("; ")),
+            hint: Some("run `tenure doctor` to diagnose members that do not respond".to_owned()),
+            code: exit::UNAVAILABLE,
+        });
+    }
+    Ok(Report { groups, ..sum::merge_member_stats(seen, missing) })
+}
+
+/// Returns nothing if the cluster has only group 0.
+async fn fetch_groups(session: &Session, timeout: Duration) -> Vec<Value> {
+    let request = Request::new(Method::Get, "/v1/groups");
+    let found = tokio::time::timeout(timeout, fetch_or_null(session, &request)).await.unwrap_or_default();
+    Some(array_items(&found["groups"])).filter(|groups| groups.len() > 1).unwrap_or_default().to_vec()
+}
+
+/// Returns a member's statistics. The inner error says why they are unavailable.
+async fn fetch_member_stats(
+    session: &Session,
+    endpoint: &Endpoint,
+    request: Request,
+) -> Result<Result<Seen, String>, CliError> {
+    let answer = session.client.send_to(endpoint, &request).await;
+    match answer.and_then(|answer| answer.json()) {
+        Ok(seen) => Ok(Ok(seen)),
+        Err(error) if error.kind() == Kind::Other && error.problem().is_some_and(|problem| problem.status == 400) => {
+            Err(error.into())
+        }
+        Err(error) => describe_unless_denied(error).map(Err),
+    }
+}

@@ -1,0 +1,218 @@
+//! `lock`, `sem` and `elect`: showing and releasing claims, and holding one (`holder`) with or without a command.
+
+mod holder;
+
+use crate::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
+use crate::client::{Body, Lines, Method, Request};
+use crate::commands::keys::write::{Summary, print_response};
+use crate::exit::{CliError, NOT_FOUND};
+use crate::output::Mode;
+use crate::session::Session;
+use holder::ClaimOptions;
+use serde::Deserialize;
+use serde_json::Value;
+use tenure_client::internal::claim::ClaimKind;
+
+fn request_for_claim(method: Method, kind: ClaimKind, claim: &ClaimLeased) -> Request {
+    kind.request(method, &claim.name, &format!("/claims/{}", claim.lease))
+}
+
+pub(crate) async fn run_lock(session: &mut Session, args: Lock) -> Result<(), CliError> {
+    match args.command {
+        Some(command) => run_claim_subcommand(session, ClaimKind::Lock, &command).await,
+        None => holder::hold_claim(session, ClaimOptions::new(ClaimKind::Lock), args.hold).await,
+    }
+}
+
+pub(crate) async fn run_semaphore(session: &mut Session, args: Sem) -> Result<(), CliError> {
+    if let Some(command) = args.command {
+        return run_claim_subcommand(session, ClaimKind::Semaphore, &command).await;
+    }
+    let options =
+        ClaimOptions { permits: Some(args.permits), limit: args.limit, ..ClaimOptions::new(ClaimKind::Semaphore) };
+    holder::hold_claim(session, options, args.hold).await
+}
+
+pub(crate) async fn run_election(session: &mut Session, args: Elect) -> Result<(), CliError> {
+    let kind = ClaimKind::Election;
+    match args.command {
+        Some(ElectCommand::Ls(ls)) => return list_claims(session, kind, &ls).await,
+        Some(ElectCommand::Status(named)) => return show_queue(session, kind, &named.name).await,
+        Some(ElectCommand::Resign(claim)) => return release(session, kind, &claim).await,
+        Some(ElectCommand::Proclaim(say)) => {
+            let body = Body::Inline(say.value.into_bytes().into());
+            let request = request_for_claim(Method::Put, kind, &say.claim).body(body);
+            return send_and_print_status(session, request, "published").await;
+        }
+        None => {}
+    }
+    let name = args.hold.name.clone().unwrap_or_default();
+    if args.observe {
+        return observe_election(session, &name).await;
+    }
+    if args.leader {
+        return print_election_leader(session, &name).await;
+    }
+    let options = ClaimOptions { value: Some(args.value), should_reacquire: !args.once, ..ClaimOptions::new(kind) };
+    holder::hold_claim(session, options, args.hold).await
+}
+
+async fn run_claim_subcommand(session: &mut Session, kind: ClaimKind, command: &ClaimCommand) -> Result<(), CliError> {
+    match command {
+        ClaimCommand::Ls(ls) => list_claims(session, kind, ls).await,
+        ClaimCommand::Status(named) => show_queue(session, kind, &named.name).await,
+        ClaimCommand::Release(claim) => release(session, kind, claim).await,
+        ClaimCommand::Break(named) => {
+            send_and_print_status(session, kind.request(Method::Delete, &named.name, ""), "taken away").await
+        }
+    }
+}
+
+async fn release(session: &mut Session, kind: ClaimKind, claim: &ClaimLeased) -> Result<(), CliError> {
+    send_and_print_status(session, request_for_claim(Method::Delete, kind, claim), "given up").await
+}
+
+async fn send_and_print_status(session: &mut Session, request: Request, done: &str) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    print_response(session, mode, &answer, |_: Value| Summary::new(done, ""))
+}
+
+#[derive(Debug, Deserialize)]
+struct Claim {
+    token: i64,
+    lease: String,
+    owner: Option<String>,
+    value: Option<String>,
+    permits: Option<u64>,
+    remaining_ms: Option<u64>,
+}
+
+/// A lock, semaphore or election. Each kind fills in only some of the fields.
+#[derive(Debug, Deserialize)]
+struct Queue {
+    name: String,
+    holder: Option<Claim>,
+    leader: Option<Claim>,
+    #[serde(default)]
+    holders: Vec<Claim>,
+    #[serde(default)]
+    waiters: Vec<Claim>,
+    #[serde(default)]
+    candidates: Vec<Claim>,
+}
+
+impl Queue {
+    fn all_holders(&self) -> impl Iterator<Item = &Claim> {
+        self.holder.iter().chain(&self.leader).chain(&self.holders)
+    }
+
+    fn all_waiters(&self) -> impl Iterator<Item = &Claim> {
+        self.waiters.iter().chain(&self.candidates)
+    }
+}
+
+#[derive(Debug, Deserialize)]
+struct Page {
+    items: Vec<Queue>,
+    next: Option<String>,
+}
+
+fn claim_table_row(state: &str, claim: &Claim) -> Vec<String> {
+    let left = claim.remaining_ms.map(|ms| format!("{} s", ms / 1000)).unwrap_or_default();
+    let what = claim.value.clone().or_else(|| claim.permits.map(|permits| permits.to_string())).unwrap_or_default();
+    let owner = claim.owner.clone().unwrap_or_default();
+    vec![state.to_owned(), owner, claim.token.to_string(), left, claim.lease.clone(), what]
+}
+
+async fn list_claims(session: &mut Session, kind: ClaimKind, args: &ClaimLs) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let mut request = Request::new(Method::Get, format!("/v1/{}", kind.plural()))
+        .with_optional_param("prefix", args.prefix.as_deref());
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let mut rows = Vec::new();
+    loop {
+        let answer = session.send(&request).await?;
+        let page: Page = answer.json()?;
+        match mode {
+            Mode::Json => session.out.print_raw_json(&answer.body)?,
+            Mode::Ndjson => {
+                let raw: Value = answer.json()?;
+                for item in raw["items"].as_array().into_iter().flatten() {
+                    session.out.print_json_line(item)?;
+                }
+            }
+            Mode::Value => page.items.iter().try_for_each(|queue| session.out.print_value_line(&queue.name))?,
+            _ => rows.extend(page.items.iter().map(|queue| {
+                let by: Vec<&str> =
+                    queue.all_holders().map(|claim| claim.owner.as_deref().unwrap_or(&claim.lease)).collect();
+                vec![queue.name.clone(), by.join(", "), queue.all_waiters().count().to_string()]
+            })),
+        }
+        match page.next {
+            Some(next) => request = request.with("cursor", next),
+            None => break,
+        }
+    }
+    if mode == Mode::Human { session.out.print_table(&["NAME", "HELD BY", "WAITING"], rows) } else { Ok(()) }
+}
+
+async fn show_queue(session: &mut Session, kind: ClaimKind, name: &str) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = kind.request(Method::Get, name, "");
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    if mode == Mode::Human {
+        let queue: Queue = answer.json()?;
+        let rows = queue.all_holders().map(|claim| claim_table_row("held", claim));
+        let rows = rows.chain(queue.all_waiters().map(|claim| claim_table_row("waiting", claim))).collect();
+        return session.out.print_table(&["STATE", "OWNER", "TOKEN", "LEFT", "LEASE", ""], rows);
+    }
+    print_response(session, mode, &answer, |queue: Queue| {
+        let holders: Vec<String> = queue.all_holders().map(|claim| claim.lease.clone()).collect();
+        Summary::new("", holders.join("\n"))
+    })
+}
+
+async fn print_election_leader(session: &mut Session, name: &str) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = ClaimKind::Election.request(Method::Get, name, "");
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    let queue: Queue = answer.json()?;
+    let Some(leader) = queue.leader else {
+        let message = format!("election '{name}' has no leader");
+        return Err(CliError::new(NOT_FOUND, message));
+    };
+    match mode {
+        Mode::Json | Mode::Ndjson => session.out.print_raw_json(&answer.body),
+        _ => session.out.print_value_line(leader.value.unwrap_or_default()),
+    }
+}
+
+/// Prints leader changes until the stream ends. That is an error, because the observer must learn that it gets no more
+/// updates.
+async fn observe_election(session: &mut Session, name: &str) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = ClaimKind::Election.request(Method::Get, name, "/observe").streaming();
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let mut lines = Lines::new(session.open_stream(&request).await?);
+    while let Some(line) = lines.next().await? {
+        let said: Value = serde_json::from_slice(&line).map_err(|error| CliError::other(error.to_string()))?;
+        let kind = said["type"].as_str().unwrap_or_default();
+        match mode {
+            _ if kind == "bookmark" => continue,
+            Mode::Json | Mode::Ndjson => session.out.print_json_line(&said)?,
+            Mode::Value => session.out.print_value_line(said["value"].as_str().unwrap_or_default())?,
+            _ if kind == "vacant" => session.out.print_line("vacant")?,
+            _ => {
+                let value = said["value"].as_str().unwrap_or_default();
+                session.out.print_line(format!("leader {value} (token {})", said["token"]))?;
+            }
+        }
+        session.out.flush()?;
+    }
+    Err(CliError::other("the member closed the stream"))
+}

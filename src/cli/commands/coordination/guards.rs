@@ -1,0 +1,92 @@
+//! `tenure guard`: sets, removes and lists the guards of prefixes. They are ordinary keys (`model::guard`).
+
+use crate::args::GuardArgs;
+use crate::client::{Body, Method, Request, bytes_to_json_field};
+use crate::commands::keys::pages::Pager;
+use crate::commands::keys::write::{Summary, print_response};
+use crate::exit::{self, CliError};
+use crate::model::guard::GUARD_PREFIX;
+use crate::model::{ClaimKind, ClaimName, Guard};
+use crate::output::{Mode, escape_bytes};
+use crate::session::Session;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+/// The feature level from which members enforce guards.
+const GUARDS_FEATURE_LEVEL: u64 = 4;
+
+#[derive(Debug, Deserialize)]
+struct WriteResult {
+    revision: i64,
+    deleted: Option<u64>,
+}
+
+pub(crate) async fn run_guard_command(session: &mut Session, args: &GuardArgs) -> Result<(), CliError> {
+    let prefix = args.prefix.as_ref().map_or(&[][..], |prefix| &prefix.0);
+    let names =
+        [(ClaimKind::Lock, &args.lock), (ClaimKind::Semaphore, &args.sem), (ClaimKind::Election, &args.election)];
+    match names.into_iter().find_map(|(kind, name)| Some(ClaimName::new(kind, name.as_ref()?))) {
+        Some(claim) => set_guard(session, prefix, &claim).await,
+        None if args.remove => remove_guard(session, prefix).await,
+        None => list_guards(session, prefix).await,
+    }
+}
+
+async fn set_guard(session: &mut Session, prefix: &[u8], claim: &ClaimName) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    if prefix.is_empty() {
+        return Err(CliError::Usage("an empty prefix would guard every key: name a prefix, such as app/".to_owned()));
+    }
+    let request =
+        Request::for_key(Method::Put, "/v1/kv/", &Guard::key(prefix)).body(Body::Inline(claim.to_tagged().into()));
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    // An older member would store the key without knowing that it is a guard.
+    let status: Value = session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
+    if status["feature_level"].as_u64().is_none_or(|level| level < GUARDS_FEATURE_LEVEL) {
+        return Err(CliError::other("guards require all members to run release 0.3.0 or later".to_owned()));
+    }
+    let answer = session.send(&request).await?;
+    print_response(session, mode, &answer, |WriteResult { revision, .. }| {
+        Summary::new(format!("{} is guarded by {claim}, revision {revision}", escape_bytes(prefix)), revision)
+    })
+}
+
+async fn remove_guard(session: &mut Session, prefix: &[u8]) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = Request::for_key(Method::Delete, "/v1/kv/", &Guard::key(prefix));
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    if answer.json::<WriteResult>()?.deleted == Some(0) {
+        let message = format!("{} has no guard of its own; `tenure guard` lists the guards", escape_bytes(prefix));
+        return Err(CliError::new(exit::NOT_FOUND, message));
+    }
+    print_response(session, mode, &answer, |WriteResult { revision, .. }| {
+        Summary::new(format!("removed the guard of {}, revision {revision}", escape_bytes(prefix)), revision)
+    })
+}
+
+async fn list_guards(session: &mut Session, prefix: &[u8]) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let request = Request::new(Method::Get, "/v1/kv").with("prefix", GUARD_PREFIX);
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let (mut pager, mut guards) = (Pager::new(request), Vec::new());
+    while let Some(page) = pager.next_page(session).await? {
+        let found = page.items.iter().filter_map(|entry| Guard::from_entry(&entry.key_bytes(), &entry.value_bytes()));
+        guards.extend(found.filter(|guard| guard.prefix.starts_with(prefix) || prefix.starts_with(&guard.prefix)));
+    }
+    let to_json = |Guard { prefix, claim }: &Guard| {
+        let (field, prefix) = bytes_to_json_field("prefix", prefix);
+        json!({field: prefix, "kind": claim.kind.singular(), "name": claim.name})
+    };
+    let to_row = |Guard { prefix, claim }: &Guard| {
+        vec![escape_bytes(prefix), claim.kind.singular().to_owned(), escape_bytes(claim.name.as_bytes())]
+    };
+    match mode {
+        Mode::Json => session.out.print_json(&json!({"items": guards.iter().map(to_json).collect::<Vec<_>>()})),
+        Mode::Ndjson => guards.iter().try_for_each(|guard| session.out.print_json_line(&to_json(guard))),
+        _ => session.out.print_table(&["PREFIX", "KIND", "NAME"], guards.iter().map(to_row).collect()),
+    }
+}

@@ -1,0 +1,201 @@
+//! `ttl` and `lease`. `run` runs a command with a lease.
+
+mod run;
+
+use crate::args::{LeaseCommand, LeaseGet, LeaseGrant, LeaseHold, LeaseId, LeaseLs, LeaseRevoke, Ttl};
+use crate::client::{Method, Request, format_api_duration};
+use crate::commands::keys::write::{Summary, print_dry_run, print_response};
+use crate::exit::{self, CliError};
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, with_idempotency_key};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::time::Duration;
+use tenure_client::internal::lease::{HoldPlan, LEASES, Lease, Line, grant_request};
+
+#[derive(Debug, Deserialize)]
+struct KeyTtl {
+    ttl_ms: Option<u64>,
+    remaining_ms: Option<u64>,
+    lease: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Kept {
+    ttl_ms: u64,
+}
+
+#[derive(Debug, Deserialize)]
+struct Revoked {
+    deleted: u64,
+    revision: i64,
+}
+
+fn format_millis(ms: u64) -> String {
+    format_api_duration(Duration::from_millis(ms))
+}
+
+pub(crate) async fn run_ttl_command(session: &mut Session, args: &Ttl) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let on_key = |method| Request::for_key(method, "/v1/ttl/", &args.key.0);
+    let request = match args.set {
+        Some(ttl) => args.fence.add_to_request(on_key(Method::Put).with("ttl", format_api_duration(ttl))),
+        None if args.clear => args.fence.add_to_request(on_key(Method::Delete)),
+        None => on_key(Method::Get),
+    };
+    let is_tried = args.trial.dry_run && request.method != Method::Get;
+    let request = request.flag("dry_run", is_tried);
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    if is_tried {
+        return print_dry_run(session, mode, &answer);
+    }
+    // As in Redis, scripts get -1 for a key without a TTL.
+    print_response(session, mode, &answer, |ttl: KeyTtl| match (ttl.ttl_ms, ttl.remaining_ms) {
+        (Some(ttl_ms), Some(left_ms)) => {
+            let lease = ttl.lease.map(|lease| format!(", lease {lease}")).unwrap_or_default();
+            Summary::new(format!("{} left of {}{lease}", format_millis(left_ms), format_millis(ttl_ms)), left_ms)
+        }
+        _ => Summary::new("no TTL: it stays", -1),
+    })
+}
+
+pub(crate) async fn run_lease_command(session: &mut Session, command: &LeaseCommand) -> Result<(), CliError> {
+    match command {
+        LeaseCommand::Grant(grant) => self::grant(session, grant).await,
+        LeaseCommand::Ls(ls) => self::list_leases(session, ls).await,
+        LeaseCommand::Get(get) => self::show_lease(session, get).await,
+        LeaseCommand::Keepalive(lease) => keep_alive(session, lease).await,
+        LeaseCommand::Hold(hold) if hold.command.is_empty() => self::hold_lease(session, hold).await,
+        LeaseCommand::Hold(hold) => run::run(session, hold).await,
+        LeaseCommand::Revoke(lease) => revoke(session, lease).await,
+    }
+}
+
+async fn grant(session: &mut Session, args: &LeaseGrant) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let metadata = args.metadata.as_ref().map(|metadata| {
+        let metadata = serde_json::from_str(metadata).ok().filter(Value::is_object);
+        metadata.ok_or_else(|| CliError::Usage("--metadata must be a JSON object".to_owned()))
+    });
+    let request = grant_request(args.ttl, args.name.as_deref(), args.id.as_deref(), metadata.transpose()?);
+    let request = args.fence.add_to_request(with_idempotency_key(request, &args.retry));
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    // Human mode also prints only the id, since that is what the next command needs.
+    print_response(session, mode, &answer, |lease: Lease| Summary::new(&lease.id, &lease.id))
+}
+
+async fn list_leases(session: &mut Session, args: &LeaseLs) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let mut request = Request::new(Method::Get, LEASES).with_optional_param("prefix", args.prefix.as_ref());
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let mut items: Vec<Value> = Vec::new();
+    loop {
+        let mut page: Value = session.send(&request).await?.json()?;
+        if let Some(Value::Array(more)) = page.get_mut("items").map(Value::take) {
+            items.extend(more);
+        }
+        match page.get("next").and_then(Value::as_str) {
+            Some(next) => request = request.with("cursor", next),
+            None => break,
+        }
+    }
+    match mode {
+        Mode::Json => return session.out.print_json(&json!({ "items": items, "more": false })),
+        Mode::Ndjson => return items.iter().try_for_each(|item| session.out.print_json_line(item)),
+        _ => {}
+    }
+    let parse = |item| serde_json::from_value(item).map_err(|error| CliError::other(format!("lease ls: {error}")));
+    let leases = items.into_iter().map(parse).collect::<Result<Vec<Lease>, _>>()?;
+    if mode == Mode::Value {
+        return leases.iter().try_for_each(|lease| session.out.print_line(&lease.id));
+    }
+    let row = |lease: &Lease| {
+        let name = lease.name.as_ref().map_or("-".to_owned(), |name| escape_bytes(name.as_bytes()));
+        vec![lease.id.clone(), format_millis(lease.ttl_ms), format_millis(lease.remaining_ms), name]
+    };
+    session.out.print_table(&["ID", "TTL", "LEFT", "NAME"], leases.iter().map(row).collect())
+}
+
+async fn show_lease(session: &mut Session, args: &LeaseGet) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = Request::new(Method::Get, lease_path(&args.lease.id, "")?).flag("keys", args.keys);
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    print_response(session, mode, &answer, |lease: Lease| {
+        let mut text = format!("{} left of {}", format_millis(lease.remaining_ms), format_millis(lease.ttl_ms));
+        if let Some(name) = &lease.name {
+            text += &format!("\nname {}", escape_bytes(name.as_bytes()));
+        }
+        if let Some(metadata) = &lease.metadata {
+            text += &format!("\nmetadata {}", escape_bytes(metadata.to_string().as_bytes()));
+        }
+        for key in lease.keys.iter().flatten() {
+            text += &format!("\nkey {}", escape_bytes(&key.key_bytes()));
+        }
+        Summary::new(text, lease.remaining_ms)
+    })
+}
+
+async fn keep_alive(session: &mut Session, args: &LeaseId) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = Request::new(Method::Post, lease_path(&args.id, "/keepalive")?);
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    print_response(session, mode, &answer, |kept: Kept| {
+        Summary::new(format!("{} left", format_millis(kept.ttl_ms)), kept.ttl_ms)
+    })
+}
+
+/// Refuses an id that is not hexadecimal, because it could name another path.
+fn lease_path(id: &str, action: &str) -> Result<String, CliError> {
+    if id.is_empty() || id.len() > 16 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Err(CliError::Usage(format!(
+            "{} is not a lease ID: expected 1 to 16 hexadecimal digits",
+            escape_bytes(id.as_bytes())
+        )));
+    }
+    Ok(format!("{LEASES}/{id}{action}"))
+}
+
+async fn revoke(session: &mut Session, args: &LeaseRevoke) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = args.fence.add_to_request(Request::new(Method::Delete, lease_path(&args.lease.id, "")?));
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    print_response(session, mode, &answer, |done: Revoked| {
+        Summary::new(format!("revoked, deleted {}, revision {}", done.deleted, done.revision), done.deleted)
+    })
+}
+
+/// Holds the lease until the stream ends. If this process exits first, its connection closes and the server revokes the
+/// lease.
+async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(&[Mode::Human, Mode::Ndjson])?;
+    let id = args.id.as_deref().unwrap_or_default();
+    lease_path(id, "")?;
+    let plan = HoldPlan { id, every: args.every, keep: args.keep };
+    if session.print_if_curl(&plan.to_request())? {
+        return Ok(());
+    }
+    let mut lease = plan.start(&session.client).await?;
+    let ended = |why: &str, code| Err(CliError::new(code, format!("lease {id} is no longer held: {why}")));
+    while let Some(line) = lease.next_line().await? {
+        let held: Line = serde_json::from_slice(&line).map_err(|error| CliError::other(format!("hold: {error}")))?;
+        match (mode, held.ttl_ms) {
+            (Mode::Ndjson, _) => session.out.print_raw_json_line(&line)?,
+            (_, Some(ttl_ms)) => {
+                session.out.print_line(format!("{} {id}, {} left", held.r#type, format_millis(ttl_ms)))?
+            }
+            (_, None) => {}
+        }
+        session.out.flush()?;
+        match held.code.as_deref() {
+            Some("shutting-down") => {
+                return ended("the member is shutting down; hold the lease through another member", exit::UNAVAILABLE);
+            }
+            Some("lease-not-found") => return ended("it expired or was revoked", exit::NOT_FOUND),
+            Some(code) => return ended(code, exit::OTHER),
+            None => {}
+        }
+    }
+    ended("the stream ended", exit::UNAVAILABLE)
+}

@@ -1,0 +1,359 @@
+//! `log`, `diff`, `revert` and `undelete`.
+
+mod namespaces;
+
+use super::versions::print_diff as line_diff;
+use crate::args::{Below, Diff, Log, Revert, Undelete};
+use crate::client::{Method, Request, TextOrBase64};
+use crate::commands::keys::read::{folder_hint, note_folder_hint};
+use crate::commands::keys::write::{Summary, ask_confirmation, can_prompt, print_response};
+use crate::commands::listing::is_unknown_parameter;
+use crate::exit::{self, CliError};
+use crate::output::{Mode, escape_bytes};
+use crate::parse_time::RevisionOrTime;
+use crate::session::{Session, print_note, with_idempotency_key};
+use owo_colors::Style;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+const PAGE_MAX: u64 = 1000;
+
+/// A revision and the time at which it was written.
+#[derive(Debug, Deserialize)]
+struct Point {
+    revision: i64,
+    at: Option<String>,
+}
+
+impl std::fmt::Display for Point {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "revision {}", self.revision)?;
+        self.at.as_ref().map_or(Ok(()), |at| write!(f, ", {at}"))
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct State {
+    value: Option<String>,
+    value_base64: Option<String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Item {
+    key: Option<String>,
+    key_base64: Option<String>,
+    /// This field and the next two are set in the items of a diff.
+    change: String,
+    before: Option<State>,
+    after: Option<State>,
+    /// This field and those below describe a change in the log.
+    r#type: String,
+    version: i64,
+    reason: Option<String>,
+    value: Option<String>,
+    value_base64: Option<String>,
+    revision: i64,
+    at: Option<String>,
+    by: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Page {
+    from: Option<Point>,
+    to: Option<Point>,
+    items: Vec<Value>,
+    next: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Planned {
+    unchanged_since: i64,
+    to: Point,
+    written: u64,
+    deleted: u64,
+    left_alone: u64,
+    items: Vec<Value>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Done {
+    revision: i64,
+    written: u64,
+    deleted: u64,
+}
+
+fn format_key_count(count: u64) -> String {
+    if count == 1 { "1 key".to_owned() } else { format!("{count} keys") }
+}
+
+fn decode_text_or_base64(text: Option<&String>, base64: Option<&String>) -> Vec<u8> {
+    TextOrBase64 { text: text.map(String::as_str), base64: base64.map(String::as_str) }.to_bytes()
+}
+
+impl Item {
+    fn from_json(item: &Value) -> Result<Self, CliError> {
+        serde_json::from_value(item.clone()).map_err(|error| CliError::other(format!("invalid response: {error}")))
+    }
+
+    fn escaped_key(&self) -> String {
+        escape_bytes(&decode_text_or_base64(self.key.as_ref(), self.key_base64.as_ref()))
+    }
+
+    /// Describes the change in a word or two.
+    fn describe_change(&self) -> String {
+        match (self.r#type.as_str(), self.version, self.reason.as_deref()) {
+            ("put", 1, _) => "created".to_owned(),
+            ("put", ..) => "changed".to_owned(),
+            (_, _, Some("expired")) => "expired".to_owned(),
+            (_, _, Some("lease_revoked")) => "lease ended".to_owned(),
+            _ => "deleted".to_owned(),
+        }
+    }
+}
+
+impl State {
+    fn value_or_empty(state: Option<&Self>) -> Vec<u8> {
+        state.map_or_else(Vec::new, |state| decode_text_or_base64(state.value.as_ref(), state.value_base64.as_ref()))
+    }
+}
+
+/// Adds the selected key or prefix to the request.
+fn with_key_or_prefix(request: Request, below: &Below) -> Request {
+    match (&below.path, &below.prefix) {
+        (Some(path), _) if path.0.ends_with(b"/") => request.with("prefix", &path.0),
+        (Some(key), _) => request.with("key", &key.0),
+        (None, Some(prefix)) => request.with("prefix", &prefix.0),
+        (None, None) => request,
+    }
+}
+
+/// Whether `since` lies after `until`. Only the member can compare a revision with a time.
+fn is_reversed(since: &RevisionOrTime, until: &RevisionOrTime) -> bool {
+    match (since.revision(), until.revision()) {
+        (Some(since), Some(until)) => since > until,
+        // Times are in UTC and of equal length, so they sort as text.
+        (None, None) => since.to_string() > until.to_string(),
+        _ => false,
+    }
+}
+
+fn explain_unknown_log_bounds(error: CliError) -> CliError {
+    if !["since", "until"].into_iter().any(|name| is_unknown_parameter(&error, name)) {
+        return error;
+    }
+    let error = error.with_message("this member is too old for --since and --until".to_owned());
+    error.with_hint("upgrade it, or use `tenure diff --from TIME` to see what has changed since then".to_owned())
+}
+
+pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    if let (Some(since), Some(until)) = (&args.since, &args.until)
+        && is_reversed(since, until)
+    {
+        return Err(CliError::Usage(format!("--since ({since}) is later than --until ({until}); swap them")));
+    }
+    let request = with_key_or_prefix(Request::new(Method::Get, "/v1/log"), &args.below)
+        .with_optional_param("since", args.since.as_ref())
+        .with_optional_param("until", args.until.as_ref())
+        .with_optional_param("before", args.before.as_ref());
+    let mut request = request.with("limit", args.limit.min(PAGE_MAX).to_string());
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let mut items: Vec<Value> = Vec::new();
+    loop {
+        let page: Page = session.send(&request).await.map_err(explain_unknown_log_bounds)?.json()?;
+        items.extend(page.items);
+        let left = args.limit.saturating_sub(u64::try_from(items.len()).unwrap_or(u64::MAX));
+        if left == 0 && page.next.is_some() && args.since.is_some() {
+            print_note(&format!("showing only the newest {} changes; raise -n to see more", args.limit));
+        }
+        let Some(next) = page.next.filter(|_| left > 0) else { break };
+        request = request.with("cursor", next).with("limit", left.min(PAGE_MAX).to_string());
+    }
+    match mode {
+        Mode::Json => session.out.print_json(&json!({ "items": items })),
+        Mode::Ndjson => items.iter().try_for_each(|item| session.out.print_json_line(item)),
+        _ => {
+            let row = |item: &Value| {
+                let item = Item::from_json(item)?;
+                let value = escape_bytes(&decode_text_or_base64(item.value.as_ref(), item.value_base64.as_ref()));
+                let (what, key) = (item.describe_change(), item.escaped_key());
+                let (at, by) = (item.at.unwrap_or_default(), item.by.unwrap_or_default());
+                Ok(vec![item.revision.to_string(), at, by, what, key, value])
+            };
+            let rows = items.iter().map(row).collect::<Result<Vec<_>, CliError>>()?;
+            super::versions::note_cluster_user_writes(&items);
+            session.out.print_table(&["REVISION", "AT", "BY", "CHANGE", "KEY", "VALUE"], rows)
+        }
+    }
+}
+
+pub(crate) async fn show_diff(session: &mut Session, args: &Diff) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    if let Some(other) = &args.with {
+        return Box::pin(namespaces::compare(session, mode, args, other)).await;
+    }
+    let request = with_key_or_prefix(Request::new(Method::Get, "/v1/diff"), &args.below);
+    let request = request.with_optional_param("from", args.from.as_ref()).with_optional_param("to", args.to.as_ref());
+    let mut request = request.flag("keys_only", args.keys);
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let mut all: Vec<Value> = Vec::new();
+    let (mut ends, mut count) = (None, 0);
+    loop {
+        let page: Page = session.send(&request).await?.json()?;
+        if ends.is_none() {
+            ends = page.from.zip(page.to);
+            if let (Mode::Human, Some((from, to))) = (mode, &ends) {
+                print_note(&format!("from {from} to {to}"));
+            }
+        }
+        count += page.items.len();
+        match mode {
+            Mode::Json => all.extend(page.items),
+            Mode::Ndjson => page.items.iter().try_for_each(|item| session.out.print_json_line(item))?,
+            _ => page.items.iter().try_for_each(|item| print_key_diff(session, item, args.keys))?,
+        }
+        let Some(next) = page.next else { break };
+        request = request.with("cursor", next);
+    }
+    match (mode, ends) {
+        (Mode::Json, Some((from, to))) => {
+            let point = |point: &Point| json!({ "revision": point.revision, "at": point.at });
+            session.out.print_json(&json!({ "from": point(&from), "to": point(&to), "items": all }))
+        }
+        (Mode::Human, _) if count == 0 => {
+            print_note("no differences");
+            Ok(())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Prints how a key changed, when and by whom, followed by a diff of its value.
+fn print_key_diff(session: &mut Session, item: &Value, keys_only: bool) -> Result<(), CliError> {
+    let item = Item::from_json(item)?;
+    let at = item.at.as_ref().map_or(String::new(), |at| format!("  {at}"));
+    let by = item.by.as_ref().map_or(String::new(), |by| format!("  by {by}"));
+    let head = format!("{:<8} {}  revision {}{at}{by}", item.change, item.escaped_key(), item.revision);
+    let head = session.out.colourize(&head, Style::new().yellow());
+    session.out.print_raw_line(head)?;
+    if keys_only {
+        return Ok(());
+    }
+    line_diff(
+        &mut session.out,
+        &State::value_or_empty(item.before.as_ref()),
+        &State::value_or_empty(item.after.as_ref()),
+    )
+}
+
+pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    if args.below.path.is_none() && args.below.prefix.is_none() && !args.all {
+        return Err(CliError::Usage("specify a key, a directory like app/, --prefix, or --all".to_owned()));
+    }
+    let request = with_key_or_prefix(Request::new(Method::Post, "/v1/revert"), &args.below).flag("all", args.all);
+    let request = request.with("to", args.to.to_string()).flag("leased", args.leased);
+    let request = args.fence.add_to_request(with_idempotency_key(request, &args.retry));
+    let trial = request.clone().flag("dry_run", true);
+    if session.print_if_curl(if args.dry_run { &trial } else { &request })? {
+        return Ok(());
+    }
+    let answer = session.send(&trial).await?;
+    if args.dry_run && mode != Mode::Human {
+        return session.out.print_raw_json(&answer.body);
+    }
+    let planned: Planned = answer.json()?;
+    if mode == Mode::Human {
+        planned.items.iter().try_for_each(|item| print_key_diff(session, item, false))?;
+        session.out.flush()?;
+    }
+    let Planned { unchanged_since, to, written: writes, deleted, left_alone, .. } = planned;
+    if left_alone > 0 {
+        print_note(&format!(
+            "skipped because they are attached to leases: {} (add --leased to include them)",
+            format_key_count(left_alone)
+        ));
+    }
+    if writes + deleted == 0 {
+        print_note(&format!("nothing to revert: no differences from {to}"));
+        return Ok(());
+    }
+    if args.dry_run {
+        return session
+            .out
+            .print_line(format!("would write {writes} and delete {}, as at {to}", format_key_count(deleted)));
+    }
+    if !args.yes
+        && can_prompt()
+        && !ask_confirmation(&format!("write {writes} and delete {} to revert to {to}?", format_key_count(deleted)))?
+    {
+        print_note("nothing was changed");
+        return Err(CliError::SilentExit(exit::OTHER));
+    }
+    // Apply exactly the plan that was shown, or nothing.
+    let request = request.with("to", to.revision.to_string()).with("unchanged_since", unchanged_since.to_string());
+    let answer = session.send(&request).await?;
+    print_response(session, mode, &answer, |done: Done| {
+        let said = format!(
+            "wrote {} and deleted {}, revision {}",
+            done.written,
+            format_key_count(done.deleted),
+            done.revision
+        );
+        Summary::new(said, done.revision)
+    })
+}
+
+#[derive(Debug, Deserialize)]
+struct Newest {
+    items: Vec<Item>,
+}
+
+pub(crate) async fn undelete(session: &mut Session, args: &Undelete) -> Result<(), CliError> {
+    let (command, effect) = ("revert --to TIME", "restores");
+    let Err(error) = undelete_key(session, args).await else {
+        note_folder_hint(&args.key.0, command, effect);
+        return Ok(());
+    };
+    Err(match folder_hint(&args.key.0, command, effect) {
+        Some(hint) if matches!(error.exit_code(), exit::NOT_FOUND | exit::OTHER) => error.with_hint(hint),
+        None if matches!(&error, CliError::Client(error) if error.has_code("key-not-found")) => {
+            error.with_hint("the history has no record of it; if it was compacted, look for it in a backup".to_owned())
+        }
+        _ => error,
+    })
+}
+
+async fn undelete_key(session: &mut Session, args: &Undelete) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    session.reject_curl("undelete")?;
+    let request = Request::for_key(Method::Get, "/v1/history/", &args.key.0).with("limit", "2").flag("keys_only", true);
+    let newest: Newest = session.send(&request).await?.json()?;
+    let key = escape_bytes(&args.key.0);
+    let deleted = match newest.items.as_slice() {
+        [newest, ..] if newest.r#type == "put" => {
+            return Err(CliError::other(format!(
+                "{key} is not deleted: it exists, last written at revision {}",
+                newest.revision
+            )));
+        }
+        [deleted, before] if before.r#type == "put" => deleted.revision,
+        _ => {
+            return Err(CliError::other(format!(
+                "the value that {key} had before it was deleted is no longer in the history"
+            )));
+        }
+    };
+    let request = Request::new(Method::Post, "/v1/revert").with("key", &args.key.0).flag("leased", true);
+    let request = request.with("to", (deleted - 1).to_string()).with("unchanged_since", deleted.to_string());
+    let answer = session.send(&args.fence.add_to_request(request)).await?;
+    print_response(session, mode, &answer, |done: Done| {
+        Summary::new(format!("{key} is back, revision {}", done.revision), done.revision)
+    })
+}

@@ -1,0 +1,216 @@
+//! `diff --with`: compares the same keys in two namespaces.
+//!
+//! Each namespace is read at one revision. The two listings are merged in key order, so only one page of each is held.
+//! This module must not know the history of a namespace.
+
+use crate::args::{Below, Diff};
+use crate::client::{Entry, Method, Request};
+use crate::commands::history::versions::print_diff;
+use crate::commands::keys::pages::Pager;
+use crate::exit::{CliError, DENIED};
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, print_note};
+use owo_colors::Style;
+use serde_json::{Value, json};
+use std::cmp::Ordering;
+use std::collections::VecDeque;
+
+/// The keys of one namespace that have not been compared yet.
+struct Side {
+    name: String,
+    pager: Pager,
+    entries: VecDeque<Entry>,
+    revision: i64,
+}
+
+impl Side {
+    fn new(name: &str, request: Request) -> Self {
+        Self { name: escape_bytes(name.as_bytes()), pager: Pager::new(request), entries: VecDeque::new(), revision: 0 }
+    }
+
+    /// Fetches pages until there is an entry or the listing has ended.
+    async fn refill(&mut self, session: &mut Session) -> Result<(), CliError> {
+        while self.entries.is_empty() {
+            let Some(page) = self.pager.next_page(session).await? else { break };
+            self.revision = page.revision;
+            self.entries = page.items.into();
+        }
+        Ok(())
+    }
+}
+
+/// One key in both namespaces. It exists in at least one of them.
+struct Pair {
+    before: Option<Entry>,
+    after: Option<Entry>,
+}
+
+impl Pair {
+    /// Takes the smallest key from the front of two sorted queues.
+    fn take_next(from: &mut VecDeque<Entry>, to: &mut VecDeque<Entry>) -> Option<Self> {
+        let order = match (from.front(), to.front()) {
+            (None, None) => return None,
+            (Some(_), None) => Ordering::Less,
+            (None, Some(_)) => Ordering::Greater,
+            (Some(before), Some(after)) => before.key_bytes().cmp(&after.key_bytes()),
+        };
+        let before = if order.is_le() { from.pop_front() } else { None };
+        let after = if order.is_ge() { to.pop_front() } else { None };
+        Some(Self { before, after })
+    }
+
+    /// Names the change as `/v1/diff` does. Returns `None` if value and content type are the same.
+    fn change(&self) -> Option<&'static str> {
+        match (&self.before, &self.after) {
+            (None, _) => Some("added"),
+            (_, None) => Some("removed"),
+            (Some(before), Some(after)) => {
+                let differs = before.content_type != after.content_type || before.value_bytes() != after.value_bytes();
+                differs.then_some("changed")
+            }
+        }
+    }
+
+    fn either_entry(&self) -> Option<&Entry> {
+        self.before.as_ref().or(self.after.as_ref())
+    }
+
+    /// Returns an item like those of `/v1/diff`, but without a revision, time or author.
+    fn to_json(&self, keys_only: bool) -> Value {
+        let state = |entry: &Entry| {
+            without_nulls(if keys_only {
+                json!({ "size": entry.value_len(), "content_type": entry.content_type })
+            } else {
+                json!({ "value": entry.value, "value_base64": entry.value_base64, "content_type": entry.content_type })
+            })
+        };
+        without_nulls(json!({
+            "key": self.either_entry().and_then(|entry| entry.key.as_ref()),
+            "key_base64": self.either_entry().and_then(|entry| entry.key_base64.as_ref()),
+            "change": self.change(),
+            "before": self.before.as_ref().map(state),
+            "after": self.after.as_ref().map(state),
+        }))
+    }
+
+    fn format_heading(&self, from: &str, to: &str) -> String {
+        let content_type = |entry: &Entry| escape_bytes(entry.content_type.as_deref().unwrap_or("none").as_bytes());
+        let detail = match (&self.before, &self.after) {
+            (None, _) => format!("  only in {to}"),
+            (_, None) => format!("  only in {from}"),
+            (Some(before), Some(after)) if before.content_type != after.content_type => {
+                format!("  content type {} in {from}, {} in {to}", content_type(before), content_type(after))
+            }
+            _ => String::new(),
+        };
+        let key = escape_bytes(&self.either_entry().map(Entry::key_bytes).unwrap_or_default());
+        format!("{:<8} {key}{detail}", self.change().unwrap_or_default())
+    }
+}
+
+fn without_nulls(mut object: Value) -> Value {
+    if let Some(fields) = object.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+    object
+}
+
+fn build_list_request(below: &Below) -> Request {
+    let request = Request::new(Method::Get, "/v1/kv");
+    match (&below.path, &below.prefix) {
+        (Some(key), _) if !key.0.ends_with(b"/") => {
+            request.with("start", &key.0).with("end", [key.0.as_slice(), &[0]].concat())
+        }
+        (Some(prefix), _) | (None, Some(prefix)) => request.with("prefix", &prefix.0),
+        (None, None) => request,
+    }
+}
+
+async fn refill_both(session: &mut Session, from: &mut Side, to: &mut Side) -> Result<(), CliError> {
+    from.refill(session).await?;
+    to.refill(session).await.map_err(|error| match error.exit_code() {
+        DENIED => error.with_hint(format!(
+            "--with reads {} with the same credentials: use a cluster user who may read both namespaces",
+            to.name
+        )),
+        _ => error,
+    })
+}
+
+/// Prints what differs from the session's namespace to the namespace `other`.
+pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, other: &str) -> Result<(), CliError> {
+    session.reject_curl("diff --with")?;
+    // Without `--ns`, the member chooses the namespace from the token or the host name.
+    let own = session.client.namespace().map(str::to_owned);
+    let request = build_list_request(&args.below);
+    let mut from = Side::new(own.as_deref().unwrap_or("this namespace"), request.clone());
+    let mut to = Side::new(other, request.with_namespace(other));
+    refill_both(session, &mut from, &mut to).await?;
+    let has_keys = !from.entries.is_empty() || !to.entries.is_empty();
+    if mode == Mode::Human {
+        print_note(&format!("from {}, revision {} to {}, revision {}", from.name, from.revision, to.name, to.revision));
+    }
+    let (mut items, mut differs) = (Vec::new(), false);
+    while let Some(pair) = Pair::take_next(&mut from.entries, &mut to.entries) {
+        if pair.change().is_some() {
+            differs = true;
+            match mode {
+                Mode::Json => items.push(pair.to_json(args.keys)),
+                Mode::Ndjson => session.out.print_json_line(&pair.to_json(args.keys))?,
+                _ => print_pair(session, &pair, &pair.format_heading(&from.name, &to.name), args.keys)?,
+            }
+        }
+        refill_both(session, &mut from, &mut to).await?;
+    }
+    match mode {
+        Mode::Json => session.out.print_json(&json!({
+            "from": { "namespace": own, "revision": from.revision },
+            "to": { "namespace": other, "revision": to.revision },
+            "items": items,
+        }))?,
+        Mode::Human if !has_keys => print_note("no differences: neither namespace has a matching key"),
+        Mode::Human if !differs => print_note("no differences"),
+        _ => {}
+    }
+    Ok(())
+}
+
+fn print_pair(session: &mut Session, pair: &Pair, heading: &str, keys_only: bool) -> Result<(), CliError> {
+    let heading = session.out.colourize(heading, Style::new().yellow());
+    session.out.print_raw_line(heading)?;
+    if keys_only {
+        return Ok(());
+    }
+    let value = |entry: Option<&Entry>| entry.map(Entry::value_bytes).unwrap_or_default();
+    print_diff(&mut session.out, &value(pair.before.as_ref()), &value(pair.after.as_ref()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse_entries(entries: Value) -> VecDeque<Entry> {
+        serde_json::from_value(entries).unwrap()
+    }
+
+    #[test]
+    fn listings_are_merged_by_key_and_compared_by_content() {
+        let mut from = parse_entries(json!([
+            { "key": "a", "value": "1" },
+            { "key": "same", "value": "1", "mod_revision": 2 },
+            { "key": "typed", "value": "1" },
+        ]));
+        let mut to = parse_entries(json!([
+            { "key": "same", "value": "1", "mod_revision": 9 },
+            { "key": "typed", "value": "1", "content_type": "text/plain" },
+            { "key_base64": "/w==", "value": "" },
+        ]));
+        let pairs = std::iter::from_fn(|| Pair::take_next(&mut from, &mut to));
+        let pairs: Vec<Pair> = pairs.filter(|pair| pair.change().is_some()).collect();
+        let [removed, typed, added] = &pairs[..] else { panic!("{} keys differ", pairs.len()) };
+        assert_eq!(removed.to_json(true), json!({ "key": "a", "change": "removed", "before": { "size": 1 } }));
+        assert_eq!(removed.format_heading("dev", "prod"), "removed  a  only in dev");
+        assert_eq!(typed.format_heading("dev", "prod"), "changed  typed  content type none in dev, text/plain in prod");
+        assert_eq!(added.to_json(false), json!({ "key_base64": "/w==", "change": "added", "after": { "value": "" } }));
+    }
+}

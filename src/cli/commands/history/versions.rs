@@ -1,0 +1,208 @@
+//! `history`: former versions of a key, and what each changed.
+
+use crate::args::History;
+use crate::client::{Method, Request, TextOrBase64};
+use crate::commands::keys::read::folder_hint;
+use crate::exit::{CliError, NOT_FOUND};
+use crate::output::{Mode, Printer, escape_bytes};
+use crate::session::{Session, print_note};
+use diffy::{Line, create_patch};
+use owo_colors::Style;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+const PAGE_MAX: u64 = 1000;
+
+#[derive(Debug, Deserialize)]
+struct HistoryPage {
+    revision: i64,
+    #[serde(default)]
+    compacted_before: i64,
+    items: Vec<Value>,
+    #[serde(default)]
+    more: bool,
+    next_before: Option<i64>,
+}
+
+/// All requested versions, in the format of a single page.
+#[derive(Debug, Serialize)]
+struct Document {
+    revision: i64,
+    compacted_before: i64,
+    items: Vec<Value>,
+    more: bool,
+}
+
+#[derive(Debug, Deserialize)]
+struct Item {
+    r#type: String,
+    revision: i64,
+    version: Option<i64>,
+    value: Option<String>,
+    value_base64: Option<String>,
+    reason: Option<String>,
+    at: Option<String>,
+    by: Option<String>,
+}
+
+impl Item {
+    fn value_bytes(&self) -> Vec<u8> {
+        TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes()
+    }
+
+    fn is_put(&self) -> bool {
+        self.r#type == "put"
+    }
+
+    /// Returns the version of a put, or `None` for a delete.
+    fn put_version(&self) -> Option<i64> {
+        self.version.filter(|_| self.is_put())
+    }
+
+    fn describe_change(&self) -> String {
+        match &self.reason {
+            Some(reason) if !self.is_put() => format!("{} ({reason})", self.r#type),
+            _ => self.r#type.clone(),
+        }
+    }
+}
+
+pub(crate) async fn show_history(session: &mut Session, args: &History) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let base = Request::for_key(Method::Get, "/v1/history/", &args.key.0);
+    // The diff of the oldest version shown needs one more version.
+    let wanted = if args.diff { args.limit.saturating_add(1) } else { args.limit };
+    let request = base.with("limit", wanted.min(PAGE_MAX).to_string());
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let answer = session.send(&request).await;
+    let answer = answer.map_err(|error| match folder_hint(&args.key.0, "log", "lists the changes of") {
+        Some(hint) if error.exit_code() == NOT_FOUND => error.with_hint(hint),
+        _ => error,
+    })?;
+    let mut page: HistoryPage = answer.json()?;
+    let mut items = std::mem::take(&mut page.items);
+    while let Some(before) = page.next_before.filter(|_| page.more && len_as_u64(&items) < wanted) {
+        let rest = wanted - len_as_u64(&items);
+        let request = request.clone().with("limit", rest.min(PAGE_MAX).to_string()).with("before", before.to_string());
+        page = session.send(&request).await?.json()?;
+        items.append(&mut page.items);
+    }
+    if mode == Mode::Human {
+        note_cluster_user_writes(&items);
+        let parse = |item| {
+            serde_json::from_value(item).map_err(|error| CliError::other(format!("invalid history response: {error}")))
+        };
+        let items = items.into_iter().map(parse).collect::<Result<Vec<Item>, _>>()?;
+        return if args.diff {
+            print_version_diffs(session, &items, args.limit, page.more)
+        } else {
+            print_version_table(session, &items)
+        };
+    }
+    items.truncate(usize::try_from(args.limit).unwrap_or(usize::MAX));
+    match mode {
+        Mode::Ndjson => items.iter().try_for_each(|item| session.out.print_json_line(item)),
+        _ => session.out.print_json(&Document {
+            revision: page.revision,
+            compacted_before: page.compacted_before,
+            items,
+            more: page.more,
+        }),
+    }
+}
+
+/// Notes which revisions were written by users of the cluster rather than of this namespace. The `BY` column has only
+/// names, because scripts parse it.
+pub(super) fn note_cluster_user_writes(items: &[Value]) {
+    let visits = items.iter().filter(|item| item["by_namespace"].is_string());
+    let mut revisions: Vec<String> = visits.map(|item| item["revision"].to_string()).collect();
+    revisions.dedup();
+    if !revisions.is_empty() {
+        print_note(&format!(
+            "changed by a cluster user, not a user of this namespace: revision {}",
+            revisions.join(", ")
+        ));
+    }
+}
+
+fn len_as_u64(items: &[Value]) -> u64 {
+    u64::try_from(items.len()).unwrap_or(u64::MAX)
+}
+
+fn print_version_table(session: &mut Session, items: &[Item]) -> Result<(), CliError> {
+    let row = |item: &Item| {
+        let version = item.put_version().map_or("-".to_owned(), |version| version.to_string());
+        let (at, by) = (item.at.clone().unwrap_or_default(), item.by.clone().unwrap_or_default());
+        vec![item.revision.to_string(), version, item.describe_change(), at, by, escape_bytes(&item.value_bytes())]
+    };
+    session.out.print_table(&["REVISION", "VERSION", "CHANGE", "AT", "BY", "VALUE"], items.iter().map(row).collect())
+}
+
+/// Prints each version, newest first, as a diff against its predecessor. The version that created the key is compared
+/// with an empty value.
+fn print_version_diffs(session: &mut Session, items: &[Item], limit: u64, more: bool) -> Result<(), CliError> {
+    let shown_items = usize::try_from(limit).unwrap_or(usize::MAX).min(items.len());
+    for (index, item) in items.iter().take(shown_items).enumerate() {
+        let version = item.put_version().map_or(String::new(), |version| format!("  version {version}"));
+        let at = item.at.as_ref().map_or(String::new(), |at| format!("  {at}"));
+        let by = item.by.as_ref().map_or(String::new(), |by| format!("  by {by}"));
+        let head = format!("revision {}{version}  {}{at}{by}", item.revision, item.describe_change());
+        let head = session.out.colourize(&head, Style::new().yellow());
+        session.out.print_raw_line(head)?;
+        let older = items.get(index + 1);
+        if older.is_none() && (more || item.put_version().is_some_and(|version| version > 1)) {
+            session.out.print_line("  (the version before it is not known any more)")?;
+            continue;
+        }
+        let before = older.map(Item::value_bytes).unwrap_or_default();
+        print_diff(&mut session.out, &before, &item.value_bytes())?;
+    }
+    Ok(())
+}
+
+/// Prints a unified diff of two values, or only their sizes if either is binary.
+pub(in crate::commands) fn print_diff(out: &mut Printer, before: &[u8], after: &[u8]) -> Result<(), CliError> {
+    for line in diff_lines(before, after) {
+        let style = match line.as_bytes().first() {
+            Some(b'+') => Style::new().green(),
+            Some(b'-') => Style::new().red(),
+            _ => Style::new(),
+        };
+        let line = out.colourize(&line, style);
+        out.print_raw_line(line)?;
+    }
+    Ok(())
+}
+
+fn diff_lines(before: &[u8], after: &[u8]) -> Vec<String> {
+    let (Ok(before_text), Ok(after_text)) = (std::str::from_utf8(before), std::str::from_utf8(after)) else {
+        return vec![format!("  binary, {} bytes before and {} after", before.len(), after.len())];
+    };
+    let patch = create_patch(before_text, after_text);
+    let lines = patch.hunks().iter().flat_map(|hunk| hunk.lines());
+    let said = lines.map(|line| {
+        let (sign, text) = match line {
+            Line::Delete(text) => ('-', text),
+            Line::Insert(text) => ('+', text),
+            Line::Context(text) => (' ', text),
+        };
+        format!("{sign}{}", escape_bytes(text.strip_suffix('\n').unwrap_or(text).as_bytes()))
+    });
+    said.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn diff_shows_changed_lines() {
+        assert_eq!(diff_lines(b"a\nb\nc\n", b"a\nB\nc\n"), [" a", "-b", "+B", " c"]);
+        assert_eq!(diff_lines(b"", b"new"), ["+new"]);
+        assert_eq!(diff_lines(b"same", b"same"), Vec::<String>::new());
+        assert_eq!(diff_lines(b"\xff", b"text"), ["  binary, 1 bytes before and 4 after"]);
+        assert_eq!(diff_lines(b"", b"\x1b[2J\n"), ["+\\u{1b}[2J"]);
+    }
+}

@@ -1,0 +1,11 @@
+//! The commands that read, write and follow keys.
+
+pub(crate) mod copy;
+pub(crate) mod edit;
+pub(super) mod pages;
+pub(crate) mod read;
+pub(crate) mod run;
+pub(crate) mod txn;
+mod txn_prompt;
+pub(crate) mod watch;
+pub(crate) mod write;

@@ -1,0 +1,452 @@
+//! `get` and `ls`.
+
+use super::pages::{Page, Pager};
+use super::watch::format_event;
+use crate::args::{Get, Ls, ReadFrom};
+use crate::client::{
+    Answer, Client, Entry, Error, Kind, Method, ReconnectingWatch, Request, WatchUpdate, format_api_duration, quote,
+};
+use crate::commands::listing::is_unknown_parameter;
+use crate::commands::{KeyOrPrefix, select_key_or_prefix};
+use crate::env::host_time;
+use crate::exit::{CliError, NOT_FOUND};
+use crate::formats::render::{self, Pair};
+use crate::model::KeyPattern;
+use crate::model::limits::WAIT_MAX_MS;
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, print_note, with_read_options};
+use owo_colors::Style;
+use serde::Serialize;
+use serde_json::json;
+use std::time::Duration;
+
+/// A whole listing, in the format of a single page.
+#[derive(Debug, Serialize)]
+struct Document<'a> {
+    revision: i64,
+    items: &'a [Entry],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prefixes: Option<Vec<String>>,
+    more: bool,
+}
+
+const KV: &str = "/v1/kv/";
+const RANGE: &str = "/v1/kv";
+const REDRAW_AFTER: Duration = Duration::from_millis(200);
+const RECONNECT_AFTER: Duration = Duration::from_millis(200);
+/// Extra time allowed for the response after a wait ends.
+const WAIT_MARGIN: Duration = Duration::from_secs(1);
+
+pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliError> {
+    match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
+        KeyOrPrefix::Key(key) => get_key(session, args, key).await,
+        KeyOrPrefix::Prefix(prefix) => get_prefix(session, &args.read, prefix).await,
+    }
+}
+
+async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), CliError> {
+    let mut request = with_read_options(Request::for_key(Method::Get, KV, key), &args.read);
+    if let Some(wait) = args.wait {
+        request = request.with("wait", format_api_duration(wait)).with_wait(wait);
+    }
+    let raw = matches!(session.mode, Mode::Human | Mode::Value) && !args.meta;
+    if !raw {
+        request = request.with("format", "json");
+    }
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let answer = match args.wait {
+        Some(wait) => wait_for_key(&session.client, &request, wait).await.map_err(CliError::from),
+        None => session.send(&request).await,
+    };
+    let answer = answer.map_err(|error| match folder_hint(key, "get --prefix", "prints") {
+        Some(hint) if error.exit_code() == NOT_FOUND => error.with_hint(hint),
+        _ => error,
+    })?;
+    if let Some(revision) = answer.header("tenure-read-revision") {
+        note_resolved_revision(&args.read, revision);
+    }
+    if raw {
+        session.out.print_value(&answer.body)?;
+        // On a terminal, add a newline so that the prompt starts on its own line. Scripts get the exact bytes.
+        let newline = session.mode == Mode::Human && session.out.is_terminal() && !answer.body.ends_with(b"\n");
+        return if newline { session.out.write_raw(b"\n") } else { Ok(()) };
+    }
+    match session.mode {
+        Mode::Json => session.out.print_raw_json(&answer.body),
+        Mode::Ndjson => session.out.print_json_line(&answer.json::<Entry>()?),
+        Mode::Human | Mode::Value => print_entry_metadata(session, &answer.json()?),
+        Mode::Env | Mode::Yaml | Mode::Properties => {
+            let entry: Entry = answer.json()?;
+            print_in_config_format(session, &[(entry.key_bytes(), entry.value_bytes())], b"")
+        }
+    }
+}
+
+/// If a key ends in a slash, the user may have meant the keys below it. Returns a hint that names the command for that.
+pub(in crate::commands) fn folder_hint(key: &[u8], command: &str, effect: &str) -> Option<String> {
+    let hint = || format!("`tenure {command} {}` {effect} everything below it", quote(key));
+    key.ends_with(b"/").then(hint)
+}
+
+/// Prints `folder_hint` for a command that has not failed.
+pub(in crate::commands) fn note_folder_hint(key: &[u8], command: &str, effect: &str) {
+    if let Some(hint) = folder_hint(key, command, effect) {
+        print_note(&format!("hint: {} matches only the key with that exact name; {hint}", escape_bytes(key)));
+    }
+}
+
+/// Waits for the whole time, across broken connections and beyond the longest wait that a member allows.
+async fn wait_for_key(client: &Client, request: &Request, wait: Duration) -> Result<Answer, Error> {
+    let (deadline, longest) = (host_time().saturating_add(wait), Duration::from_millis(WAIT_MAX_MS));
+    let mut was_connected = false;
+    loop {
+        let began = host_time();
+        let step = deadline.saturating_sub(began).min(longest);
+        let request = request.clone().with("wait", format_api_duration(step)).with_wait(step);
+        if step.is_zero() {
+            return client.send(&request).await;
+        }
+        // The client gives each endpoint the whole step, so the total needs its own timeout.
+        let Ok(result) = tokio::time::timeout(step + WAIT_MARGIN, client.send(&request)).await else {
+            client.switch_to_next_endpoint();
+            continue;
+        };
+        let Err(error) = result else { return result };
+        let waited = host_time().saturating_sub(began);
+        was_connected |= waited > WAIT_MARGIN || !matches!(error, Error::Unreachable { .. } | Error::Insecure { .. });
+        match error.kind() {
+            Kind::Unavailable if was_connected => tokio::time::sleep(RECONNECT_AFTER).await,
+            Kind::NotFound if waited + WAIT_MARGIN > longest => {}
+            _ => return Err(error),
+        }
+    }
+}
+
+/// If the user gave a time, notes which revision it resolved to.
+fn note_resolved_revision(read: &ReadFrom, revision: impl std::fmt::Display) {
+    if read.rev.as_ref().is_some_and(|when| when.revision().is_none()) {
+        print_note(&format!("as of revision {revision}"));
+    }
+}
+
+fn print_entry_metadata(session: &mut Session, entry: &Entry) -> Result<(), CliError> {
+    let mut rows = vec![
+        ("key", escape_bytes(&entry.key_bytes())),
+        ("mod_revision", entry.mod_revision.to_string()),
+        ("create_revision", entry.create_revision.to_string()),
+        ("version", entry.version.to_string()),
+    ];
+    rows.extend(entry.content_type.clone().map(|content_type| ("content_type", escape_bytes(content_type.as_bytes()))));
+    rows.extend(entry.lease.clone().map(|lease| ("lease", lease)));
+    let ttl = entry.ttl_ms.map(|ttl_ms| format_api_duration(Duration::from_millis(ttl_ms)));
+    rows.extend(ttl.map(|ttl| ("ttl", ttl)));
+    rows.push(("size", entry.value_len().to_string()));
+    rows.push(("value", escape_bytes(&entry.value_bytes())));
+    for (name, value) in rows {
+        let name = session.out.colourize(&format!("{name:<15}"), Style::new().bold());
+        session.out.print_raw_line(format!("{name} {value}"))?;
+    }
+    Ok(())
+}
+
+async fn get_prefix(session: &mut Session, read: &ReadFrom, prefix: &[u8]) -> Result<(), CliError> {
+    let request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), read);
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let mut pager = Pager::new(request);
+    let mut gathered: Vec<Entry> = Vec::new();
+    let mut revision = 0;
+    while let Some(page) = pager.next_page(session).await? {
+        revision = page.revision;
+        match session.mode {
+            Mode::Ndjson => page.items.iter().try_for_each(|entry| session.out.print_json_line(entry))?,
+            Mode::Value => {
+                for entry in &page.items {
+                    session.out.print_value(&entry.value_bytes())?;
+                    session.out.write_raw(b"\n")?;
+                }
+            }
+            Mode::Human | Mode::Json | Mode::Env | Mode::Yaml | Mode::Properties => gathered.extend(page.items),
+        }
+    }
+    note_resolved_revision(read, revision);
+    match session.mode {
+        Mode::Ndjson | Mode::Value => Ok(()),
+        Mode::Json => session.out.print_json(&Document { revision, items: &gathered, prefixes: None, more: false }),
+        Mode::Human => {
+            let row = |entry: &Entry| vec![escape_bytes(&entry.key_bytes()), escape_bytes(&entry.value_bytes())];
+            session.out.print_table(&["KEY", "VALUE"], gathered.iter().map(row).collect())
+        }
+        Mode::Env | Mode::Yaml | Mode::Properties => {
+            let pairs: Vec<Pair> = gathered.iter().map(|entry| (entry.key_bytes(), entry.value_bytes())).collect();
+            print_in_config_format(session, &pairs, prefix)
+        }
+    }
+}
+
+fn print_in_config_format(session: &mut Session, pairs: &[Pair], prefix: &[u8]) -> Result<(), CliError> {
+    let text = match session.mode {
+        Mode::Env => render::render_env(pairs, prefix)?,
+        Mode::Properties => render::render_properties(pairs, prefix)?,
+        Mode::Yaml | Mode::Human | Mode::Json | Mode::Ndjson | Mode::Value => render::render_yaml(pairs, prefix)?,
+    };
+    session.out.print_value(text.as_bytes())
+}
+
+pub(crate) async fn ls(session: &mut Session, args: &Ls) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
+    let wants_values = matches!(mode, Mode::Json | Mode::Ndjson) && !args.keys;
+    let mut request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), &args.read)
+        .flag("count_only", args.count && args.pattern.is_none())
+        .flag("keys_only", if args.count { args.pattern.is_some() } else { !wants_values });
+    if lists_one_level(args) {
+        request = request.with("delimiter", "/");
+    }
+    if args.count && args.pattern.is_some() {
+        session.reject_curl("ls --count --match")?;
+        return print_match_count(session, ListingPager::new(request, args), mode).await;
+    }
+    if session.print_if_curl(&with_pattern(request.clone(), args))? {
+        return Ok(());
+    }
+    if args.count {
+        return print_key_count(session, &request, mode).await;
+    }
+    if !args.watch {
+        return print_listing(session, args, mode, request).await.map(drop);
+    }
+    loop {
+        let redraws = session.out.is_terminal();
+        if redraws {
+            session.out.clear_screen()?;
+        }
+        let revision = print_listing(session, args, mode, request.clone()).await?;
+        session.out.flush()?;
+        // This returns only on a terminal, when the listing must be redrawn.
+        watch_listing_changes(session, args, mode, prefix, revision, redraws).await?;
+    }
+}
+
+fn lists_one_level(args: &Ls) -> bool {
+    !args.recursive && !args.count && args.pattern.is_none()
+}
+
+fn with_pattern(request: Request, args: &Ls) -> Request {
+    match &args.pattern {
+        Some(pattern) => request.with("match", pattern.as_bytes()),
+        None => request,
+    }
+}
+
+/// The pages of `ls`. If the member is too old to search, this lists every key and applies `--match` itself.
+struct ListingPager<'a> {
+    pager: Pager,
+    pattern: Option<&'a KeyPattern>,
+    /// The request without the pattern. It is dropped after the first page, since starting over would repeat keys.
+    fallback: Option<Request>,
+}
+
+impl<'a> ListingPager<'a> {
+    fn new(request: Request, args: &'a Ls) -> Self {
+        let pager = Pager::new(with_pattern(request.clone(), args));
+        Self { pager, pattern: args.pattern.as_ref(), fallback: Some(request) }
+    }
+
+    async fn next_page(&mut self, session: &mut Session) -> Result<Option<Page>, CliError> {
+        let mut page = loop {
+            match (self.pager.next_page(session).await, self.fallback.take()) {
+                (Err(error), Some(request)) if is_unknown_parameter(&error, "match") => {
+                    self.pager = Pager::new(request)
+                }
+                (page, _) => break page?,
+            }
+        };
+        if let (Some(page), Some(pattern)) = (&mut page, self.pattern) {
+            page.items.retain(|entry| pattern.matches(&entry.key_bytes()));
+        }
+        Ok(page)
+    }
+}
+
+/// With `redraws`, waits for the next change under the prefix. Otherwise prints a line for each change, forever.
+async fn watch_listing_changes(
+    session: &mut Session,
+    args: &Ls,
+    mode: Mode,
+    prefix: &[u8],
+    revision: i64,
+    redraws: bool,
+) -> Result<(), CliError> {
+    let request = Request::new(Method::Get, "/v1/watch").with("prefix", prefix).with("values", "false");
+    let mut follow = ReconnectingWatch::new(&session.client, request, Some(revision));
+    loop {
+        let mut events = match follow.next().await? {
+            WatchUpdate::Events(events) => events,
+            WatchUpdate::Synced(_) | WatchUpdate::Bookmark(_) | WatchUpdate::Reset(_) => continue,
+        };
+        if let Some(pattern) = &args.pattern {
+            events.retain(|event| pattern.matches(&event.key));
+            if events.is_empty() {
+                continue;
+            }
+        }
+        if redraws {
+            // Wait briefly, so that a burst of writes causes only one redraw.
+            tokio::time::sleep(REDRAW_AFTER).await;
+            return Ok(());
+        }
+        for event in &events {
+            match mode {
+                Mode::Json | Mode::Ndjson => session.out.print_value(&event.line)?,
+                Mode::Value => session.out.print_value(&event.key)?,
+                _ => {
+                    let line = format_event(&session.out, event);
+                    session.out.write_raw(line.as_bytes())?;
+                }
+            }
+            session.out.write_raw(b"\n")?;
+        }
+        session.out.flush()?;
+    }
+}
+
+/// Prints one listing and returns its revision.
+async fn print_listing(session: &mut Session, args: &Ls, mode: Mode, request: Request) -> Result<i64, CliError> {
+    let mut pager = ListingPager::new(request, args);
+    let mut is_empty = true;
+    let mut listing = ListingPrinter { long: args.long, needs_header: args.long, ..ListingPrinter::default() };
+    while let Some(page) = pager.next_page(session).await? {
+        is_empty &= page.items.is_empty();
+        listing.add_page(session, mode, page)?;
+    }
+    if let Some(pattern) = args.pattern.as_ref().filter(|_| is_empty && mode == Mode::Human) {
+        print_note(&describe_failed_search(pattern.as_bytes()));
+    }
+    let revision = listing.revision;
+    note_resolved_revision(&args.read, revision);
+    if mode == Mode::Json {
+        let ListingPrinter { entries, common_prefixes: groups, .. } = listing;
+        let groups = groups.iter().map(|group| String::from_utf8_lossy(group).into_owned()).collect();
+        let prefixes = lists_one_level(args).then_some(groups);
+        let document = Document { revision, items: &entries, prefixes, more: false };
+        session.out.print_json(&document)?;
+    }
+    Ok(revision)
+}
+
+fn describe_failed_search(pattern: &[u8]) -> String {
+    let star_unless = |has_star: bool| if has_star { &b""[..] } else { &b"*"[..] };
+    let wider = [star_unless(pattern.starts_with(b"*")), pattern, star_unless(pattern.ends_with(b"*"))].concat();
+    if wider == pattern {
+        return "no key matches".to_owned();
+    }
+    format!("no key matches; the pattern must match the whole key, so try --match {}", quote(&wider))
+}
+
+/// Counts the matches here, because a member searches only a page at a time.
+async fn print_match_count(session: &mut Session, mut pager: ListingPager<'_>, mode: Mode) -> Result<(), CliError> {
+    let (mut revision, mut count) = (0, 0);
+    while let Some(page) = pager.next_page(session).await? {
+        revision = page.revision;
+        count += page.items.len();
+    }
+    match mode {
+        Mode::Json => session.out.print_json(&json!({ "revision": revision, "count": count })),
+        Mode::Ndjson => session.out.print_json_line(&json!({ "revision": revision, "count": count })),
+        _ => session.out.print_line(count.to_string()),
+    }
+}
+
+async fn print_key_count(session: &mut Session, request: &Request, mode: Mode) -> Result<(), CliError> {
+    let answer = session.send(request).await?;
+    match mode {
+        Mode::Json | Mode::Ndjson => session.out.print_raw_json(&answer.body),
+        _ => {
+            let page: Page = answer.json()?;
+            session.out.print_line(page.count.unwrap_or(0).to_string())
+        }
+    }
+}
+
+/// Prints pages as they arrive, or collects them if the output is a single JSON document.
+#[derive(Debug, Default)]
+struct ListingPrinter {
+    long: bool,
+    needs_header: bool,
+    revision: i64,
+    entries: Vec<Entry>,
+    common_prefixes: Vec<Vec<u8>>,
+}
+
+impl ListingPrinter {
+    fn add_page(&mut self, session: &mut Session, mode: Mode, page: Page) -> Result<(), CliError> {
+        self.revision = page.revision;
+        let groups: Vec<Vec<u8>> = page.common_prefixes().collect();
+        match mode {
+            Mode::Json => {
+                self.entries.extend(page.items);
+                self.common_prefixes.extend(groups);
+                Ok(())
+            }
+            Mode::Ndjson => {
+                page.items.iter().try_for_each(|entry| session.out.print_json_line(entry))?;
+                let group =
+                    |group: &Vec<u8>| session.out.print_json_line(&json!({ "prefix": String::from_utf8_lossy(group) }));
+                groups.iter().try_for_each(group)
+            }
+            _ => self.print_rows(session, mode, &page.items, groups),
+        }
+    }
+
+    /// Prints keys and common prefixes in one sorted list, like a directory listing.
+    fn print_rows(
+        &mut self,
+        session: &mut Session,
+        mode: Mode,
+        items: &[Entry],
+        groups: Vec<Vec<u8>>,
+    ) -> Result<(), CliError> {
+        let mut rows: Vec<(Vec<u8>, Option<&Entry>)> =
+            items.iter().map(|item| (item.key_bytes(), Some(item))).collect();
+        rows.extend(groups.into_iter().map(|group| (group, None)));
+        rows.sort_by(|left, right| left.0.cmp(&right.0));
+        if std::mem::take(&mut self.needs_header) {
+            let header = format_long_row("REVISION", "VERSION", "SIZE", "TYPE", "KEY");
+            let header = session.out.colourize(&header, Style::new().bold());
+            session.out.print_raw_line(header)?;
+        }
+        for (key, entry) in rows {
+            if mode == Mode::Value {
+                session.out.print_value(&key)?;
+                session.out.write_raw(b"\n")?;
+                continue;
+            }
+            let name = match entry {
+                Some(_) => escape_bytes(&key),
+                None => session.out.colourize(&escape_bytes(&key), Style::new().blue().bold()),
+            };
+            let line = match (self.long, entry) {
+                (false, _) => name,
+                (true, None) => format_long_row("-", "-", "-", "-", &name),
+                (true, Some(entry)) => format_long_row(
+                    &entry.mod_revision.to_string(),
+                    &entry.version.to_string(),
+                    &entry.value_len().to_string(),
+                    &escape_bytes(entry.content_type.as_deref().unwrap_or("-").as_bytes()),
+                    &name,
+                ),
+            };
+            session.out.print_raw_line(line)?;
+        }
+        Ok(())
+    }
+}
+
+/// Formats a line of the long listing. The name comes last, so that lines can be printed before all pages have arrived.
+fn format_long_row(revision: &str, version: &str, size: &str, content_type: &str, name: &str) -> String {
+    format!("{revision:>12} {version:>8} {size:>9}  {content_type:<24} {name}")
+}

@@ -1,0 +1,146 @@
+//! Turns keys into environment variables, with the names of `get -o env`.
+//!
+//! A key that an environment cannot hold is an error, and is never skipped or altered to fit. This module must not know
+//! about members or processes.
+
+use crate::client::Entry;
+use crate::exit::CliError;
+use crate::formats::render::env_name;
+use crate::output::escape_bytes;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Linux refuses to start a process with a variable of 128 KiB, and usually with 2 MiB of them. These limits stay below
+/// that, so that a running command is not stopped for an environment that it cannot be started with.
+const VALUE_BYTES_MAX: usize = 100_000;
+const TOTAL_BYTES_MAX: usize = 1_000_000;
+/// What the system counts for a variable besides its name and value: `=`, NUL and a pointer.
+const VARIABLE_OVERHEAD_BYTES: usize = 10;
+const CHANGES_NAMED_MAX: usize = 5;
+
+#[derive(Debug, Default)]
+pub(super) struct Environment {
+    variables: BTreeMap<String, String>,
+    bytes: usize,
+    /// The prefixes under which no key was found.
+    empty_prefixes: BTreeSet<Vec<u8>>,
+}
+
+/// Adds the keys of one prefix. They override those of earlier prefixes, but not each other.
+#[derive(Debug)]
+pub(super) struct Layer<'a> {
+    environment: &'a mut Environment,
+    prefix: &'a [u8],
+    keys_by_name: BTreeMap<String, Vec<u8>>,
+}
+
+impl Environment {
+    pub(super) fn add_layer<'a>(&'a mut self, prefix: &'a [u8]) -> Layer<'a> {
+        self.empty_prefixes.insert(prefix.to_vec());
+        Layer { environment: self, prefix, keys_by_name: BTreeMap::new() }
+    }
+
+    pub(super) fn to_pairs(&self) -> Vec<(&str, String)> {
+        self.variables.iter().map(|(name, value)| (name.as_str(), value.clone())).collect()
+    }
+
+    pub(super) fn has_same_variables(&self, other: &Self) -> bool {
+        self.variables == other.variables
+    }
+
+    /// Lists what is allowed but probably a mistake.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        let empty = self.empty_prefixes.iter().map(|prefix| format!("no key begins with {}", escape_bytes(prefix)));
+        let path =
+            self.variables.contains_key("PATH").then_some("a key overrides PATH, which is used to find programs");
+        empty.chain(path.map(str::to_owned))
+    }
+
+    /// Names the variables that differ. Values are left out, because they may be secrets.
+    pub(super) fn describe_changes(&self, other: &Self) -> String {
+        let names = self.variables.keys().chain(other.variables.keys()).map(String::as_str);
+        let changed: BTreeSet<&str> =
+            names.filter(|name| self.variables.get(*name) != other.variables.get(*name)).collect();
+        let named = changed.iter().copied().take(CHANGES_NAMED_MAX).collect::<Vec<_>>().join(", ");
+        match changed.len().saturating_sub(CHANGES_NAMED_MAX) {
+            0 => named,
+            more => format!("{named} and {more} more"),
+        }
+    }
+}
+
+impl Layer<'_> {
+    pub(super) fn add(&mut self, entry: &Entry) -> Result<(), CliError> {
+        let key = entry.key_bytes();
+        let refuse = |problem: &str| Err(CliError::other(format!("{}: {problem}", escape_bytes(&key))));
+        let Some(name) = env_name(&key, self.prefix) else {
+            return refuse("the key cannot be converted to a variable name, so rename it");
+        };
+        let Some(value) = String::from_utf8(entry.value_bytes()).ok().filter(|value| !value.contains('\0')) else {
+            return refuse("the value is not text, so store it as base64 or under another prefix");
+        };
+        if value.len() > VALUE_BYTES_MAX {
+            let length = value.len();
+            return refuse(&format!(
+                "the value has {length} bytes and the limit for a variable is {VALUE_BYTES_MAX}, so store it under \
+                 another prefix"
+            ));
+        }
+        if let Some(other) = self.keys_by_name.insert(name.clone(), key.clone()) {
+            return refuse(&format!("{} maps to the same name, {name}, so rename one of them", escape_bytes(&other)));
+        }
+        let Environment { variables, bytes, empty_prefixes } = &mut *self.environment;
+        empty_prefixes.remove(self.prefix);
+        let overhead = name.len() + VARIABLE_OVERHEAD_BYTES;
+        *bytes += overhead + value.len();
+        *bytes -= variables.insert(name, value).map_or(0, |replaced| overhead + replaced.len());
+        if *bytes > TOTAL_BYTES_MAX {
+            return refuse(&format!("the environment would exceed {TOTAL_BYTES_MAX} bytes, so use a longer --prefix"));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn build(prefixes: &[&str], pairs: &[(&str, &str)]) -> Result<Environment, CliError> {
+        let mut environment = Environment::default();
+        for prefix in prefixes {
+            let mut layer = environment.add_layer(prefix.as_bytes());
+            for (key, value) in pairs.iter().filter(|(key, _)| key.starts_with(prefix)) {
+                layer.add(&Entry {
+                    key: Some((*key).to_owned()),
+                    value: Some((*value).to_owned()),
+                    ..Entry::default()
+                })?;
+            }
+        }
+        Ok(environment)
+    }
+
+    #[test]
+    fn later_prefixes_override_earlier_ones() {
+        let pairs = [("all/db/host", "a"), ("all/port", "1"), ("app/db-host", "b")];
+        let environment = build(&["all/", "app/", "typo/"], &pairs).unwrap();
+        assert_eq!(environment.to_pairs(), [("DB_HOST", "b".to_owned()), ("PORT", "1".to_owned())]);
+        assert_eq!(environment.warnings().collect::<Vec<_>>(), ["no key begins with typo/"]);
+        assert_eq!(environment.describe_changes(&build(&["all/"], &pairs).unwrap()), "DB_HOST");
+    }
+
+    #[test]
+    fn keys_that_an_environment_cannot_hold_are_refused() {
+        let (long, longest) = ("x".repeat(VALUE_BYTES_MAX + 1), "x".repeat(VALUE_BYTES_MAX));
+        let many = ["a/0", "a/1", "a/2", "a/3", "a/4", "a/5", "a/6", "a/7", "a/8", "a/9"].map(|key| (key, &*longest));
+        for (pairs, problem) in [
+            (&[("a/b/c", "1"), ("a/b_c", "2")][..], "a/b_c: a/b/c maps to the same name, B_C"),
+            (&[("a//", "1")], "a//: the key cannot be converted"),
+            (&[("a/b", "x\0")], "a/b: the value is not text"),
+            (&[("a/b", &*long)], "a/b: the value has 100001 bytes"),
+            (&many, "a/9: the environment would exceed"),
+        ] {
+            let error = build(&["a/"], pairs).unwrap_err().to_string();
+            assert!(error.starts_with(problem), "{error}");
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! `watch`: follows changes across reconnects, and prints them or runs a command on them.
+
+mod checkpoint;
+mod child;
+mod run;
+mod show;
+
+use super::read::note_folder_hint;
+use crate::args::{RawBytes, Watch};
+use crate::client::{Method, ReconnectingWatch, Request};
+use crate::exit::CliError;
+use crate::output::Mode;
+use crate::parse_time::RevisionOrTime;
+use crate::session::Session;
+use crate::signals::Signals;
+use checkpoint::Checkpoint;
+pub(in crate::commands) use show::format_event;
+
+pub(crate) async fn watch(session: &mut Session, args: &Watch) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let mut checkpoint = args.checkpoint.as_deref().map(Checkpoint::open).transpose()?;
+    // A saved checkpoint takes precedence over `--after`.
+    let reached = checkpoint.as_ref().and_then(Checkpoint::revision);
+    let after = reached.or(args.after.as_ref().and_then(RevisionOrTime::revision));
+    let request =
+        build_watch_request(args).with_optional_param("after", args.after.as_ref().filter(|_| after.is_none()));
+    if session.print_if_curl(&ReconnectingWatch::new(&session.client, request.clone(), after).reconnect_request())? {
+        return Ok(());
+    }
+    if !has_bare_prefix(args) {
+        for key in &args.keys {
+            note_folder_hint(&key.0, "watch --prefix", "follows");
+        }
+    }
+    let mut follow = ReconnectingWatch::new(&session.client, request, after);
+    let ended = if args.command.is_empty() {
+        show::print_events(&mut follow, &mut session.out, mode, &mut checkpoint, &mut Signals::listen_for_stop()?).await
+    } else {
+        run::run(&mut follow, args, &mut checkpoint, &mut Signals::listen_respecting_nohup()?).await
+    };
+    let saved = checkpoint.map_or(Ok(()), |mut checkpoint| checkpoint.flush());
+    ended.and(saved)
+}
+
+/// Whether the keys are prefixes: `watch a/ --prefix` is `watch --prefix a/`, as with the other commands.
+fn has_bare_prefix(args: &Watch) -> bool {
+    args.prefixes.iter().any(|prefix| prefix.0.is_empty()) && !args.keys.is_empty()
+}
+
+fn build_watch_request(args: &Watch) -> Request {
+    let mut request = Request::new(Method::Get, "/v1/watch");
+    let bare = has_bare_prefix(args);
+    let add = |request: Request, name, items: &[RawBytes]| {
+        items
+            .iter()
+            .filter(|item| !(bare && item.0.is_empty()))
+            .fold(request, |request, item| request.append_param(name, &item.0))
+    };
+    request = add(request, if bare { "prefix" } else { "key" }, &args.keys);
+    request = add(request, "prefix", &args.prefixes);
+    if !args.types.is_empty() {
+        let names: Vec<&str> = args.types.iter().map(|kind| kind.name()).collect();
+        request = request.with("types", names.join(","));
+    }
+    // A command also gets the previous value.
+    request.flag("initial", args.initial).flag("prev", args.prev || !args.command.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::args::{Cli, Command};
+    use clap::Parser as _;
+
+    fn request_target(args: &[&str]) -> String {
+        let cli = Cli::try_parse_from([&["tenure", "watch"], args].concat()).unwrap();
+        let Command::Watch(watch) = cli.command else { unreachable!() };
+        build_watch_request(&watch).path_and_query()
+    }
+
+    #[test]
+    fn arguments_map_to_watch_query_parameters() {
+        assert_eq!(request_target(&[]), "/v1/watch");
+        assert_eq!(request_target(&["a", "b c", "--prefix", "p/"]), "/v1/watch?key=a&key=b%20c&prefix=p/");
+        assert_eq!(request_target(&["a/", "b/", "--prefix"]), "/v1/watch?prefix=a/&prefix=b/");
+        assert_eq!(request_target(&["--prefix", ""]), "/v1/watch?prefix=");
+        assert_eq!(
+            request_target(&["a", "--initial", "--types", "delete,put"]),
+            "/v1/watch?key=a&types=delete,put&initial"
+        );
+        assert_eq!(request_target(&["a", "--", "true"]), "/v1/watch?key=a&prev");
+    }
+}

@@ -1,0 +1,254 @@
+//! `put`, `del` and `incr`.
+
+use super::read::note_folder_hint;
+use crate::args::{Del, Incr, Put};
+use crate::client::{self, Answer, Body, Method, Request, TextOrBase64, format_api_duration};
+use crate::commands::{KeyOrPrefix, select_key_or_prefix};
+use crate::exit::{self, CliError};
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, print_note, with_idempotency_key};
+use serde::Deserialize;
+use serde_json::Value;
+use std::ffi::OsStr;
+use std::io::{BufRead as _, IsTerminal as _, Write as _};
+use std::os::unix::ffi::OsStrExt as _;
+
+#[derive(Debug, Deserialize)]
+struct PutResult {
+    revision: i64,
+    version: i64,
+    created: bool,
+}
+
+#[derive(Debug, Deserialize)]
+struct DeleteResult {
+    deleted: u64,
+    revision: i64,
+}
+
+#[derive(Debug, Deserialize)]
+struct Counter {
+    value: i64,
+}
+
+pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let body = match args.value.as_ref().map(|value| value.0.as_slice()) {
+        None | Some(b"-") => Body::Stdin,
+        Some([b'@', path @ ..]) if !path.is_empty() => Body::File(OsStr::from_bytes(path).into()),
+        Some(value) => Body::Inline(value.to_vec().into()),
+    };
+    let mut request =
+        Request::for_key(Method::Put, "/v1/kv/", &args.key.0).with_optional_param("cas", args.cas).body(body);
+    request = request
+        .with_optional_param("ttl", args.ttl.map(format_api_duration))
+        .with_optional_param("lease", args.lease.as_ref());
+    request = request.flag("keep_ttl", args.keep_ttl);
+    if args.create {
+        request = request.header("If-None-Match", "*");
+    }
+    if let Some(content_type) = &args.content_type {
+        request = request.header("Content-Type", content_type.clone());
+    }
+    let request =
+        args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    if args.value.is_none() && std::io::stdin().is_terminal() {
+        print_note("reading the value from standard input; press Ctrl-D to finish");
+    }
+    let answer =
+        session.send(&request).await.map_err(|error| explain_failed_precondition(error, &args.key.0, args.cas))?;
+    if args.trial.dry_run {
+        return print_dry_run(session, mode, &answer);
+    }
+    print_response(session, mode, &answer, |put: PutResult| match put.created {
+        true => Summary::new(format!("created, revision {}", put.revision), put.revision),
+        false => Summary::new(format!("updated, revision {}, version {}", put.revision, put.version), put.revision),
+    })
+}
+
+/// Rewords a failed precondition to describe the key's actual state.
+fn explain_failed_precondition(error: CliError, key: &[u8], cas: Option<u64>) -> CliError {
+    let CliError::Client(client::Error::Refused(problem)) = &error else { return error };
+    if problem.code != "precondition-failed" {
+        return error;
+    }
+    let at = problem.more.get("current").and_then(|current| current.get("mod_revision")?.as_i64());
+    let key = escape_bytes(key);
+    let message = match (at, cas.filter(|cas| *cas > 0)) {
+        (Some(at), None) => format!("{key} already exists, at revision {at}"),
+        (Some(at), Some(cas)) => format!("{key} is at revision {at}, not at {cas}"),
+        (None, _) => format!("{key} does not exist"),
+    };
+    error.with_message(message)
+}
+
+pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let range = Request::new(Method::Delete, "/v1/kv");
+    let (request, question) = if args.all {
+        (range.flag("all", true), Some("every key".to_owned()))
+    } else {
+        match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
+            KeyOrPrefix::Key(key) => {
+                (Request::for_key(Method::Delete, "/v1/kv/", key).with_optional_param("cas", args.cas), None)
+            }
+            KeyOrPrefix::Prefix(b"") => {
+                return Err(CliError::Usage(
+                    "an empty prefix matches every key; use --all if that is what you want".to_owned(),
+                ));
+            }
+            KeyOrPrefix::Prefix(_) if args.cas.is_some() => {
+                return Err(CliError::Usage("--cas works only with a single key".to_owned()));
+            }
+            KeyOrPrefix::Prefix(prefix) => {
+                (range.with("prefix", prefix), Some(format!("every key that begins with {}", escape_bytes(prefix))))
+            }
+        }
+    };
+    let request = args.fence.add_to_request(with_idempotency_key(request, &args.retry));
+    let final_request = request.clone().flag("dry_run", args.dry_run);
+    if session.print_if_curl(&final_request)? {
+        return Ok(());
+    }
+    if let Some(question) = question.filter(|_| !args.yes && !args.dry_run && can_prompt()) {
+        let mut trial = request.flag("dry_run", true);
+        trial.headers.clear();
+        let found: DeleteResult = session.send(&trial).await?.json()?;
+        if !ask_confirmation(&format!("delete {} keys, {question}?", found.deleted))? {
+            print_note("nothing was deleted");
+            return Err(CliError::SilentExit(exit::OTHER));
+        }
+    }
+    let key = args.target.key.as_ref().map_or(&b""[..], |key| &key.0);
+    let answer =
+        session.send(&final_request).await.map_err(|error| explain_failed_precondition(error, key, args.cas))?;
+    if args.target.prefix.is_none() {
+        let command = if args.dry_run { "del --dry-run --prefix" } else { "del --prefix" };
+        note_folder_hint(key, command, if args.dry_run { "previews deleting" } else { "deletes" });
+    }
+    if args.dry_run {
+        return print_dry_run(session, mode, &answer);
+    }
+    print_response(session, mode, &answer, |done: DeleteResult| {
+        Summary::new(format!("deleted {}, revision {}", done.deleted, done.revision), done.deleted)
+    })
+}
+
+/// Checks whether we can prompt the user, which requires a terminal.
+pub(in crate::commands) fn can_prompt() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
+pub(in crate::commands) fn ask_confirmation(question: &str) -> Result<bool, CliError> {
+    let mut stderr = std::io::stderr();
+    write!(stderr, "{} [y/N] ", escape_bytes(question.as_bytes()))
+        .and_then(|()| stderr.flush())
+        .map_err(|error| CliError::io("stderr", &error))?;
+    let mut answer = String::new();
+    std::io::stdin().lock().read_line(&mut answer).map_err(|error| CliError::io("standard input", &error))?;
+    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+}
+
+pub(crate) async fn incr(session: &mut Session, args: &Incr) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let mut request = Request::for_key(Method::Post, "/v1/counters/", &args.key.0)
+        .with_optional_param("add", (args.by != 1).then_some(args.by))
+        .with_optional_param("initial", args.initial)
+        .with_optional_param("min", args.min)
+        .with_optional_param("max", args.max)
+        .with_optional_param("ttl", args.ttl.map(format_api_duration));
+    if args.clamp {
+        request = request.with("on_limit", "clamp");
+    }
+    let request =
+        args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    if args.trial.dry_run {
+        return print_dry_run(session, mode, &answer);
+    }
+    print_response(session, mode, &answer, |counter: Counter| Summary::new(counter.value.to_string(), counter.value))
+}
+
+#[derive(Debug, Deserialize)]
+struct Tried {
+    succeeded: Option<bool>,
+    #[serde(default)]
+    written: u64,
+    deleted: u64,
+    revision: i64,
+    keys: Vec<Value>,
+    watched: Vec<Value>,
+}
+
+/// Prints the result of a dry run: which keys would change, and which watches would see it.
+pub(in crate::commands) fn print_dry_run(session: &mut Session, mode: Mode, answer: &Answer) -> Result<(), CliError> {
+    let tried: Tried = match mode {
+        Mode::Json | Mode::Ndjson => return print_response(session, mode, answer, |_: Value| Summary::default()),
+        _ => answer.json()?,
+    };
+    if mode == Mode::Value {
+        return session.out.print_line((tried.written + tried.deleted).to_string());
+    }
+    let bytes = |of: &Value, name: &str| {
+        let (text, base64) = (of[name].as_str(), of[format!("{name}_base64")].as_str());
+        (text.or(base64).is_some()).then(|| escape_bytes(&TextOrBase64 { text, base64 }.to_bytes()))
+    };
+    if tried.succeeded == Some(false) {
+        session.out.print_line("its conditions do not hold")?;
+    }
+    let counts = match (tried.written, tried.deleted) {
+        (0, deleted) => format!("delete {deleted}"),
+        (written, 0) => format!("write {written}"),
+        (written, deleted) => format!("write {written} and delete {deleted}"),
+    };
+    session.out.print_line(format!("would {counts}, revision {}", tried.revision))?;
+    for key in &tried.keys {
+        let change = key["change"].as_str().unwrap_or_default();
+        session.out.print_line(format!("  {change:<8} {}", bytes(key, "key").unwrap_or_default()))?;
+    }
+    for watched in &tried.watched {
+        let what = match (bytes(watched, "key"), bytes(watched, "prefix")) {
+            (Some(key), _) => format!("key {key}"),
+            (None, Some(prefix)) if prefix.is_empty() => "every key".to_owned(),
+            (None, Some(prefix)) => format!("prefix {prefix}"),
+            (None, None) => {
+                let [start, end] = ["start", "end"].map(|name| bytes(watched, name).unwrap_or_default());
+                format!("range {start} to {end}")
+            }
+        };
+        session.out.print_line(format!("  watched  {what}, by {}", watched["watchers"]))?;
+    }
+    Ok(())
+}
+
+/// A short description of a response.
+#[derive(Default)]
+pub(in crate::commands) struct Summary {
+    text: String,
+    /// The output of `-o value`.
+    value: String,
+}
+
+impl Summary {
+    pub(in crate::commands) fn new(text: impl Into<String>, value: impl ToString) -> Self {
+        Self { text: text.into(), value: value.to_string() }
+    }
+}
+
+/// Prints a response as JSON, or its summary.
+pub(in crate::commands) fn print_response<T: for<'de> Deserialize<'de>>(
+    session: &mut Session,
+    mode: Mode,
+    answer: &Answer,
+    summarize: impl Fn(T) -> Summary,
+) -> Result<(), CliError> {
+    match mode {
+        Mode::Json => session.out.print_raw_json(&answer.body),
+        Mode::Ndjson => session.out.print_raw_json_line(&answer.body),
+        Mode::Value => session.out.print_value_line(summarize(answer.json()?).value),
+        _ => session.out.print_lines(summarize(answer.json()?).text),
+    }
+}

@@ -1,0 +1,133 @@
+//! `discover`: shows the instances of a service as a list, as a stream of changes, or in a file rendered from a
+//! template (`render_loop`).
+
+mod mask;
+mod render_loop;
+mod template;
+
+use crate::args::Discover;
+use crate::exit::CliError;
+use crate::output::{Mode, Printer, escape_bytes};
+use crate::session::{Session, print_note};
+use crate::signals::{Signals, signal_exit_code};
+use owo_colors::Style;
+use render_loop::RenderedFile;
+use serde::Serialize;
+use tenure_client::internal::discover::{self, InstanceList, Notice, ServiceQuery};
+use tenure_client::internal::instance::Instance;
+use tokio::sync::watch;
+
+pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(if args.watch { Mode::BASIC } else { Mode::WITH_VALUE })?;
+    let requests = discover::build_list_requests(&args.services);
+    if requests.iter().try_fold(false, |_, request| session.print_if_curl(request))? {
+        return Ok(());
+    }
+    let services = ServiceQuery { client: &session.client, names: &args.services, on_notice: print_notice };
+    let kept =
+        args.template.as_deref().zip(args.to.as_deref()).map(|(template, file)| RenderedFile { args, template, file });
+    if args.watch || (kept.is_some() && !args.once) {
+        let mut signals = Signals::listen_for_stop()?;
+        let (published, rosters) = watch::channel(None);
+        return tokio::select! {
+            refused = services.watch(|roster| drop(published.send_replace(Some(roster.clone())))) => match refused? {},
+            error = async {
+                match &kept {
+                    Some(kept) => kept.keep_updated(rosters).await,
+                    None => print_changes(&mut session.out, mode, rosters).await,
+                }
+            } => Err(error),
+            stop = signals.next() => Err(CliError::SilentExit(signal_exit_code(stop))),
+        };
+    }
+    let roster = services.list_instances().await?;
+    match (&kept, &args.template) {
+        (Some(kept), _) => kept.update_once(&roster).await,
+        (None, Some(template)) => {
+            session.out.print_value(template::render_file(template, &args.services, &roster)?.as_bytes())
+        }
+        (None, None) => print_instances(&mut session.out, mode, &roster),
+    }
+}
+
+fn print_notice(notice: Notice<'_>) {
+    print_note(&match notice {
+        Notice::Invalid { key, why } => format!("discover: skipping {}: {why}", escape_bytes(key)),
+        Notice::Unreachable(error) => {
+            format!("discover: no member is responding; keeping the last known instances: {error}")
+        }
+        Notice::Reachable => "discover: the members are responding again".to_owned(),
+    });
+}
+
+fn print_instances(out: &mut Printer, mode: Mode, roster: &InstanceList) -> Result<(), CliError> {
+    let mut instances = roster.instances.values();
+    match mode {
+        Mode::Json => out.print_json(&roster.to_json_document()),
+        Mode::Ndjson => instances.try_for_each(|instance| out.print_json_line(instance)),
+        Mode::Value => instances.filter_map(|instance| instance.address.as_ref()).try_for_each(|at| out.print_line(at)),
+        _ => out.print_table(
+            &["NAME", "ADDRESS", "NODE", "META"],
+            instances.map(|instance| instance_table_row(instance).to_vec()).collect(),
+        ),
+    }
+}
+
+fn instance_table_row(instance: &Instance) -> [String; 4] {
+    let or_none = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
+    let name = format!("{}/{}", instance.name, instance.instance);
+    [name, or_none(&instance.address), or_none(&instance.node), escape_bytes(instance.format_meta().as_bytes())]
+}
+
+/// Prints a line for each instance that appears, changes or disappears. In JSON mode, prints the full list after each
+/// change.
+async fn print_changes(out: &mut Printer, mode: Mode, mut rosters: watch::Receiver<Option<InstanceList>>) -> CliError {
+    let mut known = InstanceList::default();
+    loop {
+        if rosters.changed().await.is_err() {
+            return CliError::other("the watch for changes stopped unexpectedly");
+        }
+        let now = rosters.borrow_and_update().clone().unwrap_or_default();
+        let told = if mode == Mode::Json {
+            out.print_json_line(&now.to_json_document())
+        } else {
+            print_instance_diff(out, mode, &known, &now)
+        };
+        if let Err(error) = told.and_then(|()| out.flush()) {
+            return error;
+        }
+        known = now;
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Change<'a> {
+    r#type: &'static str,
+    #[serde(flatten)]
+    instance: &'a Instance,
+}
+
+fn print_instance_diff(
+    out: &mut Printer,
+    mode: Mode,
+    known: &InstanceList,
+    now: &InstanceList,
+) -> Result<(), CliError> {
+    let gone = known.instances.iter().filter(|(key, _)| !now.instances.contains_key(*key));
+    let gone = gone.map(|(_, instance)| ("gone", instance));
+    let here = now.instances.iter().filter_map(|(key, instance)| match known.instances.get(key) {
+        None => Some(("here", instance)),
+        Some(former) if former != instance => Some(("changed", instance)),
+        Some(_) => None,
+    });
+    for (what, instance) in gone.chain(here) {
+        if mode == Mode::Ndjson {
+            out.print_json_line(&Change { r#type: what, instance })?;
+            continue;
+        }
+        let style = if what == "gone" { Style::new().red() } else { Style::new().green() };
+        let what = out.colourize(&format!("{what:<7}"), style);
+        out.print_raw_line(format!("{what} {}", instance_table_row(instance).join("  ").trim_end()))?;
+    }
+    Ok(())
+}

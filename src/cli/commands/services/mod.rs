@@ -1,0 +1,4 @@
+//! The commands that register services and find them.
+
+pub(crate) mod discover;
+pub(crate) mod register;

@@ -1,0 +1,239 @@
+//! `export`, which streams entries as NDJSON, and helpers for commands that write or read large files.
+
+use crate::args::Export;
+use crate::client::{Lines, Method, Request, Upload};
+use crate::exit::CliError;
+use crate::output::Mode;
+use crate::output::progress::Progress;
+use crate::session::{Session, print_note, with_read_options};
+use std::ffi::OsStr;
+use std::fs::{File, Permissions};
+use std::io::{BufWriter, ErrorKind, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::io::{AsyncRead, ReadBuf};
+
+pub(in crate::commands) const NDJSON: &str = "application/x-ndjson";
+
+pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), CliError> {
+    session.mode.require_one_of(&[Mode::Human, Mode::Ndjson])?;
+    let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
+    let request = with_read_options(Request::new(Method::Get, "/v1/kv").with("prefix", prefix), &args.read)
+        .header("Accept", NDJSON)
+        .streaming();
+    let mut printed = request.clone();
+    printed.save_as.clone_from(&args.file);
+    if session.print_if_curl(&printed)? {
+        return Ok(());
+    }
+    let stream = session.open_stream(&request).await?;
+    let revision = stream.header("tenure-revision").map(str::to_owned);
+    let mut lines = Lines::new(stream);
+    let mut target = args.file.as_deref().map(AtomicFile::create).transpose()?;
+    // On standard output, the data itself shows the progress.
+    let mut progress = target.is_some().then(|| Progress::for_bytes("exporting", None));
+    let mut count: u64 = 0;
+    while let Some(line) = lines.next().await? {
+        match &mut target {
+            Some(target) => target.write_line(&line)?,
+            None => session.out.print_raw_json_line(&line)?,
+        }
+        if let Some(progress) = &mut progress {
+            progress.advance(line.len() + 1);
+        }
+        count += 1;
+    }
+    drop(progress);
+    if let Some(target) = target {
+        target.commit()?;
+        let at = revision.map(|revision| format!(" at revision {revision}")).unwrap_or_default();
+        print_note(&format!("exported {count} entries{at}"));
+    }
+    Ok(())
+}
+
+/// An output file that appears under its name only when it is complete and on disk. Only its owner can read it, unless
+/// it replaces a file that others may read. Anything but a regular file, such as a pipe, is written directly.
+#[derive(Debug)]
+pub(in crate::commands) struct AtomicFile {
+    path: PathBuf,
+    /// The temporary path, until the file is published.
+    temp_path: Option<PathBuf>,
+    writer: BufWriter<File>,
+}
+
+impl AtomicFile {
+    pub(in crate::commands) fn create(path: &Path) -> Result<Self, CliError> {
+        let Some(name) = path.file_name() else {
+            return Err(CliError::Usage(format!("{} does not name a file", path.display())));
+        };
+        let is_special = std::fs::metadata(path).is_ok_and(|there| !there.is_file());
+        let part = (!is_special).then(|| path.with_file_name([name, OsStr::new(".part")].join(OsStr::new(""))));
+        let file = match &part {
+            Some(part) => create_private_file(part),
+            None => File::options().write(true).open(path),
+        };
+        let shown = part.as_deref().unwrap_or(path).display();
+        let file = file.map_err(|error| CliError::io(&shown.to_string(), &error))?;
+        Ok(Self { path: path.to_owned(), temp_path: part, writer: BufWriter::with_capacity(1 << 20, file) })
+    }
+
+    pub(in crate::commands) fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), CliError> {
+        self.writer.write_all(bytes).map_err(|error| CliError::io(&self.path.display().to_string(), &error))
+    }
+
+    pub(in crate::commands) fn copy_from(&mut self, file: &Path) -> Result<(), CliError> {
+        let copied = File::open(file).and_then(|mut file| std::io::copy(&mut file, &mut self.writer));
+        copied.map(drop).map_err(|error| CliError::io(&self.path.display().to_string(), &error))
+    }
+
+    fn write_line(&mut self, line: &[u8]) -> Result<(), CliError> {
+        self.write_bytes(line)?;
+        self.write_bytes(b"\n")
+    }
+
+    /// Renames the file into place, and syncs both the file and its directory.
+    pub(in crate::commands) fn commit(mut self) -> Result<(), CliError> {
+        self.try_commit().map_err(|error| CliError::io(&self.path.display().to_string(), &error))
+    }
+
+    fn try_commit(&mut self) -> std::io::Result<()> {
+        self.writer.flush()?;
+        let Some(part) = &self.temp_path else { return Ok(()) };
+        if !self.owns_temp_file(part) {
+            return Err(std::io::Error::other("another command is writing to the same file"));
+        }
+        if let Ok(there) = std::fs::metadata(&self.path) {
+            self.writer.get_ref().set_permissions(there.permissions())?;
+        }
+        self.writer.get_ref().sync_all()?;
+        std::fs::rename(part, &self.path)?;
+        self.temp_path = None;
+        let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+    }
+
+    /// Checks that `part` is still our file. Another command that writes the same target replaces it.
+    fn owns_temp_file(&self, part: &Path) -> bool {
+        let named = std::fs::symlink_metadata(part).map(|named| (named.dev(), named.ino()));
+        let ours = self.writer.get_ref().metadata().map(|ours| (ours.dev(), ours.ino()));
+        matches!((named, ours), (Ok(named), Ok(ours)) if named == ours)
+    }
+}
+
+impl Drop for AtomicFile {
+    fn drop(&mut self) {
+        if let Some(part) = self.temp_path.as_ref().filter(|part| self.owns_temp_file(part)) {
+            // A partial file is useless. If it cannot be removed, its `.part` name identifies it.
+            std::fs::remove_file(part).ok();
+        }
+    }
+}
+
+/// Creates a file that only its owner can ever read, whatever the umask is.
+fn create_private_file(path: &Path) -> std::io::Result<File> {
+    let create = || File::options().write(true).create_new(true).mode(0o600).open(path);
+    let file = match create() {
+        // A command that was killed left it behind.
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => std::fs::remove_file(path).and_then(|()| create())?,
+        created => created?,
+    };
+    file.set_permissions(Permissions::from_mode(0o600))?;
+    Ok(file)
+}
+
+/// Opens a file for an upload that shows progress.
+pub(in crate::commands) async fn open_upload(path: &Path) -> Result<Upload, CliError> {
+    let (file, length) = open_with_length(path).await?;
+    Ok(Upload::from_reader(ProgressReader::new(file, length)))
+}
+
+/// Opens a file for reading and returns its length, if known.
+pub(super) async fn open_with_length(path: &Path) -> Result<(tokio::fs::File, Option<u64>), CliError> {
+    let shown = path.display().to_string();
+    let file = tokio::fs::File::open(path).await.map_err(|error| CliError::io(&shown, &error))?;
+    let metadata = file.metadata().await.ok();
+    if metadata.as_ref().is_some_and(std::fs::Metadata::is_dir) {
+        return Err(CliError::other(format!("{shown} is a directory; name a file")));
+    }
+    Ok((file, metadata.map(|metadata| metadata.len())))
+}
+
+/// A reader that shows progress.
+pub(super) struct ProgressReader<R> {
+    inner: R,
+    progress: Progress,
+}
+
+impl<R> ProgressReader<R> {
+    pub(in crate::commands) fn new(inner: R, total: Option<u64>) -> Self {
+        Self { inner, progress: Progress::for_bytes("importing", total) }
+    }
+}
+
+impl<R: AsyncRead + Unpin> AsyncRead for ProgressReader<R> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<std::io::Result<()>> {
+        let before = buffer.filled().len();
+        let polled = Pin::new(&mut self.inner).poll_read(context, buffer);
+        let read = buffer.filled().len() - before;
+        if read > 0 {
+            self.progress.advance(read);
+        }
+        polled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn output_file_appears_complete_or_not_at_all() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("out.ndjson");
+        let mut dropped = AtomicFile::create(&path).unwrap();
+        dropped.write_line(b"half").unwrap();
+        drop(dropped);
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
+        let mut whole = AtomicFile::create(&path).unwrap();
+        whole.write_line(b"whole").unwrap();
+        assert!(!path.exists());
+        whole.commit().unwrap();
+        assert_eq!(std::fs::read(&path).unwrap(), b"whole\n");
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn new_file_is_private_and_existing_file_keeps_its_mode() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("out");
+        let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
+        // A file left by a killed command may be readable by anyone.
+        std::fs::write(dir.path().join("out.part"), "old").unwrap();
+        let target = AtomicFile::create(&path).unwrap();
+        assert_eq!(mode(&dir.path().join("out.part")), 0o600);
+        target.commit().unwrap();
+        assert_eq!(mode(&path), 0o600);
+        std::fs::set_permissions(&path, Permissions::from_mode(0o640)).unwrap();
+        AtomicFile::create(&path).unwrap().commit().unwrap();
+        assert_eq!(mode(&path), 0o640);
+    }
+
+    #[test]
+    fn one_of_two_concurrent_writers_fails() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("out");
+        let (mut first, mut second) = (AtomicFile::create(&path).unwrap(), AtomicFile::create(&path).unwrap());
+        first.write_line(b"first").unwrap();
+        second.write_line(b"second").unwrap();
+        assert!(first.commit().unwrap_err().to_string().contains("another command"));
+        second.commit().unwrap();
+        assert_eq!(std::fs::read(&path).unwrap(), b"second\n");
+    }
+}

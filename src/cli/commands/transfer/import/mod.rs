@@ -1,0 +1,188 @@
+//! `import`: streams NDJSON as `export` writes it, or converts other file formats first.
+
+mod dry_run;
+
+use super::export::{NDJSON, ProgressReader, open_with_length};
+use crate::args::{Import, OnConflict};
+use crate::client::{Body, Error, Method, Request, Upload};
+use crate::exit::CliError;
+use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
+use crate::output::Mode;
+use crate::session::{Session, print_note};
+use bytes::Bytes;
+use clap::ValueEnum as _;
+use serde_json::Value;
+use std::io::Cursor;
+use std::path::Path;
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
+
+const EXAMPLE_LINE: &str = r#"{"key":"app/host","value":"db1"}"#;
+/// How much is read before and after the end of the first line, to tell NDJSON from other formats.
+const HEAD_BYTES: u64 = 64 << 10;
+/// A file with a longer first line is read whole.
+const FIRST_LINE_BYTES_MAX: u64 = 32 << 20;
+
+/// An input that is ready to be sent.
+struct PreparedUpload {
+    form: Form,
+    upload: Upload,
+    /// If the input was converted, the original entry for each line that is sent.
+    pairs: Vec<Pair>,
+    /// The lines that are sent. Empty if they are streamed, which a dry run never does.
+    ndjson: Bytes,
+}
+
+impl PreparedUpload {
+    fn from_lines(form: Form, lines: impl Into<Bytes>, pairs: Vec<Pair>) -> Self {
+        let ndjson: Bytes = lines.into();
+        Self { form, upload: Upload::from_reader(Cursor::new(ndjson.clone())), pairs, ndjson }
+    }
+}
+
+pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), CliError> {
+    if let Some(urls) = &args.from_etcd {
+        if args.fence.header_value().is_some() {
+            print_note("an import from etcd is not fenced: it continues even if the claim is lost");
+        }
+        return Box::pin(super::etcd::import(session, urls, args)).await;
+    }
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let mut request = Request::new(Method::Post, "/v1/import").header("Content-Type", NDJSON).streaming();
+    if args.on_conflict != OnConflict::Overwrite {
+        let name = args.on_conflict.to_possible_value();
+        request = request.with("on_conflict", name.map_or_else(String::new, |value| value.get_name().to_owned()));
+    }
+    if let Some(prefix) = &args.prefix {
+        request = request.with("prefix", &prefix.0);
+    }
+    let request = args.fence.add_to_request(request).flag("dry_run", args.dry_run);
+    let from_stdin = args.file == Path::new("-");
+    let shown = if from_stdin { "standard input".to_owned() } else { args.file.display().to_string() };
+    let named = args.from.or_else(|| formats::detect_by_file_name(&args.file));
+    if (args.documents.is_some() || !args.profile.is_empty()) && named != Some(Form::Yaml) {
+        let problem = "--profile and --documents apply only to YAML; if the file is YAML, add --from yaml";
+        return Err(CliError::Usage(problem.to_owned()));
+    }
+    let read_input = async || {
+        if from_stdin {
+            return prepare_upload(args, named, &shown, tokio::io::stdin(), None).await;
+        }
+        let (file, length) = open_with_length(&args.file).await?;
+        prepare_upload(args, named, &shown, file, length).await
+    };
+    if let Err(refusal) = session.reject_curl("an import that needs conversion") {
+        let form = if named.is_none() && args.file.is_file() { Some(read_input().await?.form) } else { named };
+        if form.is_some_and(|form| form != Form::Ndjson) {
+            return Err(refusal);
+        }
+        let body = if from_stdin { Body::Stdin } else { Body::File(args.file.clone()) };
+        return session.print_if_curl(&request.body(body)).map(drop);
+    }
+    let PreparedUpload { form, upload, pairs, ndjson } = read_input().await?;
+    if args.separator != "/" && !matches!(form, Form::Json | Form::Yaml | Form::Toml | Form::Properties) {
+        print_note(&format!("warning: --separator has no effect on the format {}", form_name(form)));
+    }
+    // The upload stream can be sent only once, so first find a member that responds.
+    session.send(&Request::new(Method::Get, "/v1/status")).await?;
+    let answer = session
+        .client
+        .upload(&request, upload)
+        .await
+        .map_err(|error| explain_partial_import(error, &pairs, args.dry_run))?;
+    if args.from.is_none() {
+        print_note(&format!("{shown} was read as {}", form_name(form)));
+    }
+    if args.dry_run {
+        return Box::pin(dry_run::print_changes(session, mode, args, &ndjson)).await;
+    }
+    if mode != Mode::Human {
+        return session.out.print_raw_json(&answer.body);
+    }
+    let result: Value = answer.json()?;
+    session.out.print_line(format!(
+        "imported {}, skipped {}, revision {}",
+        result["imported"], result["skipped"], result["revision"]
+    ))
+}
+
+fn form_name(form: Form) -> String {
+    form.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
+}
+
+async fn prepare_upload(
+    args: &Import,
+    named: Option<Form>,
+    shown: &str,
+    reader: impl AsyncRead + Unpin + Send + 'static,
+    length: Option<u64>,
+) -> Result<PreparedUpload, CliError> {
+    let (mut reader, mut bytes) = (BufReader::new(reader), Vec::new());
+    let unreadable = |error| CliError::io(shown, &error);
+    let refused = |why: String| CliError::other(format!("{shown}: {why}"));
+    (&mut reader).take(HEAD_BYTES).read_to_end(&mut bytes).await.map_err(unreadable)?;
+    if named.is_none() && bytes.len() as u64 == HEAD_BYTES {
+        (&mut reader).take(FIRST_LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await.map_err(unreadable)?;
+        (&mut reader).take(HEAD_BYTES).read_to_end(&mut bytes).await.map_err(unreadable)?;
+    }
+    let is_utf16 = matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
+    let is_ndjson =
+        named.map_or_else(|| formats::is_ndjson(&String::from_utf8_lossy(&bytes)), |form| form == Form::Ndjson);
+    let is_streamable = is_ndjson && !is_utf16;
+    if is_streamable && !args.dry_run {
+        let upload = Upload::from_reader(ProgressReader::new(Cursor::new(bytes).chain(reader), length));
+        return Ok(PreparedUpload { form: Form::Ndjson, upload, pairs: Vec::new(), ndjson: Bytes::new() });
+    }
+    let remedy = if args.dry_run { " for --dry-run" } else { ", or use --from ndjson if `export` wrote it" };
+    let limit = format!("the limit is {} MiB; split it{remedy}", FILE_BYTES_MAX >> 20);
+    if let Some(length) = length.filter(|length| *length > FILE_BYTES_MAX) {
+        return Err(refused(format!("it is {length} bytes long, {limit}")));
+    }
+    reader.take(FILE_BYTES_MAX + 1 - bytes.len() as u64).read_to_end(&mut bytes).await.map_err(unreadable)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(refused(format!("it is too long, {limit}")));
+    }
+    if is_streamable {
+        return Ok(PreparedUpload::from_lines(Form::Ndjson, bytes, Vec::new()));
+    }
+    let text = formats::decode_text(bytes, named).map_err(refused)?;
+    let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
+    if form == Form::Ndjson {
+        return Ok(PreparedUpload::from_lines(form, text, Vec::new()));
+    }
+    let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: args.documents };
+    let converted = formats::convert(&text, form, layout).map_err(|why| {
+        let error = CliError::other(format!("{shown}, read as {}: {why}", form_name(form)));
+        if args.from.is_some() { error } else { error.with_hint("--from names another format".to_owned()) }
+    })?;
+    // The member would refuse this only after it has stored the entries before it.
+    if let Some(pair) = converted.pairs.iter().find(|pair| pair.key.is_empty()) {
+        return Err(refused(format!("line {}: the name is empty; write one, or remove the entry", pair.line)));
+    }
+    converted.format_notes().for_each(|text| print_note(&format!("{shown}, {text}")));
+    let lines: String = converted.pairs.iter().map(Pair::to_ndjson).collect();
+    Ok(PreparedUpload::from_lines(form, lines, converted.pairs))
+}
+
+/// Adds to the error where the import failed and how many entries were stored before, since an import is not atomic.
+/// The member counts the lines that were sent, so for a converted file these are mapped back to the original lines.
+fn explain_partial_import(error: Error, pairs: &[Pair], is_dry_run: bool) -> CliError {
+    let Some(problem) = error.problem().cloned() else { return error.into() };
+    let count = |name| problem.more.get(name)?.as_u64().filter(|count| *count > 0);
+    let (mut error, mut hints) = (CliError::from(error), Vec::new());
+    if let Some(line) = count("line") {
+        if let Some(pair) = usize::try_from(line).ok().and_then(|line| pairs.get(line - 1)) {
+            let message = error.message().replace(&format!(" of line {line} "), &format!(" of line {} ", pair.line));
+            error = error.with_message(message);
+            hints.push(format!("the error concerns {}, in line {}", crate::output::escape_bytes(&pair.key), pair.line));
+        } else {
+            hints.push(format!(
+                "the error is in line {line}; each line must be an object like {EXAMPLE_LINE}; use --from for \
+                 other formats"
+            ));
+        }
+    }
+    let stored = count("imported").filter(|_| !is_dry_run);
+    hints.extend(stored.map(|count| format!("{count} entries were imported before the error and remain stored")));
+    hints.extend(crate::output::hints::hint_for_problem(&problem));
+    if hints.is_empty() { error } else { error.with_hint(hints.join(". ")) }
+}

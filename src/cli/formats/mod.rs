@@ -1,0 +1,366 @@
+//! Converts files in other formats into the NDJSON lines that an import sends.
+//!
+//! The output of `export` is streamed unchanged. Every other format is read whole and converted here, so that nothing
+//! is sent from a file with an error in it.
+
+mod converted;
+mod detect;
+mod documents;
+mod json;
+mod line_numbers;
+mod lines;
+mod profiles;
+pub(crate) mod render;
+mod toml;
+mod tree;
+mod yaml;
+
+pub(crate) use converted::{Converted, FILE_BYTES_MAX, Pair};
+pub(crate) use detect::{Form, detect_by_content, detect_by_file_name, is_ndjson};
+pub(crate) use documents::{Documents, Layout};
+
+use std::collections::BTreeMap;
+
+/// Decodes a file's text, using its byte-order mark to detect the encoding.
+pub(crate) fn decode_text(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
+    match bytes[..] {
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
+            return Err("line 1: the file is in UTF-32; save it as UTF-8".to_owned());
+        }
+        [0xff, 0xfe, ..] => return decode_utf16(&bytes[2..], u16::from_le_bytes),
+        [0xfe, 0xff, ..] => return decode_utf16(&bytes[2..], u16::from_be_bytes),
+        // Without a byte-order mark, UTF-16 shows in the zero bytes of its first two characters.
+        [1..=0xff, 0, 1..=0xff, 0, ..] => return decode_utf16(&bytes, u16::from_le_bytes),
+        [0, 1..=0xff, 0, 1..=0xff, ..] => return decode_utf16(&bytes, u16::from_be_bytes),
+        _ => {}
+    }
+    match String::from_utf8(bytes) {
+        Ok(text) => Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text)),
+        // Java has long written properties files in ISO 8859-1.
+        Err(error) if form == Some(Form::Properties) => {
+            Ok(error.as_bytes().iter().map(|byte| char::from(*byte)).collect())
+        }
+        Err(error) => {
+            let upto = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+            let line = line_numbers::count_newlines(upto) + 1;
+            Err(format!("line {line}: this is not UTF-8; save the file as UTF-8"))
+        }
+    }
+}
+
+fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Result<String, String> {
+    let units = bytes.chunks(2).map(|pair| to_unit([pair[0], pair.get(1).copied().unwrap_or_default()]));
+    let mut text = String::new();
+    for c in char::decode_utf16(units) {
+        let Ok(c) = c else {
+            let line = line_numbers::count_newlines(text.as_bytes()) + 1;
+            return Err(format!(
+                "line {line}: the file begins as UTF-16, but this line is not valid UTF-16; save it as UTF-8"
+            ));
+        };
+        text.push(c);
+    }
+    Ok(text)
+}
+
+/// Converts a whole text in any format except NDJSON, and rejects duplicate or overlong keys.
+pub(crate) fn convert(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
+    let (separator, first_line) = (layout.separator, line_numbers::first_content_line(text));
+    let converted = match form {
+        Form::Ndjson => return Err("NDJSON needs no conversion".to_owned()),
+        Form::Json => json::parse_tree(text)?.flatten(first_line, separator)?,
+        Form::Yaml => yaml::convert(text, layout)?,
+        Form::Toml => toml::parse_tree(text)?.flatten(first_line, separator)?,
+        Form::Env => lines::parse_env(text)?,
+        Form::Properties => lines::parse_properties(text, separator)?,
+        Form::Consul => json::parse_consul_export(text)?,
+        Form::Etcdctl => json::parse_etcdctl_output(text)?,
+        Form::Entries => json::parse_entries(text)?,
+    };
+    let mut seen = BTreeMap::new();
+    for pair in &converted.pairs {
+        tree::check_key_length(pair.line, &pair.key)?;
+        pair.check_is_new(seen.insert(&pair.key, pair.line))?;
+    }
+    Ok(converted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::env::{Clock as _, SystemClock};
+    use crate::formats::render;
+    use proptest::collection::{btree_map, vec};
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+    use std::path::Path;
+    use std::time::Duration;
+
+    pub(super) const SLASHES: Layout<'static> = Layout { separator: "/", profiles: &[], documents: None };
+
+    pub(super) fn convert_to_strings(text: &str, form: Form) -> Vec<(String, String)> {
+        let text_of = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
+        let pairs = convert(text, form, SLASHES).unwrap().pairs;
+        pairs.into_iter().map(|pair| (text_of(pair.key), text_of(pair.value))).collect()
+    }
+
+    pub(super) fn to_string_pairs(all: &[(&str, &str)]) -> Vec<(String, String)> {
+        all.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    }
+
+    #[test]
+    fn json_yaml_and_toml_flatten_to_the_same_keys() {
+        let expected = to_string_pairs(&[
+            ("db/host", "db1"),
+            ("db/port", "5432"),
+            ("db/ratio", "1.10"),
+            ("on", "true"),
+            ("tags", r#"["a",2]"#),
+        ]);
+        let json = r#"{"db": {"host": "db1", "port": 5432, "ratio": 1.10}, "on": true, "tags": [ "a",  2 ]}"#;
+        let yaml = "db:\n  host: db1\n  port: 5432 # the usual\n  ratio: 1.10\non: true\ntags:\n- a\n- 2\n";
+        let toml = "on = true\ntags = ['a', 2]\n[db]\nhost = \"db1\"\nport = 5432\nratio = 1.10\n";
+        assert_eq!(convert_to_strings(json, Form::Json), expected);
+        assert_eq!(convert_to_strings(yaml, Form::Yaml), expected);
+        assert_eq!(convert_to_strings(&yaml.replace('\n', "\r\n"), Form::Yaml), expected);
+        let mut from_toml = convert_to_strings(toml, Form::Toml);
+        from_toml.sort();
+        assert_eq!(from_toml, expected);
+    }
+
+    #[test]
+    fn format_is_detected_from_the_file_name() {
+        for (name, form) in [
+            ("a.yml", Some(Form::Yaml)),
+            ("A.TOML", Some(Form::Toml)),
+            (".env", Some(Form::Env)),
+            (".env.local", Some(Form::Env)),
+            ("app.properties", Some(Form::Properties)),
+            ("a.json", None),
+            ("-", None),
+        ] {
+            assert_eq!(detect_by_file_name(Path::new(name)), form, "{name}");
+        }
+    }
+
+    #[test]
+    fn utf16_bom_and_latin1_files_are_decoded() {
+        let utf16 = |of: fn(u16) -> [u8; 2]| "\u{feff}gr\u{fc}n\r\n".encode_utf16().flat_map(of).collect::<Vec<u8>>();
+        assert_eq!(decode_text(utf16(u16::to_le_bytes), None).unwrap(), "gr\u{fc}n\r\n");
+        assert_eq!(decode_text(utf16(u16::to_be_bytes), None).unwrap(), "gr\u{fc}n\r\n");
+        assert_eq!(decode_text(b"\xef\xbb\xbfa".to_vec(), None).unwrap(), "a");
+        assert_eq!(decode_text(b"a=\xfc".to_vec(), Some(Form::Properties)).unwrap(), "a=\u{fc}");
+        assert!(decode_text(b"a\nb: \xfc".to_vec(), Some(Form::Yaml)).unwrap_err().contains("line 2"));
+    }
+
+    #[test]
+    fn line_ends_encodings_and_empty_rows_change_neither_values_nor_lines() {
+        let encoders: [fn(&str) -> Vec<u8>; 6] = [
+            |text| text.as_bytes().to_vec(),
+            |text| format!("\u{feff}{text}").into_bytes(),
+            |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        ];
+        let expected = to_string_pairs(&[("a", "it's"), ("b", "gr\u{fc}n\\")]);
+        for (form, rows, wrong_row) in [
+            (Form::Env, &[r"a='it\'s'", "# don't", "b: 'gr\u{fc}n\\'"][..], "c d"),
+            (Form::Properties, &["a=it's", "! no", "b: gr\u{fc}n\\\\"], r"c=\u12"),
+            (Form::Yaml, &["a: it's", "---", "spring.profiles: x", "a: 1", "---", "b: gr\u{fc}n\\"], "b: 2"),
+        ] {
+            for (end, encode) in ["\n", "\r\n", "\r"].into_iter().flat_map(|end| encoders.map(|encode| (end, encode))) {
+                for (gap, lines_per_row) in [(end.to_owned(), 1), (format!("{end}{end}  {end}"), 3)] {
+                    let decode = |text: &str| decode_text(encode(text), Some(form)).unwrap();
+                    let text = rows.join(&gap);
+                    assert_eq!(convert_to_strings(&decode(&text), form), expected, "{text:?}");
+                    assert_eq!(convert_to_strings(&decode(&format!("{gap}{text}{gap}")), form), expected, "{text:?}");
+                    let refusal = convert(&decode(&format!("{text}{gap}{wrong_row}")), form, SLASHES).unwrap_err();
+                    let line = rows.len() * lines_per_row + 1;
+                    assert!(refusal.starts_with(&format!("line {line}: ")), "{text:?}: {refusal}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn syntax_errors_start_with_their_line_in_every_form() {
+        for (form, text) in [
+            (Form::Json, "{\n\"a\" 1}"),
+            (Form::Json, "\n[1]"),
+            (Form::Yaml, "a: 1\nb: c: d"),
+            (Form::Yaml, "a: 1\nb: *nowhere"),
+            (Form::Yaml, "a: 1\n<<: 2\nb: 3"),
+            (Form::Yaml, "# a list\n- a"),
+            (Form::Toml, "a = 1\nb = ="),
+            (Form::Toml, "a = 1\na = 2"),
+            (Form::Consul, "\n{}"),
+            (Form::Consul, "[\n{}]"),
+            (Form::Etcdctl, "\n{}"),
+            (Form::Etcdctl, "{\n,}"),
+            (Form::Entries, "[\n,]"),
+        ] {
+            let refusal = convert(text, form, SLASHES).unwrap_err();
+            assert!(refusal.starts_with("line 2: "), "{text}: {refusal}");
+        }
+        for text in ["{\n,}", "[\n1]", "\n[{\"key\":\"a\",\"value\":\"5432\"}]", "\n{\"key\":\"a\",\"vaule\":\"1\"}"] {
+            assert!(detect_by_content(text).unwrap_err().starts_with("line 2: "), "{text}");
+        }
+        assert!(decode_text(b"\xff\xfe\n\0\0\xd8a\0".to_vec(), None).unwrap_err().starts_with("line 2: "));
+        assert!(decode_text(b"\xff\xfe\0\0a\0\0\0".to_vec(), None).unwrap_err().contains("UTF-32"));
+    }
+
+    #[test]
+    fn wide_objects_are_parsed_quickly() {
+        let names: Vec<String> = (0..200_000).map(|at| format!("\"k{at:06}\": \"v\"")).collect();
+        let text = format!("{{\n{}\n}}", names.join(",\n"));
+        let clock = SystemClock::new();
+        for form in [Form::Json, Form::Yaml] {
+            assert_eq!(convert(&text, form, SLASHES).unwrap().pairs.len(), names.len(), "{form:?}");
+        }
+        // Comparing each name with all others would take minutes.
+        assert!(clock.monotonic() < Duration::from_secs(60), "{:?}", clock.monotonic());
+    }
+
+    #[test]
+    fn paths_that_flatten_to_the_same_key_are_rejected() {
+        let refusal = convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, SLASHES).unwrap_err();
+        assert_eq!(refusal, "line 1: a/b is given twice, also in line 1");
+        assert!(convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, Layout { separator: ".", ..SLASHES }).is_ok());
+    }
+
+    #[test]
+    fn ndjson_line_includes_all_fields() {
+        let mut pair = Pair::new(1, "a", &b"\xff"[..]);
+        assert_eq!(pair.to_ndjson(), "{\"key\":\"a\",\"value_base64\":\"/w==\"}\n");
+        pair = Pair::new(1, "a", "[1]").with_field("content_type", Some("application/json"));
+        assert_eq!(pair.to_ndjson(), "{\"content_type\":\"application/json\",\"key\":\"a\",\"value\":\"[1]\"}\n");
+    }
+
+    #[test]
+    fn unsupported_content_is_reported_with_its_line() {
+        let padding = "\n".repeat(300);
+        for (form, text, note) in [
+            (Form::Json, "{\n\"a\": null}", "null"),
+            (Form::Yaml, "a: 1\nb: !vault x", "tag"),
+            (Form::Yaml, "a: 1\nb: !Join [x]", "tag"),
+            (Form::Env, "A='${X}'\nB=${A}", "variables"),
+            (Form::Consul, "[\n{\"key\":\"a\",\"flags\":7,\"value\":\"\"}]", "flags"),
+            (Form::Consul, "[\n{\"key\":\"a\",\"namespace\":\"b\",\"value\":\"\"}]", "namespace"),
+            (Form::Etcdctl, "{\"kvs\":[\n{\"key\":\"YQ==\",\"lease\":5}]}", "lease"),
+            (Form::Entries, "{\"items\":[],\n\"more\":true}", "incomplete"),
+            (Form::Entries, "{\"items\":[],\n\"prefixes\":[\"a/\"]}", "incomplete"),
+        ] {
+            let notes: Vec<String> =
+                convert(&(padding.clone() + text), form, SLASHES).unwrap().format_notes().collect();
+            assert!(
+                matches!(&notes[..], [only] if only.starts_with("line 302: ") && only.contains(note)),
+                "{text}: {notes:?}"
+            );
+        }
+        for (form, text) in [
+            (Form::Json, "{\"a\": {\"b\": 1,\n\"b\": 2}}"),
+            (Form::Json, "{\"a\": {\n\"b\": \"\\ud800\"}}"),
+            (Form::Json, &format!("{{\n\"{}\": {{\"b\": 1}}}}", "k".repeat(5000))),
+            (Form::Yaml, "a: 1\nb: [!!binary /w==]"),
+            (Form::Toml, "a.b = 1\n'a/b' = 2"),
+            (Form::Env, "A=1\n=2"),
+            (Form::Env, "A=1\nA=2"),
+            (Form::Properties, "a=1\nb=\\ud800"),
+            (Form::Properties, "a=1\nb=\\u+123"),
+            (Form::Consul, "[\n{\"key\":\"a\",\"value\":\"*\"}]"),
+            (Form::Entries, "[\n{\"key\":\"a\",\"size\":5}]"),
+            (Form::Entries, "[\n{\"key\":\"a\",\"value\":\"\",\"ttl\":5}]"),
+        ] {
+            let refusal = convert(&(padding.clone() + text), form, SLASHES).unwrap_err();
+            assert!(refusal.starts_with("line 302: "), "{text}: {refusal}");
+        }
+    }
+
+    /// Text that is rich in the characters and words that these formats give a meaning to.
+    const TEXT: &str =
+        "([ \t\r\n\x0c'\"\\\\#!$=:/~\u{85}\u{a0}\u{2028}\u{feff}]|\r\n|<<|---|null|[a-c0-9]|[^\\x00]){0,6}";
+
+    fn any_bytes() -> impl Strategy<Value = Vec<u8>> {
+        prop_oneof![8 => TEXT.prop_map(String::into_bytes), 2 => vec(any::<u8>(), 0..6), 1 => Just(vec![b'k'; 1100])]
+    }
+
+    fn assert_round_trip(form: Form, entries: impl IntoIterator<Item = (impl Into<Vec<u8>>, impl Into<Vec<u8>>)>) {
+        let entries: Vec<render::Pair> = entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+        let printed = match form {
+            Form::Env => render::render_env(&entries, b""),
+            Form::Properties => render::render_properties(&entries, b""),
+            _ => render::render_yaml(&entries, b""),
+        };
+        let text = decode_text(printed.unwrap().into_bytes(), Some(form)).unwrap();
+        let converted = convert(&text, form, SLASHES).unwrap();
+        assert_eq!(converted.format_notes().next(), None);
+        let back: Vec<_> = converted.pairs.into_iter().map(|pair| (pair.key, pair.value)).collect();
+        assert_eq!(back, entries, "{text:?}");
+    }
+
+    /// Every run tries the same cases, unless `PROPTEST_RNG_SEED` chooses others.
+    fn seeded_config() -> ProptestConfig {
+        let config = ProptestConfig::default();
+        let rng_seed = if config.rng_seed == RngSeed::Random { RngSeed::Fixed(1) } else { config.rng_seed };
+        ProptestConfig { rng_seed, failure_persistence: None, ..config }
+    }
+
+    /// Returns text made of the pieces that the readers of env and properties files look for.
+    fn any_lines() -> impl Strategy<Value = String> {
+        let pieces = "\nA=|\nB: |\nC='|\nD=\"|export |\n|\r\n|\r| |\t|'|\"|\\|\\'|#|!|=|:|$|${|.|a|\\u|d83d|00e9|\u{fc}|\u{a0}|\0";
+        vec(proptest::sample::select(pieces.split('|').collect::<Vec<_>>()), 0..16).prop_map(|pieces| pieces.concat())
+    }
+
+    fn assert_lines_exist(text: &str, form: Form) {
+        let line_count = text.replace("\r\n", "\n").replace('\r', "\n").lines().count();
+        let lines: Vec<usize> = match convert(text, form, SLASHES) {
+            Ok(Converted { pairs, notes }) => {
+                pairs.iter().map(|pair| pair.line).chain(notes.into_values().flatten()).collect()
+            }
+            Err(why) => vec![why.strip_prefix("line ").unwrap().split_once(": ").unwrap().0.parse().unwrap()],
+        };
+        assert!(lines.iter().all(|line| (1..=line_count).contains(line)), "{text:?}: {lines:?}");
+    }
+
+    // The JSON formats are written by members, so `tests/it/cli/round_trips.rs` covers them.
+    proptest! {
+        #![proptest_config(seeded_config())]
+
+        #[test]
+        fn env_reader_never_panics_and_names_lines_that_exist(text in any_lines()) {
+            assert_lines_exist(&text, Form::Env);
+        }
+
+        #[test]
+        fn properties_reader_never_panics_and_names_lines_that_exist(text in any_lines()) {
+            assert_lines_exist(&text, Form::Properties);
+        }
+
+        #[test]
+        fn printed_env_with_quotes_and_backslashes_comes_back(entries in btree_map("[A-C]", "['\\\\\n #a]{0,8}", 0..4)) {
+            assert_round_trip(Form::Env, entries);
+        }
+
+        #[test]
+        fn escaped_quotes_come_back(entries in btree_map("[A-C]", "a['a-c =]{0,8}", 0..4)) {
+            let text: String = entries.iter().map(|(name, value)| format!("{name}='{}'\n", value.replace('\'', "\\'"))).collect();
+            assert_eq!(convert_to_strings(&text, Form::Env), Vec::from_iter(entries), "{text}");
+        }
+
+        #[test]
+        fn printed_yaml_comes_back(entries in btree_map(any_bytes(), any_bytes(), 0..8)) {
+            assert_round_trip(Form::Yaml, entries);
+        }
+
+        #[test]
+        fn printed_env_comes_back(entries in btree_map("[A-Z_][A-Z0-9_]{0,5}", TEXT, 0..8)) {
+            assert_round_trip(Form::Env, entries);
+        }
+
+        #[test]
+        fn printed_properties_come_back(entries in btree_map(TEXT.prop_map(|key| key.replace('.', "/")), TEXT, 0..8)) {
+            assert_round_trip(Form::Properties, entries);
+        }
+    }
+}

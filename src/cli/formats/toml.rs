@@ -1,0 +1,65 @@
+//! Reads TOML, keeping the digits of numbers as they were written.
+
+use super::line_numbers::LineIndex;
+use super::tree::{Member, Tree, is_json_literal};
+use toml::de::{DeTable, DeValue};
+
+pub(super) fn parse_tree(text: &str) -> Result<Tree, String> {
+    let source = LineIndex::new(text);
+    let table = DeTable::parse(text).map_err(|error| {
+        let line = error.span().map_or(1, |span| source.line_at_offset(span.start.min(text.len())));
+        format!("line {line}: {}", error.message().trim_end())
+    })?;
+    Ok(table_to_tree(&source, table.get_ref()))
+}
+
+fn table_to_tree(source: &LineIndex<'_>, table: &DeTable<'_>) -> Tree {
+    let member = |(name, value): (&toml::Spanned<toml::de::DeString<'_>>, &toml::Spanned<DeValue<'_>>)| {
+        let line = source.line_at_offset(name.span().start);
+        Member { name: name.get_ref().as_bytes().to_vec(), line, value: value_to_tree(source, value.get_ref()) }
+    };
+    Tree::Map(table.iter().map(member).collect())
+}
+
+fn value_to_tree(source: &LineIndex<'_>, value: &DeValue<'_>) -> Tree {
+    match value {
+        DeValue::String(text) => Tree::from_text(text),
+        DeValue::Integer(number) if number.radix() == 10 => number_to_tree(number.as_str()),
+        // Convert hexadecimal and other bases to decimal.
+        DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
+            Ok(number) => Tree::Literal(number.to_string()),
+            Err(_) => Tree::from_text(&number.to_string()),
+        },
+        DeValue::Float(number) => number_to_tree(number.as_str()),
+        DeValue::Boolean(flag) => Tree::Literal(flag.to_string()),
+        DeValue::Datetime(time) => Tree::from_text(&time.to_string()),
+        DeValue::Array(items) => Tree::List(items.iter().map(|item| value_to_tree(source, item.get_ref())).collect()),
+        DeValue::Table(table) => table_to_tree(source, table),
+    }
+}
+
+/// Returns a number as a literal if it is valid JSON, or else as text. `inf` and `+1` are numbers only in TOML.
+fn number_to_tree(number: &str) -> Tree {
+    if is_json_literal(number) { Tree::Literal(number.to_owned()) } else { Tree::from_text(number) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_toml_value_type_is_converted() {
+        let text = "a = 0x1F\nb = inf\nc = 1979-05-27T07:32:00Z\nd = 1_000\n[[e]]\nx = 1\n[[e]]\nx = 2\n";
+        let pairs = parse_tree(text).unwrap().flatten(1, "/").unwrap().pairs;
+        let found: Vec<(&[u8], &[u8])> = pairs.iter().map(|pair| (&pair.key[..], &pair.value[..])).collect();
+        let expected: [(&[u8], &[u8]); 5] = [
+            (b"a", b"31"),
+            (b"b", b"inf"),
+            (b"c", b"1979-05-27T07:32:00Z"),
+            (b"d", b"1000"),
+            (b"e", br#"[{"x":1},{"x":2}]"#),
+        ];
+        assert_eq!(found, expected);
+        assert!(parse_tree("a = \nb = 1").unwrap_err().contains("line 1"));
+    }
+}

@@ -1,0 +1,236 @@
+//! Passes the cluster and namespace of this process on to the commands that it starts or suggests.
+//!
+//! Invariants: a process has one destination, which its first session sets. A child reaches it through variables that
+//! both `tenure` and the client libraries read, from any directory. A suggested command never contains a secret.
+
+use super::context::{self, Context};
+use crate::args::{Command, Global};
+use crate::client::Endpoint;
+use crate::model::namespace::DEFAULT_NAME;
+use crate::model::quote;
+use crate::net::tls::ClientFiles;
+use clap::Subcommand as _;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+/// Every variable that selects a cluster, a namespace or credentials.
+const VARIABLES: [&str; 9] = [
+    "TENURE_CONTEXT",
+    "TENURE_ENDPOINTS",
+    "TENURE_NAMESPACE",
+    "TENURE_USER",
+    "TENURE_PASSWORD_FILE",
+    "TENURE_TOKEN",
+    "TENURE_CA",
+    "TENURE_CERT",
+    "TENURE_KEY_FILE",
+];
+const PROGRAM: &str = "tenure ";
+/// The text that comes before a suggested command. Elsewhere, `tenure` is just a word.
+const COMMAND_OPENINGS: [&str; 4] = ["`", ": ", "| ", "$ "];
+/// Commands that contact no member.
+const LOCAL_COMMANDS: [&str; 9] =
+    ["serve", "dev", "cert", "completion", "man", "version", "openapi", "backup", "recover"];
+/// Commands that act on the whole cluster, whatever the namespace.
+const CLUSTER_COMMANDS: [&str; 8] = ["namespace", "ns", "member", "leader", "group", "doctor", "top", "config"];
+
+static DESTINATION: OnceLock<Destination> = OnceLock::new();
+
+#[derive(Debug, Default)]
+pub(crate) struct Destination {
+    /// The options that select the cluster, quoted for a shell, each followed by a space.
+    cluster_options: String,
+    /// The value for `--ns`. It is empty if the user turned a namespace off with `--ns ''`.
+    namespace: Option<String>,
+    variables: ChildVariables,
+}
+
+/// The values of `VARIABLES` for a child. `Debug` does not show them.
+#[derive(Default)]
+struct ChildVariables(Vec<(&'static str, OsString)>);
+
+impl std::fmt::Debug for ChildVariables {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.0.iter().map(|(name, _)| name)).finish()
+    }
+}
+
+impl ChildVariables {
+    fn add(&mut self, name: &'static str, value: Option<impl Into<OsString>>) {
+        self.0.extend(value.map(|value| (name, value.into())));
+    }
+
+    fn add_credentials(&mut self, global: &Global, context: &Context) {
+        if let Some(token) = &global.token {
+            return self.add("TENURE_TOKEN", Some(&token.0));
+        }
+        let (user, file) = match &global.user {
+            Some(user) => (Some(&user.0), global.password_file.as_ref()),
+            None => (context.user.as_ref(), global.password_file.as_ref().or(context.password_file.as_ref())),
+        };
+        let Some(user) = user else { return };
+        // A password from a prompt or a pipe cannot be read again, so the child has to find its own credentials.
+        let has_password = user.contains(':') || file.is_some_and(|file| file.is_file());
+        if has_password || std::env::var("TENURE_USER").is_ok_and(|inherited| inherited == *user) {
+            self.add("TENURE_USER", Some(user));
+            self.add("TENURE_PASSWORD_FILE", file.map(|file| make_absolute(file)));
+        }
+    }
+}
+
+impl Destination {
+    /// Describes a session's settings. The paths in `files` must be absolute.
+    pub(crate) fn new(
+        global: &Global,
+        context: &Context,
+        endpoints: &[Endpoint],
+        files: &ClientFiles,
+        namespace: Option<&str>,
+    ) -> Self {
+        let is_named = global.endpoints.is_some() || context.endpoints.is_some();
+        let urls = is_named.then(|| endpoints.iter().map(Endpoint::base_url).collect::<Vec<_>>().join(","));
+
+        // A context that the user typed brings its own credentials. Any other may have changed by the next command.
+        let typed_context = context.name.as_ref().filter(|_| global.is_context_typed);
+        let is_implied = |has_own_value: bool| typed_context.is_some() && !has_own_value;
+        let ca = files.authorities.as_ref().map(|path| path.to_string_lossy().into_owned());
+        let options = [
+            ("context", typed_context),
+            ("endpoints", urls.as_ref().filter(|_| !is_implied(global.endpoints.is_some()))),
+            ("ca", ca.as_ref().filter(|_| !is_implied(global.ca.is_some()))),
+        ];
+        let cluster_options = options.iter().filter_map(|(name, value)| Some(format_option(name, (*value)?))).collect();
+
+        let mut variables = ChildVariables::default();
+        // Without this, a child would fill the unset variables from the `current` context.
+        if context.name.is_some() {
+            variables.add("TENURE_CONTEXT", context.name.as_ref());
+            variables.add(context::FILE_VARIABLE, context::config_file_path().map(|path| make_absolute(&path)));
+        }
+        variables.add("TENURE_ENDPOINTS", urls);
+        // An empty variable counts as unset, so it cannot turn off the context's namespace as `--ns ''` does.
+        variables.add("TENURE_NAMESPACE", namespace.or(context.namespace.as_ref().map(|_| DEFAULT_NAME)));
+        variables.add("TENURE_CA", files.authorities.as_ref());
+        variables.add("TENURE_CERT", files.certificate.as_ref());
+        variables.add("TENURE_KEY_FILE", files.key.as_ref());
+        variables.add_credentials(global, context);
+        Self { cluster_options, namespace: global.namespace.clone().or(context.namespace.clone()), variables }
+    }
+
+    /// Makes this the destination of the process, unless it already has one.
+    pub(crate) fn install(self) {
+        DESTINATION.get_or_init(|| self);
+    }
+
+    fn qualify_commands(&self, text: &str, namespace: Option<&str>) -> String {
+        let (mut qualified, mut copied) = (String::new(), 0);
+        for (at, _) in text.match_indices(PROGRAM) {
+            if COMMAND_OPENINGS.iter().any(|opening| text[..at].ends_with(opening)) {
+                let end = at + PROGRAM.len();
+                qualified.push_str(&text[copied..end]);
+                qualified.push_str(&self.format_missing_options(&text[end..], namespace));
+                copied = end;
+            }
+        }
+        qualified + &text[copied..]
+    }
+
+    /// Returns the options to insert before `rest`, which starts with the arguments of a suggested command.
+    fn format_missing_options(&self, rest: &str, namespace: Option<&str>) -> String {
+        let words: Vec<&str> = rest.split(['`', '|', '\n']).next().unwrap_or_default().split(' ').collect();
+        // Every option that comes before the command's name in a suggestion takes one value.
+        let name = words.iter().step_by(2).find(|word| !word.starts_with('-')).copied().unwrap_or_default();
+        let is_local = LOCAL_COMMANDS.contains(&name)
+            || words.starts_with(&["snapshot", "inspect"])
+            || words.contains(&"--data-dir");
+        let is_about_cluster = CLUSTER_COMMANDS.contains(&name);
+        if is_local || words.contains(&"--endpoints") || !(is_about_cluster || Command::has_subcommand(name)) {
+            return String::new();
+        }
+        match namespace.filter(|_| !is_about_cluster && !words.contains(&"--ns")) {
+            Some(namespace) => format!("{}{}", self.cluster_options, format_option("ns", namespace)),
+            None => self.cluster_options.clone(),
+        }
+    }
+}
+
+fn format_option(name: &str, value: &str) -> String {
+    let separator = if value.starts_with('-') { '=' } else { ' ' };
+    format!("--{name}{separator}{} ", quote(value.as_bytes()))
+}
+
+/// Returns a path that means the same file in any directory. Symbolic links are kept, because secrets rotate that way.
+pub(crate) fn make_absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
+}
+
+/// Adds the options that select this cluster and namespace to each `tenure` command that `text` suggests.
+pub(crate) fn qualify_commands(text: &str) -> String {
+    DESTINATION.get().map_or_else(|| text.to_owned(), |to| to.qualify_commands(text, to.namespace.as_deref()))
+}
+
+/// Like `qualify_commands`, for advice about the whole cluster. If a namespace is selected, `--ns ''` turns it off.
+pub(crate) fn qualify_cluster_commands(text: &str) -> String {
+    DESTINATION.get().map_or_else(|| text.to_owned(), |to| to.qualify_commands(text, to.namespace.as_ref().map(|_| "")))
+}
+
+/// Gives a child this cluster, namespace and credentials, in place of any that it would inherit.
+pub(crate) fn pass_to_child(child: &mut std::process::Command) {
+    if let Some(destination) = DESTINATION.get() {
+        remove_variables(child);
+        child.envs(destination.variables.0.iter().map(|(name, value)| (name, value)));
+    }
+}
+
+/// Keeps the user's variables and contexts from a `tenure` command that is meant for another cluster.
+pub(crate) fn isolate_child(child: &mut std::process::Command) {
+    remove_variables(child);
+    child.env(context::FILE_VARIABLE, "/dev/null");
+}
+
+fn remove_variables(child: &mut std::process::Command) {
+    for name in VARIABLES {
+        child.env_remove(name);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn qualify(text: &str) -> String {
+        let destination = Destination { cluster_options: "--context c ".to_owned(), ..Destination::default() };
+        destination.qualify_commands(text, Some("team"))
+    }
+
+    #[test]
+    fn suggested_commands_get_the_options_that_they_lack() {
+        for (text, expected) in [
+            ("to undo this: tenure user roles a", "to undo this: tenure --context c --ns team user roles a"),
+            ("`tenure member ls` lists them", "`tenure --context c member ls` lists them"),
+            ("`tenure -o json ns ls`", "`tenure --context c -o json ns ls`"),
+            ("$ tenure --ns NAME snapshot restore F", "$ tenure --context c --ns NAME snapshot restore F"),
+            ("`tenure lock NAME -- tenure …`", "`tenure --context c --ns team lock NAME -- tenure …`"),
+            (
+                "`tenure export a | jq . | tenure import`",
+                "`tenure --context c --ns team export a | jq . | tenure --context c --ns team import`",
+            ),
+        ] {
+            assert_eq!(qualify(text), expected);
+        }
+    }
+
+    #[test]
+    fn other_text_is_left_alone() {
+        for text in [
+            "start one with `tenure serve`",
+            "`tenure snapshot inspect FILE` or `tenure snapshot restore --data-dir`",
+            "$ tenure config show --endpoints URL",
+            "error: tenure was killed",
+            "not like a tenure member",
+        ] {
+            assert_eq!(qualify(text), text);
+        }
+    }
+}

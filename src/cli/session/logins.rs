@@ -1,0 +1,169 @@
+//! The tokens that `tenure login` stores in `~/.config/tenure/logins.json`, each for the endpoint and namespace that
+//! issued it.
+//!
+//! Invariants: only its owner can read the file, and it is always complete. A token is never sent to another endpoint,
+//! and a namespace's token never to the default namespace. An identity provider's token is renewed before it expires,
+//! by one process at a time, because a refresh token may be valid only once.
+
+use super::context::config_dir;
+use crate::client::{Credentials, Endpoint, oidc};
+use crate::env::{Clock as _, SystemClock};
+use crate::exit::CliError;
+use crate::runtime::block_on;
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{ErrorKind, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+type Logins = BTreeMap<String, Login>;
+
+/// The endpoints and namespace that a login applies to.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LoginScope<'a> {
+    pub(crate) endpoints: &'a [Endpoint],
+    pub(crate) namespace: Option<&'a str>,
+}
+
+impl LoginScope<'_> {
+    /// Returns the login's keys in the file. A space is a safe separator, since URLs contain none.
+    fn file_keys(self) -> impl Iterator<Item = String> {
+        let namespace = self.namespace.filter(|name| *name != "default");
+        self.endpoints.iter().map(move |endpoint| match namespace {
+            Some(name) => format!("{} {name}", endpoint.base_url()),
+            None => endpoint.base_url().to_owned(),
+        })
+    }
+}
+
+/// A token is renewed when it has fewer seconds left than this.
+const RENEW_MARGIN_S: u64 = 30;
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Login {
+    /// A token issued by the cluster itself.
+    Token(String),
+    /// A token issued by an identity provider.
+    Issued { token: String, refresh_token: Option<String>, issuer: String, client_id: String },
+}
+
+impl Login {
+    fn token(&self) -> &str {
+        match self {
+            Self::Token(token) | Self::Issued { token, .. } => token,
+        }
+    }
+
+    /// Checks whether the token is about to expire and can be renewed.
+    fn needs_renewal(&self) -> bool {
+        let now = SystemClock::new().wall_ms() / 1000;
+        matches!(self, Self::Issued { token, refresh_token: Some(_), .. } if oidc::parse_token_expiry(token).is_some_and(|end| end < now + RENEW_MARGIN_S))
+    }
+
+    /// Renews the login at its provider if it is about to expire. Otherwise returns it unchanged.
+    async fn renew_if_needed(self) -> Result<Self, CliError> {
+        match &self {
+            Self::Issued { refresh_token: Some(refresh), issuer, client_id, .. } if self.needs_renewal() => {
+                let provider = oidc::Provider::discover(issuer, client_id).await?;
+                let again = |error| CliError::from(error).with_hint("log in again: tenure login --oidc".to_owned());
+                let tokens = provider.refresh_tokens(refresh).await.map_err(again)?;
+                let (issuer, client_id) = (issuer.clone(), client_id.clone());
+                Ok(Self::Issued { token: tokens.id_token, refresh_token: tokens.refresh_token, issuer, client_id })
+            }
+            _ => Ok(self),
+        }
+    }
+}
+
+fn logins_file_path() -> Option<PathBuf> {
+    Some(config_dir()?.join("logins.json"))
+}
+
+fn file_error(path: &Path, error: &std::io::Error) -> CliError {
+    CliError::io(&path.display().to_string(), error)
+}
+
+fn load(path: &Path) -> Result<Logins, CliError> {
+    match std::fs::read(path) {
+        Ok(text) => serde_json::from_slice(&text).map_err(|error| {
+            let problem = format!("{}: {error}", path.display());
+            CliError::other(problem).with_hint("remove the file, and log in again".to_owned())
+        }),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Logins::new()),
+        Err(error) => Err(file_error(path, &error)),
+    }
+}
+
+/// Returns the login for these endpoints, if they all have the same one.
+fn find_shared_login(logins: &Logins, of: LoginScope<'_>) -> Option<Login> {
+    let mut found = of.file_keys().map(|key| logins.get(&key));
+    let first = found.next()??;
+    found.all(|other| other == Some(first)).then(|| first.clone())
+}
+
+/// Returns the stored credentials, renewed if necessary. A namespace without a login falls back to the cluster's.
+pub(crate) fn load_credentials(wanted: LoginScope<'_>) -> Result<Credentials, CliError> {
+    let Some(path) = logins_file_path() else { return Ok(Credentials::default()) };
+    let (logins, of_cluster) = (load(&path)?, LoginScope { namespace: None, ..wanted });
+    let found = [wanted, of_cluster].into_iter().find_map(|of| Some((of, find_shared_login(&logins, of)?)));
+    let Some((of, login)) = found else { return Ok(Credentials::default()) };
+    let login = if login.needs_renewal() { renew_under_lock(&path, of)? } else { login };
+    Ok(Credentials::from_token(login.token())?)
+}
+
+/// Returns the namespaces that have a login for these endpoints.
+pub(crate) fn list_namespaces(endpoints: &[Endpoint]) -> Vec<String> {
+    let logins = logins_file_path().and_then(|path| load(&path).ok()).unwrap_or_default();
+    let is_here = |url: &str| endpoints.first().is_some_and(|endpoint| endpoint.base_url() == url);
+    logins
+        .keys()
+        .filter_map(|key| key.split_once(' '))
+        .filter(|(url, _)| is_here(url))
+        .map(|(_, name)| name.to_owned())
+        .collect()
+}
+
+/// Renews a login under a file lock. It reads the file again first, since another process may have just renewed it.
+fn renew_under_lock(path: &Path, of: LoginScope<'_>) -> Result<Login, CliError> {
+    let lock = File::options().write(true).create(true).truncate(false).mode(0o600).open(path.with_extension("lock"));
+    let lock = lock.map_err(|error| file_error(path, &error))?;
+    flock(&lock, FlockOperation::LockExclusive).map_err(|error| file_error(path, &error.into()))?;
+    let Some(login) = find_shared_login(&load(path)?, of) else {
+        return Err(CliError::other("you were logged out while this command was running; log in again".to_owned()));
+    };
+    let renewed = block_on(login.renew_if_needed())?;
+    store_or_remove(of, Some(&renewed))?;
+    Ok(renewed)
+}
+
+/// Stores a login for these endpoints, or with `None` removes it.
+pub(crate) fn store_or_remove(of: LoginScope<'_>, login: Option<&Login>) -> Result<(), CliError> {
+    let Some(path) = logins_file_path() else {
+        return Err(CliError::Usage("cannot store the token: set HOME or XDG_CONFIG_HOME".to_owned()));
+    };
+    let mut logins = load(&path)?;
+    // Without a login in the namespace, the cluster's was in use, so remove that one.
+    let of = if login.is_none() && find_shared_login(&logins, of).is_none() {
+        LoginScope { namespace: None, ..of }
+    } else {
+        of
+    };
+    for key in of.file_keys() {
+        match login {
+            Some(login) => drop(logins.insert(key, login.clone())),
+            None => drop(logins.remove(&key)),
+        }
+    }
+    let text = serde_json::to_vec_pretty(&logins).map_err(|error| CliError::other(error.to_string()))?;
+    let written = || {
+        let new = path.with_extension(format!("{}.new", std::process::id()));
+        std::fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))?;
+        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+        file.write_all(&text)?;
+        std::fs::rename(&new, &path)
+    };
+    written().map_err(|error| file_error(&path, &error))
+}

@@ -1,0 +1,197 @@
+//! The state of a client command: the client, the output, and the options that apply to both.
+
+pub(crate) mod context;
+pub(crate) mod credentials;
+pub(crate) mod destination;
+pub(crate) mod fence;
+pub(crate) mod logins;
+
+use super::args::{Global, ReadFrom, Retry};
+use super::exit::{CliError, DENIED};
+use super::output::{Mode, Printer, escape_multiline};
+use crate::client::{Answer, Client, Credentials, Endpoint, Options, Request, Stream, curl_line};
+use crate::net::tls::ClientFiles;
+use crate::node::config::parse;
+use destination::{Destination, make_absolute, qualify_commands};
+use serde::de::DeserializeOwned;
+use std::io::Write as _;
+use std::time::Duration;
+
+const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(crate) struct Session {
+    pub(crate) client: Client,
+    pub(crate) out: Printer,
+    pub(crate) mode: Mode,
+    curl: bool,
+    verbose: bool,
+    /// The TLS files, for printing curl lines.
+    tls_files: ClientFiles,
+}
+
+impl Session {
+    /// Opens a session. Flags take precedence, then the environment, then the context, then the defaults.
+    /// `context::override_environment` has already removed the variables that `--context` overrides.
+    pub(crate) fn open(global: &Global) -> Result<Self, CliError> {
+        Self::build(global, None)
+    }
+
+    /// Opens a session with these credentials, ignoring any that the options give.
+    pub(crate) fn open_with_credentials(global: &Global, credentials: Credentials) -> Result<Self, CliError> {
+        Self::build(global, Some(credentials))
+    }
+
+    fn build(global: &Global, credentials: Option<Credentials>) -> Result<Self, CliError> {
+        let context = context::load(global.context.as_deref())?;
+        let timeout = match (global.timeout, &context.timeout) {
+            (Some(timeout), _) => Some(timeout),
+            (None, Some(text)) => {
+                Some(parse::duration(text).map_err(|problem| CliError::Usage(format!("timeout {text:?}: {problem}")))?)
+            }
+            (None, None) => None,
+        };
+        let named = global.endpoints.clone().or(context.endpoints.clone()).filter(|named| !named.is_empty());
+        let named = named.unwrap_or_else(|| vec![DEFAULT_ENDPOINT.to_owned()]);
+        let files = ClientFiles {
+            authorities: global.ca.as_deref().or(context.ca.as_deref()).map(make_absolute),
+            certificate: global.client_cert.as_deref().or(context.cert.as_deref()).map(make_absolute),
+            key: global.client_key.as_deref().or(context.key.as_deref()).map(make_absolute),
+        };
+        let endpoints = Endpoint::parse_all(named.iter().map(|endpoint| endpoint.trim()), &files)?;
+        let namespace = global.namespace.clone().or(context.namespace.clone()).filter(|name| !name.is_empty());
+        Destination::new(global, &context, &endpoints, &files, namespace.as_deref()).install();
+        let credentials = match credentials {
+            Some(credentials) => credentials,
+            None => match credentials::resolve_credentials(global, context.user.as_deref(), context.password_file)? {
+                nobody if nobody.is_anonymous() => logins::load_credentials(logins::LoginScope {
+                    endpoints: &endpoints,
+                    namespace: namespace.as_deref(),
+                })?,
+                somebody => somebody,
+            },
+        };
+        let credentials = credentials.with_namespace(namespace.clone());
+        let options = Options {
+            endpoints,
+            timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
+            send_timeout: timeout.is_some(),
+            credentials,
+            namespace,
+        };
+        Ok(Self {
+            client: Client::new(options)?,
+            out: Printer::new(global.color),
+            mode: global.output.or(context.output).unwrap_or_default(),
+            curl: global.curl,
+            verbose: global.verbose,
+            tls_files: files,
+        })
+    }
+
+    /// Returns the endpoints and namespace under which this session's login is stored.
+    pub(crate) fn login_scope(&self) -> logins::LoginScope<'_> {
+        logins::LoginScope { endpoints: self.client.endpoints(), namespace: self.client.namespace() }
+    }
+
+    /// With `--curl`, prints the request as a curl line and returns true. The caller then has nothing left to do.
+    pub(crate) fn print_if_curl(&mut self, request: &Request) -> Result<bool, CliError> {
+        if self.curl {
+            let base = self.client.endpoints()[0].base_url();
+            let line =
+                curl_line(base, &self.tls_files, &self.client.prepare_request(request), self.client.credentials());
+            self.out.print_value_line(line)?;
+        }
+        Ok(self.curl)
+    }
+
+    pub(crate) fn is_curl_mode(&self) -> bool {
+        self.curl
+    }
+
+    /// Rejects `--curl` for a command that needs more than one request.
+    pub(crate) fn reject_curl(&self, what: &str) -> Result<(), CliError> {
+        if self.curl {
+            Err(CliError::Usage(format!("{what} needs more than one request; --curl cannot print it")))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Refuses `--curl` where the line would show a password.
+    pub(crate) fn reject_curl_with_secrets(&self) -> Result<(), CliError> {
+        let problem = "the curl command would show the password; --curl cannot print it";
+        if self.curl { Err(CliError::Usage(problem.to_owned())) } else { Ok(()) }
+    }
+
+    pub(crate) async fn send(&mut self, request: &Request) -> Result<Answer, CliError> {
+        Ok(self.client.send(request).await?)
+    }
+
+    /// Sends the request. With `--curl`, prints it instead and returns `None`.
+    pub(crate) async fn send_or_print_curl(&mut self, request: &Request) -> Result<Option<Answer>, CliError> {
+        if self.print_if_curl(request)? { Ok(None) } else { self.send(request).await.map(Some) }
+    }
+
+    /// Sends the request and returns its answer, for the caller to show to a person. Returns `None` if everything is
+    /// printed already: the curl line, or the answer as JSON.
+    pub(crate) async fn fetch_or_print_json<T: DeserializeOwned>(
+        &mut self,
+        request: &Request,
+    ) -> Result<Option<T>, CliError> {
+        let mode = self.mode.require_one_of(Mode::BASIC)?;
+        match self.send_or_print_curl(request).await? {
+            Some(answer) if mode == Mode::Human => Ok(Some(answer.json()?)),
+            Some(answer) => self.out.print_raw_json(&answer.body).map(|()| None),
+            None => Ok(None),
+        }
+    }
+
+    pub(crate) async fn open_stream(&mut self, request: &Request) -> Result<Stream, CliError> {
+        Ok(self.client.open_stream(request).await?)
+    }
+
+    /// Finishes the command: flushes the output and, with `--verbose`, lists the attempts.
+    pub(crate) fn close(mut self, outcome: Result<(), CliError>) -> Result<(), CliError> {
+        let outcome = outcome.and_then(|()| self.out.flush());
+        if self.verbose {
+            for attempt in self.client.take_attempts() {
+                let id = attempt.request_id.map(|id| format!(", request id {id}")).unwrap_or_default();
+                print_note(&format!("{}: {}{id}", attempt.endpoint, attempt.outcome));
+            }
+        }
+        outcome.map_err(|error| self.add_namespace_hint(error))
+    }
+
+    /// Adds a hint to a denial if the user is logged in to a namespace, since that login applies only with `--ns`.
+    fn add_namespace_hint(&self, error: CliError) -> CliError {
+        if error.exit_code() != DENIED || !self.client.credentials().is_anonymous() {
+            return error;
+        }
+        match logins::list_namespaces(self.client.endpoints()).first() {
+            Some(name) => error.with_hint(format!(
+                "you are logged in to the namespace {name}: add --ns {name}, or set TENURE_NAMESPACE"
+            )),
+            None => error,
+        }
+    }
+}
+
+/// Prints a line on stderr, ignoring write errors. Commands that it suggests get this cluster and namespace.
+pub(crate) fn print_note(text: &str) {
+    writeln!(std::io::stderr(), "{}", escape_multiline(&qualify_commands(text))).ok();
+}
+
+/// Adds the options that all reads share to the request.
+pub(crate) fn with_read_options(request: Request, read: &ReadFrom) -> Request {
+    let request = request.with_optional_param("revision", read.rev.as_ref());
+    if read.stale { request.with("consistency", "stale") } else { request }
+}
+
+pub(crate) fn with_idempotency_key(request: Request, retry: &Retry) -> Request {
+    match &retry.idempotency_key {
+        Some(key) => request.header("Idempotency-Key", key.clone()),
+        None => request,
+    }
+}

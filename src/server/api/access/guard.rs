@@ -1,0 +1,147 @@
+//! The access check that REST, gRPC and the JSON gateway share: it identifies the caller and the namespace, and
+//! authorizes the operation.
+//!
+//! Invariants: it decides only whether a caller may request an operation at all. Rights to keys are checked where the
+//! keys are read or written. A public operation never looks at credentials, and must reveal no stored data. It must not
+//! know how a protocol formats a refusal.
+
+use super::credentials::{Credentials, client_ip};
+use super::token_expiry::TokenLimits;
+use crate::api::State;
+use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS};
+use crate::model::namespace::USER_NAMESPACE_HEADER;
+use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
+use crate::service::audit::Trail;
+use crate::service::auth::EntryRefusal;
+use crate::service::auth::jwt::Bearer;
+use crate::service::{Admits, Service};
+use hyper::header::HeaderMap;
+use hyper::http::Extensions;
+use std::time::Duration;
+
+/// The scope of an operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// One namespace, which a request can name in several ways.
+    Namespace,
+    /// The whole cluster.
+    Cluster,
+    /// This process, whichever namespace the request names.
+    Member,
+}
+
+/// The right that an operation needs.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::api) struct RequiredAccess {
+    pub(in crate::api) admits: Admits,
+    pub(in crate::api) scope: Scope,
+    /// The role `on-call` is admitted wherever operators are.
+    pub(in crate::api) is_on_call_duty: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::api) enum Protocol {
+    Rest,
+    /// gRPC, and the JSON gateway in front of it.
+    Etcd,
+}
+
+/// A request as the guard sees it.
+pub(in crate::api) struct Guard<'a> {
+    pub(in crate::api) protocol: Protocol,
+    pub(in crate::api) required_access: RequiredAccess,
+    /// The namespace that the request names, whether it exists or not.
+    pub(in crate::api) namespace: Option<&'a str>,
+    pub(in crate::api) headers: &'a HeaderMap,
+    pub(in crate::api) extensions: &'a Extensions,
+    pub(in crate::api) trail: Option<&'a Trail>,
+}
+
+/// A request whose caller and namespace are known.
+pub(in crate::api) struct IdentifiedCaller {
+    pub(in crate::api) caller: Caller,
+    /// The service of the namespace that the request is for.
+    pub(in crate::api) service: Service,
+    pub(in crate::api) token_limits: TokenLimits,
+    /// Whether the caller may request the operation. A denial still identifies the caller, so that REST can explain it.
+    pub(in crate::api) permission: Result<(), Failure>,
+}
+
+/// Why the caller or the namespace could not be identified.
+#[derive(Debug)]
+pub(in crate::api) enum IdentifyError {
+    /// The namespace of a public operation could not be opened.
+    Namespace(Failure),
+    MalformedCredentials(AuthRefusal),
+    Entry(EntryRefusal),
+}
+
+impl Guard<'_> {
+    pub(in crate::api) async fn identify_and_authorize(
+        &self,
+        state: &State,
+    ) -> Result<IdentifiedCaller, IdentifyError> {
+        let is_in_namespace = self.required_access.scope == Scope::Namespace;
+        let named = self.namespace.filter(|_| is_in_namespace);
+        if self.required_access.admits == Admits::Anybody {
+            let service = match named {
+                Some(name) => state.service.login().enter_public(name).await.map_err(IdentifyError::Namespace)?,
+                None => state.service.clone(),
+            };
+            return Ok(IdentifiedCaller {
+                caller: Caller::Anonymous,
+                service,
+                token_limits: TokenLimits::default(),
+                permission: Ok(()),
+            });
+        }
+        let (credentials, home) = match self.protocol {
+            Protocol::Rest => (Credentials::from_rest(self.headers), self.headers.get(USER_NAMESPACE_HEADER)),
+            Protocol::Etcd => (Credentials::from_grpc(self.headers), None),
+        };
+        let credentials = credentials.map_err(IdentifyError::MalformedCredentials)?;
+        let credentials = credentials.or_client_certificate(self.extensions, state.options.client_naming);
+        if let Some(trail) = self.trail {
+            credentials.record_in_audit_trail(trail);
+        }
+        let home = home.and_then(|name| name.to_str().ok());
+        let entered = state
+            .service
+            .login()
+            .identify_and_route(named, home, credentials.as_borrowed(), client_ip(self.extensions))
+            .await;
+        let (Bearer { caller, ends_ms }, entered) = entered.map_err(IdentifyError::Entry)?;
+        if let Some(trail) = self.trail {
+            entered.login().audit_caller(trail, &caller, credentials.as_borrowed());
+        }
+        let revocable = entered.tokens().track(&caller, credentials.as_borrowed());
+        let service = if is_in_namespace { entered } else { state.service.clone() };
+        if let (Some(trail), Some(name)) = (self.trail, service.namespace()) {
+            trail.record_namespace(name);
+        }
+        let permission = self.authorize(&service, &caller).await;
+        Ok(IdentifiedCaller {
+            caller,
+            service,
+            token_limits: TokenLimits { expires_ms: ends_ms, revocable },
+            permission,
+        })
+    }
+
+    async fn authorize(&self, service: &Service, caller: &Caller) -> Result<(), Failure> {
+        let RequiredAccess { admits, scope: reach, is_on_call_duty } = self.required_access;
+        let timeout = Duration::from_millis(match self.protocol {
+            Protocol::Rest => TIMEOUT_DEFAULT_MS,
+            Protocol::Etcd => TIMEOUT_ETCD_MS,
+        });
+        // Cluster information that is open to any user is open to a namespace's users too.
+        let home = (admits == Admits::Users && reach == Scope::Cluster)
+            .then(|| service.namespace_table().find_caller_namespace(caller));
+        home.as_ref().unwrap_or(service).auth().admit_with_on_call(caller, admits, is_on_call_duty, timeout).await?;
+        // A namespace's root is not an operator of the cluster, however the namespace was named.
+        if admits == Admits::Operators && service.namespace().is_some() {
+            return Err(Rejection::PermissionDenied(Need::Operate).into());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,8 @@
+//! Who sent a request, which namespace it is for, and whether it may go on. REST and etcd's API share this. It must not
+//! know what an operation does.
+
+pub(super) mod browser;
+pub(super) mod credentials;
+pub(super) mod guard;
+pub(super) mod resolve_namespace;
+pub(super) mod token_expiry;

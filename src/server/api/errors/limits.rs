@@ -1,0 +1,162 @@
+//! Writes the error message for a request that hit a limit: which limit, the actual size, and what to do about it.
+//!
+//! Failures are stored and sent between members of different releases, so one variant may stand for several limits.
+//! This module distinguishes them by operation and namespace. It must not change a refusal's status or code.
+
+use super::problem::Problem;
+use super::status::Code;
+use crate::api::receive::SMALLER_VALUE_HINT;
+use crate::api::routes::Operation;
+use crate::model::failure::TooMany;
+use crate::model::limits::{
+    AUTH_HASHES_PER_SOURCE_MAX, AUTH_HASHES_WAITING_MAX, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_RECORDS_MAX,
+    NAMESPACE_WATCH_STREAMS_MAX, PROPOSAL_QUEUE_MAX, REVERT_BYTES_MAX, TOP_REQUESTS_MAX, TXN_OPS_MAX,
+    WATCH_BUFFERED_BYTES_MAX, WATCH_STREAMS_MAX,
+};
+use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
+use crate::service::Service;
+use crate::service::auth::EntryRefusal;
+
+const SMALLER_REVERT_HINT: &str = "revert the prefixes below this one, one at a time";
+
+/// Converts a failure to identify the caller into a problem.
+pub(in crate::api) fn explain_login_failure(refusal: EntryRefusal) -> Problem {
+    match refusal {
+        EntryRefusal::RateLimited(service) => {
+            let (name, limit) = (
+                service.namespace().map_or("", |name| name),
+                service.namespace_table().own_limits().requests.unwrap_or(0),
+            );
+            let detail =
+                format!("namespace {name} has reached its limit of {limit} requests per second on this member");
+            Problem::new(Code::Throttled, detail)
+                .with_hint(format!("slow down, or {}", format_raise_limit_hint(&service, "requests")))
+        }
+        EntryRefusal::Failed(failure @ Failure::Unavailable { why: Why::Overloaded, .. }) => {
+            explain_password_overload(failure.into())
+        }
+        EntryRefusal::Failed(failure) => failure.into(),
+    }
+}
+
+/// Adds details and a hint to a problem that is about a limit. Returns other problems unchanged.
+pub(in crate::api) fn add_limit_details(mut problem: Problem, operation: Operation, service: &Service) -> Problem {
+    match problem.take_cause() {
+        Some(Failure::Rejected(rejection)) => explain_rejection(problem, &rejection, operation, service),
+        Some(Failure::Unavailable { why: Why::Overloaded, outcome: Outcome::NotProposed }) => {
+            explain_overload(problem, operation)
+        }
+        Some(Failure::Unavailable { why: Why::TooManyStreams, outcome: Outcome::NotProposed }) => {
+            explain_watch_limit(problem, service)
+        }
+        _ => problem,
+    }
+}
+
+fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operation, service: &Service) -> Problem {
+    match rejection {
+        Rejection::KeyTooLong { .. } => problem.with_hint("use a shorter key; this limit is fixed"),
+        Rejection::TooLarge { bytes, limit } if operation == Operation::Revert && *limit == REVERT_BYTES_MAX as u64 => {
+            problem
+                .with_detail(format!("the revert would write {bytes} bytes, the limit is {limit}"))
+                .with_hint(SMALLER_REVERT_HINT)
+        }
+        Rejection::TooLarge { bytes, limit } => problem
+            .with_detail(format!("the value would be {bytes} bytes long, the limit is {limit}"))
+            .with_hint(SMALLER_VALUE_HINT),
+        Rejection::TooManyOps { what: TooMany::Keys, count, limit } => problem
+            .with_detail(format!("the revert would change {count} keys, the limit is {limit}"))
+            .with_hint(SMALLER_REVERT_HINT),
+        Rejection::TooManyOps { what: TooMany::Levels, .. } => {
+            problem.with_hint("nest less deeply; this limit is fixed")
+        }
+        Rejection::TooManyOps { .. } => problem.with_hint(format!(
+            "split the transaction; the limit of {TXN_OPS_MAX} is fixed, and a nested transaction shares it with its \
+             parents"
+        )),
+        Rejection::QuotaExceeded { quota_bytes } => {
+            let stats = service.namespace_table().own_stats();
+            let (used, history) = (stats.used_bytes, stats.retained_bytes);
+            let raise = if service.namespace().is_some() {
+                format_raise_limit_hint(service, "bytes")
+            } else {
+                "raise `quota-bytes` on all members".to_owned()
+            };
+            problem
+                .with_detail(format!(
+                    "this write would exceed the store's quota of {quota_bytes} bytes: {used} are used, {history} of \
+                     them by history"
+                ))
+                .with_hint(format!("delete keys and compact history, or {raise}; reads and deletes still work"))
+        }
+        Rejection::DiskFull => problem.with_hint(
+            "free disk space on the members that `tenure doctor` names, or lower `disk-reserve-bytes`; reads and \
+             deletes still work",
+        ),
+        Rejection::LimitReached { what: TooMany::Namespaces, .. } => {
+            problem.with_hint("delete a namespace that you no longer need; this limit is fixed")
+        }
+        Rejection::LimitReached { what, .. } => {
+            let stats = service.namespace_table().own_stats();
+            let count = if *what == TooMany::Keys { stats.keys } else { stats.leases };
+            problem.with_detail(format!("{rejection}: there are {count}, and this request adds more")).with_hint(
+                format!(
+                    "remove {what}, or {}; reads and deletes still work",
+                    format_raise_limit_hint(service, &what.to_string())
+                ),
+            )
+        }
+        Rejection::IdempotencyTableFull => problem
+            .with_detail(format!(
+                "{rejection}: it holds {IDEMPOTENCY_RECORDS_MAX}, each for {} minutes",
+                IDEMPOTENCY_KEPT_MS / 60_000
+            ))
+            .with_hint("retry later, or write without an idempotency key"),
+        Rejection::Auth(AuthRefusal::TooMany { what, of, limit }) => problem
+            .with_detail(format!("{what} would exceed the limit of {limit} {of}"))
+            .with_hint("remove some that you no longer need; this limit is fixed"),
+        _ => problem,
+    }
+}
+
+/// The byte budget is never the cause here, because `reserve_byte_budget` writes its own error messages.
+fn explain_overload(problem: Problem, operation: Operation) -> Problem {
+    let detail = match operation {
+        Operation::AuthLogin | Operation::UserAdd | Operation::UserPatch => return explain_password_overload(problem),
+        Operation::TopGet => {
+            format!("{TOP_REQUESTS_MAX} `top` requests are running on this member, which is the limit")
+        }
+        Operation::SnapshotGet => {
+            "this member is already writing a namespace backup, and can write only one at a time".to_owned()
+        }
+        Operation::Restore => "this member is already running a restore, and can run only one at a time".to_owned(),
+        Operation::WatchGet => {
+            format!("slow readers have filled this member's {WATCH_BUFFERED_BYTES_MAX} bytes of watch buffers")
+        }
+        _ => format!("the leader's queue of {PROPOSAL_QUEUE_MAX} writes, which namespaces share, is full"),
+    };
+    problem.with_detail(detail).with_hint("retry in a moment")
+}
+
+fn explain_password_overload(problem: Problem) -> Problem {
+    let detail = format!(
+        "too many passwords are waiting to be checked: the limit is {AUTH_HASHES_WAITING_MAX} on a member, \
+         {AUTH_HASHES_PER_SOURCE_MAX} for a user or an address, and half of that for one user at one address"
+    );
+    problem.with_detail(detail).with_hint("retry in a moment; log in once and use the token")
+}
+
+fn explain_watch_limit(problem: Problem, service: &Service) -> Problem {
+    let fixed = if service.namespace().is_some() { NAMESPACE_WATCH_STREAMS_MAX } else { WATCH_STREAMS_MAX } as u64;
+    let (limit, remedy) = match service.namespace_table().own_limits().watches.filter(|limit| *limit < fixed) {
+        Some(limit) => (limit, format_raise_limit_hint(service, "watches")),
+        None => (fixed, "use another member; this limit is fixed".to_owned()),
+    };
+    let detail = format!("the namespace has reached its limit of {limit} watches and waiting requests on this member");
+    problem.with_detail(detail).with_hint(format!("close some, or {remedy}"))
+}
+
+fn format_raise_limit_hint(service: &Service, limit: &str) -> String {
+    let name = service.namespace().map_or("NAME", |name| name);
+    format!("raise the limit with `tenure namespace set {name} --max-{limit} N`")
+}

@@ -1,0 +1,49 @@
+//! Audit logging for gRPC calls. Each call gets one line, when its response starts. On a watch stream, each watch gets
+//! its own line.
+
+use super::methods::MethodDef;
+use crate::api::access::credentials::client_ip;
+use crate::api::request_id;
+use crate::service::audit::{Ending, Request as Told, Trail};
+use crate::service::{Admits, Service};
+use axum::extract::Request;
+use hyper::header::HeaderMap;
+use std::sync::Arc;
+use tonic::Code;
+
+/// Marks a call that came through the JSON gateway.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::api) struct ByGateway;
+
+/// Begins the audit trail of a call. Returns `None` if nothing is audited.
+pub(super) fn begin_audit_trail(service: &Service, method: &MethodDef, request: &mut Request) -> Option<Arc<Trail>> {
+    let trail = service.audit().start_trail(|| Told {
+        api: if request.extensions().get::<ByGateway>().is_some() { "gateway" } else { "grpc" },
+        operation: method.name(),
+        address: client_ip(request.extensions()),
+        request_id: request_id::find_in_headers(request.headers()).unwrap_or_default(),
+        administers: method.is_always_audited,
+        is_public: method.required_access.admits == Admits::Anybody,
+    })?;
+    if let Some(name) = method.audit_name {
+        trail.record_action(name);
+    }
+    request.extensions_mut().insert(Arc::clone(&trail));
+    Some(trail)
+}
+
+/// Ends the trail with the `grpc-status` of the response headers, which is where a failed call reports it.
+pub(super) fn end_trail_from_headers(trail: &Trail, headers: &HeaderMap) {
+    let code = headers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse::<i32>().ok());
+    end_trail_with_code(trail, code.map_or(Code::Ok, Code::from));
+}
+
+pub(super) fn end_trail_with_code(trail: &Trail, code: Code) {
+    let ending = match code {
+        Code::Ok => Ending::Done,
+        Code::PermissionDenied | Code::Unauthenticated => Ending::Refused,
+        Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown => Ending::Unknown,
+        _ => Ending::Failed,
+    };
+    trail.finish(ending, &format!("{code:?}"));
+}

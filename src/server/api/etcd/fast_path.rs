@@ -1,0 +1,134 @@
+//! A shortcut past tonic for the most frequent calls: `Range`, `Put` and `Txn`. It saves two buffers of 8 KiB and
+//! several boxes for each call.
+//!
+//! Invariant: it takes only a well-formed, uncompressed message that arrives in one frame. Everything else goes to tonic
+//! unchanged, so that errors do not depend on the route. Both routes call the same handlers. This module must not know
+//! what a call means.
+
+use super::chunked_response::{ChunkedResponse, FRAME_HEADER_BYTES};
+use super::methods::{PUT, RANGE, TXN};
+use super::{GrpcHandler, status_response};
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, stream};
+use http_body_util::{BodyExt, BodyStream, StreamBody};
+use hyper::body::Frame;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::http::request::Parts;
+use prost::Message;
+use smallvec::SmallVec;
+use std::mem;
+use std::ops::ControlFlow;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+
+type BodyFrames = SmallVec<[Result<Frame<Bytes>, axum::Error>; 1]>;
+
+/// Answers the call, or gives the request back if it is for tonic. `bytes_max` limits the size of the message.
+pub(super) async fn try_serve_directly(
+    handler: &GrpcHandler,
+    request: Request,
+    bytes_max: usize,
+) -> ControlFlow<Response, Request> {
+    if !matches!(request.uri().path(), RANGE | PUT | TXN) || request.headers().contains_key("grpc-encoding") {
+        return ControlFlow::Continue(request);
+    }
+    let (mut parts, mut body) = request.into_parts();
+    let frames = read_first_frames(&mut body).await;
+    let call = extract_message(&frames, bytes_max).and_then(|message| start_call(handler, &mut parts, message));
+    let Some(call) = call else {
+        let body = StreamBody::new(stream::iter(frames).chain(BodyStream::new(body)));
+        return ControlFlow::Continue(Request::from_parts(parts, Body::new(body)));
+    };
+    // A frame from the JSON gateway holds part of the byte budget. Release it, because the call reserves its own.
+    drop(frames);
+    ControlFlow::Break(match call.await {
+        Ok(reply) => {
+            let mut response = Response::new(Body::new(reply));
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+            response
+        }
+        Err(status) => status_response(status),
+    })
+}
+
+/// Reads the whole body if it is one complete message in one frame. Otherwise stops at the first frame that differs.
+async fn read_first_frames(body: &mut Body) -> BodyFrames {
+    let mut frames = BodyFrames::new();
+    while let Some(frame) = body.frame().await {
+        if frame.as_ref().is_ok_and(|frame| frame.data_ref().is_some_and(Bytes::is_empty)) {
+            continue;
+        }
+        frames.push(frame);
+        if extract_message(&frames, usize::MAX).is_none() {
+            break;
+        }
+    }
+    frames
+}
+
+/// Returns the message, if `frames` is one data frame with exactly one uncompressed message.
+fn extract_message(frames: &BodyFrames, bytes_max: usize) -> Option<&[u8]> {
+    let [Ok(frame)] = &frames[..] else { return None };
+    let data = frame.data_ref()?;
+    let ([0, length @ ..], message) = data.split_first_chunk::<FRAME_HEADER_BYTES>()? else { return None };
+    let is_whole = u32::from_be_bytes(*length) as usize == message.len();
+    (is_whole && message.len() <= bytes_max).then_some(message)
+}
+
+/// Returns the running call. Returns `None`, and leaves `parts` alone, if the message is malformed.
+fn start_call<'a>(
+    handler: &'a GrpcHandler,
+    parts: &mut Parts,
+    message: &[u8],
+) -> Option<BoxFuture<'a, Result<ChunkedResponse, Status>>> {
+    Some(match parts.uri.path() {
+        RANGE => Box::pin(handler.serve_range(decode_request(parts, message)?)),
+        PUT => Box::pin(handler.serve_put(decode_request(parts, message)?)),
+        TXN => Box::pin(handler.serve_txn(decode_request(parts, message)?)),
+        _ => return None,
+    })
+}
+
+fn decode_request<T: Message + Default>(parts: &mut Parts, message: &[u8]) -> Option<tonic::Request<T>> {
+    let message = T::decode(message).ok()?;
+    let metadata = MetadataMap::from_headers(mem::take(&mut parts.headers));
+    Some(tonic::Request::from_parts(metadata, mem::take(&mut parts.extensions), message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the message that takes the shortcut, and checks that no byte is lost either way.
+    async fn read_message(input: &[&'static [u8]]) -> Option<Bytes> {
+        let data: Vec<_> = input.iter().map(|data| Ok::<_, Status>(Bytes::from_static(data))).collect();
+        let mut body = Body::from_stream(stream::iter(data));
+        let frames = read_first_frames(&mut body).await;
+        let message = extract_message(&frames, 3).map(Bytes::copy_from_slice);
+        let mut all: Vec<u8> = frames.into_iter().flat_map(|frame| frame.unwrap().into_data().unwrap()).collect();
+        all.extend(body.collect().await.unwrap().to_bytes());
+        assert_eq!(all, input.concat());
+        message
+    }
+
+    #[tokio::test]
+    async fn only_one_whole_uncompressed_message_takes_the_shortcut() {
+        assert_eq!(read_message(&[b"\0\0\0\0\x03abc"]).await.unwrap(), "abc");
+        assert_eq!(read_message(&[b"", b"\0\0\0\0\0", b""]).await.unwrap(), "");
+        for (what, input) in [
+            ("no message", &[][..]),
+            ("compressed", &[&b"\x01\0\0\0\x03abc"[..]]),
+            ("too large", &[b"\0\0\0\0\x04abcd"]),
+            ("truncated", &[b"\0\0\0\0\x03ab"]),
+            ("split", &[b"\0\0\0", b"\0\x03a", b"bc"]),
+            ("two in one frame", &[b"\0\0\0\0\x01a\0\0\0\0\0"]),
+            ("two in two frames", &[b"\0\0\0\0\x01a", b"\0\0\0\0\0"]),
+        ] {
+            assert_eq!(read_message(input).await, None, "{what}");
+        }
+    }
+}

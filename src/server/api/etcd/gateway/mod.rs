@@ -1,0 +1,525 @@
+//! etcd's JSON gateway. Each path maps to a gRPC method, which is called in process with the same bytes that a gRPC
+//! client would send.
+//!
+//! Invariants: this module only does framing. Semantics, conversions and etcd's error messages belong to the gRPC
+//! services. A request body is limited in size and time, and a streaming body is read as it arrives.
+
+mod json_request;
+mod json_response;
+
+use super::audit::ByGateway;
+use super::chunked_response::{FRAME_HEADER_BYTES, PIECE_BYTES};
+use super::errors::oversized_message_status;
+use super::{Etcd, pb, plain_text_response};
+use crate::api::access::resolve_namespace::{self, ResolvedNamespace};
+use crate::api::request_id::X_REQUEST_ID;
+use crate::env::Clock;
+use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
+use crate::net::tls::Certificate;
+use crate::net::{Client, Encrypted};
+use crate::service::Service;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use futures_util::{Stream, StreamExt, stream};
+use http_body_util::BodyExt;
+use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue};
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode, Version, http};
+use json_request::{StrictJson, json_to_protobuf};
+use json_response::{Chunks, JsonTranscoder, protobuf_to_json};
+use prost_reflect::{DescriptorPool, MessageDescriptor, MethodDescriptor};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tonic::{Code, Status};
+
+/// The paths under `/v3` and `/v3beta`, with their gRPC methods.
+const PATHS: &[(&str, &str)] = &[
+    ("/kv/range", "etcdserverpb.KV.Range"),
+    ("/kv/put", "etcdserverpb.KV.Put"),
+    ("/kv/deleterange", "etcdserverpb.KV.DeleteRange"),
+    ("/kv/txn", "etcdserverpb.KV.Txn"),
+    ("/kv/compaction", "etcdserverpb.KV.Compact"),
+    ("/watch", "etcdserverpb.Watch.Watch"),
+    ("/lease/grant", "etcdserverpb.Lease.LeaseGrant"),
+    ("/lease/revoke", "etcdserverpb.Lease.LeaseRevoke"),
+    ("/kv/lease/revoke", "etcdserverpb.Lease.LeaseRevoke"),
+    ("/lease/keepalive", "etcdserverpb.Lease.LeaseKeepAlive"),
+    ("/lease/timetolive", "etcdserverpb.Lease.LeaseTimeToLive"),
+    ("/kv/lease/timetolive", "etcdserverpb.Lease.LeaseTimeToLive"),
+    ("/lease/leases", "etcdserverpb.Lease.LeaseLeases"),
+    ("/kv/lease/leases", "etcdserverpb.Lease.LeaseLeases"),
+    ("/cluster/member/add", "etcdserverpb.Cluster.MemberAdd"),
+    ("/cluster/member/remove", "etcdserverpb.Cluster.MemberRemove"),
+    ("/cluster/member/update", "etcdserverpb.Cluster.MemberUpdate"),
+    ("/cluster/member/list", "etcdserverpb.Cluster.MemberList"),
+    ("/cluster/member/promote", "etcdserverpb.Cluster.MemberPromote"),
+    ("/maintenance/alarm", "etcdserverpb.Maintenance.Alarm"),
+    ("/maintenance/status", "etcdserverpb.Maintenance.Status"),
+    ("/maintenance/defragment", "etcdserverpb.Maintenance.Defragment"),
+    ("/maintenance/hash", "etcdserverpb.Maintenance.Hash"),
+    ("/maintenance/hashkv", "etcdserverpb.Maintenance.HashKV"),
+    ("/maintenance/snapshot", "etcdserverpb.Maintenance.Snapshot"),
+    ("/maintenance/transfer-leadership", "etcdserverpb.Maintenance.MoveLeader"),
+    ("/maintenance/downgrade", "etcdserverpb.Maintenance.Downgrade"),
+    ("/auth/enable", "etcdserverpb.Auth.AuthEnable"),
+    ("/auth/disable", "etcdserverpb.Auth.AuthDisable"),
+    ("/auth/status", "etcdserverpb.Auth.AuthStatus"),
+    ("/auth/authenticate", "etcdserverpb.Auth.Authenticate"),
+    ("/auth/user/add", "etcdserverpb.Auth.UserAdd"),
+    ("/auth/user/get", "etcdserverpb.Auth.UserGet"),
+    ("/auth/user/list", "etcdserverpb.Auth.UserList"),
+    ("/auth/user/delete", "etcdserverpb.Auth.UserDelete"),
+    ("/auth/user/changepw", "etcdserverpb.Auth.UserChangePassword"),
+    ("/auth/user/grant", "etcdserverpb.Auth.UserGrantRole"),
+    ("/auth/user/revoke", "etcdserverpb.Auth.UserRevokeRole"),
+    ("/auth/role/add", "etcdserverpb.Auth.RoleAdd"),
+    ("/auth/role/get", "etcdserverpb.Auth.RoleGet"),
+    ("/auth/role/list", "etcdserverpb.Auth.RoleList"),
+    ("/auth/role/delete", "etcdserverpb.Auth.RoleDelete"),
+    ("/auth/role/grant", "etcdserverpb.Auth.RoleGrantPermission"),
+    ("/auth/role/revoke", "etcdserverpb.Auth.RoleRevokePermission"),
+    ("/lock/lock", "v3lockpb.Lock.Lock"),
+    ("/lock/unlock", "v3lockpb.Lock.Unlock"),
+    ("/election/campaign", "v3electionpb.Election.Campaign"),
+    ("/election/proclaim", "v3electionpb.Election.Proclaim"),
+    ("/election/leader", "v3electionpb.Election.Leader"),
+    ("/election/observe", "v3electionpb.Election.Observe"),
+    ("/election/resign", "v3electionpb.Election.Resign"),
+];
+
+/// A JSON body may be this many times the request limit, to allow for base64, field names and whitespace.
+const JSON_FACTOR: usize = 2;
+/// Headers with this prefix are forwarded as gRPC metadata.
+const METADATA_PREFIX: &str = "grpc-metadata-";
+const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+
+#[derive(Debug)]
+pub(crate) struct Gateway {
+    methods: BTreeMap<&'static str, MethodDescriptor>,
+}
+
+impl Gateway {
+    pub(crate) fn new() -> Self {
+        let pool = DescriptorPool::decode(pb::DESCRIPTORS).unwrap_or_default();
+        let methods = PATHS.iter().filter_map(|(path, name)| {
+            let (service, method) = name.rsplit_once('.')?;
+            let service = pool.get_service_by_name(service)?;
+            let method = service.methods().find(|known| known.name() == method)?;
+            Some((*path, method))
+        });
+        Self { methods: methods.collect() }
+    }
+
+    pub(in crate::api) async fn handle_request(&self, etcd: &Etcd, request: Request) -> Response {
+        let path = request.uri().path();
+        let path = path.strip_prefix("/v3beta").or_else(|| path.strip_prefix("/v3")).unwrap_or(path);
+        let Some(method) = self.methods.get(path) else { return error_response(&Status::not_found("Not Found")) };
+        if request.method() != Method::POST {
+            let mut response = plain_text_response(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
+            response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
+            return response;
+        }
+        let (parts, body) = request.into_parts();
+        let reader = BodyReader::new(body, etcd);
+        let fault = RequestStreamError::default();
+        let body = if method.is_client_streaming() {
+            Body::from_stream(json_stream_to_grpc_frames(reader, method.input(), Arc::clone(&fault)))
+        } else {
+            let announced = parts.headers.get(hyper::header::CONTENT_LENGTH);
+            let announced = announced.and_then(|length| length.to_str().ok()?.parse().ok());
+            let admitted =
+                etcd.handler.reserve_byte_budget(announced.unwrap_or(reader.bytes_max).min(reader.bytes_max));
+            let read = match admitted {
+                Ok(admission) => reader.read_single_message(&method.input()).await.map(|frame| (admission, frame)),
+                Err(status) => Err(status),
+            };
+            match read {
+                // This share covers only the frame. The gRPC handler charges for processing the message.
+                Ok((admission, frame)) => Body::from(admission.attach_to(frame)),
+                Err(status) => return error_response(&status),
+            }
+        };
+        let named = match resolve_namespace::resolve_namespace(
+            &parts.uri,
+            &parts.headers,
+            &parts.extensions,
+            &etcd.handler.state,
+        ) {
+            Ok(named) => named,
+            Err(problem) => {
+                return error_response(&Status::invalid_argument(format!("etcdserver: {}", problem.detail())));
+            }
+        };
+        let Ok(mut call) = build_grpc_request(method, &parts, body) else {
+            return error_response(&Status::invalid_argument("a request header cannot be converted to gRPC metadata"));
+        };
+        if let Some(named) = named {
+            call.extensions_mut().insert(ResolvedNamespace(named));
+        }
+        let answer = etcd.call_with_audit_and_metrics(call).await;
+        let service = etcd.handler.service().clone();
+        match method.is_server_streaming() {
+            true => stream_response_to_json(answer, method, service, fault).await,
+            false => unary_response_to_json(answer, method, service).await,
+        }
+    }
+}
+
+/// Builds the request that a gRPC client would send.
+fn build_grpc_request(method: &MethodDescriptor, given: &Parts, body: Body) -> Result<Request, http::Error> {
+    let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
+    let mut call = http::Request::post(path).version(Version::HTTP_2).body(body)?;
+    if let Some(client) = given.extensions.get::<Client>() {
+        call.extensions_mut().insert(*client);
+    }
+    if let Some(encrypted) = given.extensions.get::<Encrypted>() {
+        call.extensions_mut().insert(*encrypted);
+    }
+    if let Some(certificate) = given.extensions.get::<Certificate>() {
+        call.extensions_mut().insert(certificate.clone());
+    }
+    call.extensions_mut().insert(ByGateway);
+    let headers = call.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    headers.insert(hyper::header::TE, HeaderValue::from_static("trailers"));
+    if let Some(host) = resolve_namespace::request_host(&given.uri, &given.headers) {
+        headers.insert(HOST, HeaderValue::try_from(host)?);
+    }
+    for (name, value) in &given.headers {
+        let name = match name.as_str().strip_prefix(METADATA_PREFIX) {
+            Some(rest) if !rest.starts_with("grpc-") => HeaderName::try_from(rest)?,
+            Some(_) => continue,
+            None if [AUTHORIZATION, GRPC_TIMEOUT, X_REQUEST_ID].contains(name) => name.clone(),
+            None => continue,
+        };
+        headers.insert(name, value.clone());
+    }
+    Ok(call)
+}
+
+/// The error that ended a request stream, such as an invalid message. The service only sees that the stream ended.
+type RequestStreamError = Arc<OnceLock<Status>>;
+
+/// Reads a request body, enforcing the minimum transfer rate and the size limit.
+struct BodyReader {
+    body: Body,
+    bytes_max: usize,
+    received: usize,
+    clock: Arc<dyn Clock>,
+    started_at: Duration,
+}
+
+impl BodyReader {
+    fn new(body: Body, etcd: &Etcd) -> Self {
+        let most = etcd.handler.state.options.request_bytes_max.saturating_mul(JSON_FACTOR);
+        // etcd has another error for requests up to the gRPC message limit, so those must fit here as base64.
+        let most = most.max(etcd.message_bytes_max.saturating_add(etcd.message_bytes_max / 2));
+        let clock = Arc::clone(&etcd.handler.state.clock);
+        let since = clock.monotonic();
+        Self { body, bytes_max: most, received: 0, clock, started_at: since }
+    }
+
+    /// Returns the next chunk, or `None` at the end. `patient` turns off the rate check.
+    async fn next_chunk(&mut self, patient: bool) -> Result<Option<Bytes>, Status> {
+        loop {
+            let frame = if patient {
+                self.body.frame().await
+            } else {
+                let earned = u64::try_from(self.received).unwrap_or(u64::MAX) / BODY_RATE_BYTES_PER_S;
+                let allowed = Duration::from_secs(BODY_GRACE_S.saturating_add(earned));
+                let left = allowed.saturating_sub(self.clock.monotonic().saturating_sub(self.started_at));
+                let slow = |_| Status::deadline_exceeded("the request body arrived too slowly");
+                tokio::time::timeout(left, self.body.frame()).await.map_err(slow)?
+            };
+            match frame {
+                None => return Ok(None),
+                Some(Err(_)) => return Err(Status::invalid_argument("the request body is incomplete")),
+                Some(Ok(frame)) => {
+                    let Ok(bytes) = frame.into_data() else { continue };
+                    self.received = self.received.saturating_add(bytes.len());
+                    return Ok(Some(bytes));
+                }
+            }
+        }
+    }
+
+    /// Reads a call's single message and frames it for gRPC. Ignores anything after the first JSON value.
+    async fn read_single_message(mut self, descriptor: &MessageDescriptor) -> Result<Bytes, Status> {
+        let mut all = BytesMut::new();
+        while let Some(bytes) = self.next_chunk(false).await? {
+            if all.len() + bytes.len() > self.bytes_max {
+                return Err(oversized_message_status(all.len() + bytes.len(), self.bytes_max));
+            }
+            all.extend_from_slice(&bytes);
+        }
+        match serde_json::Deserializer::from_slice(&all).into_iter::<StrictJson>().next() {
+            // As in etcd, an empty body is a message with no fields.
+            None => json_to_grpc_frame(descriptor, json!({})),
+            Some(Err(error)) => Err(Status::invalid_argument(error.to_string())),
+            Some(Ok(StrictJson(value))) => json_to_grpc_frame(descriptor, value),
+        }
+    }
+}
+
+fn json_to_grpc_frame(descriptor: &MessageDescriptor, value: Value) -> Result<Bytes, Status> {
+    let message = json_to_protobuf(descriptor, value).map_err(Status::invalid_argument)?;
+    let length = u32::try_from(message.len()).map_err(|_| super::etcd_error_to_status(super::errors::TOO_LARGE))?;
+    let mut frame = BytesMut::with_capacity(FRAME_HEADER_BYTES + message.len());
+    frame.put_u8(0);
+    frame.put_u32(length);
+    frame.put(message);
+    Ok(frame.freeze())
+}
+
+/// Converts a streaming body to gRPC frames, each as soon as its message is complete.
+fn json_stream_to_grpc_frames(
+    reader: BodyReader,
+    descriptor: MessageDescriptor,
+    fault: RequestStreamError,
+) -> impl Stream<Item = io::Result<Bytes>> + Send {
+    let start = Some((reader, BytesMut::new(), descriptor, fault));
+    stream::unfold(start, async |state| {
+        let (mut reader, mut buffer, descriptor, fault) = state?;
+        let broken = |status: Status| {
+            let error = io::Error::new(io::ErrorKind::InvalidData, status.message().to_owned());
+            // Nothing is read after the first error, so this is set only once.
+            drop(fault.set(status));
+            Some((Err(error), None))
+        };
+        loop {
+            let mut values = serde_json::Deserializer::from_slice(&buffer).into_iter::<StrictJson>();
+            let parsed = values.next();
+            let taken = values.byte_offset();
+            match parsed {
+                Some(Ok(StrictJson(value))) => {
+                    buffer.advance(taken);
+                    return match json_to_grpc_frame(&descriptor, value) {
+                        Ok(frame) => Some((Ok(frame), Some((reader, buffer, descriptor, fault)))),
+                        Err(status) => broken(status),
+                    };
+                }
+                Some(Err(error)) if !error.is_eof() => return broken(Status::invalid_argument(error.to_string())),
+                // The message is incomplete, so read more.
+                Some(Err(_)) | None => match reader.next_chunk(true).await {
+                    Ok(Some(bytes)) if buffer.len() + bytes.len() <= reader.bytes_max => {
+                        buffer.extend_from_slice(&bytes)
+                    }
+                    Ok(Some(bytes)) => {
+                        return broken(oversized_message_status(buffer.len() + bytes.len(), reader.bytes_max));
+                    }
+                    Ok(None) => return None,
+                    Err(status) => return broken(status),
+                },
+            }
+        }
+    })
+}
+
+/// Splits a gRPC response body into messages, followed by its final status.
+struct GrpcMessageReader {
+    body: Body,
+    buffer: Chunks,
+    /// The length of the next message, once its frame header has arrived.
+    length: Option<usize>,
+    final_status: Option<Status>,
+}
+
+impl GrpcMessageReader {
+    fn new(answer: Response) -> Self {
+        let (parts, body) = answer.into_parts();
+        // A call that failed immediately has its status in the headers.
+        let ended = Status::from_header_map(&parts.headers);
+        Self { body, buffer: Chunks::default(), length: None, final_status: ended }
+    }
+
+    async fn next_message(&mut self) -> Result<Option<Chunks>, Status> {
+        loop {
+            if self.length.is_none() && self.buffer.remaining() >= FRAME_HEADER_BYTES {
+                self.buffer.advance(1);
+                self.length = Some(usize::try_from(self.buffer.get_u32()).unwrap_or(usize::MAX));
+            }
+            if let Some(length) = self.length.take_if(|length| self.buffer.remaining() >= *length) {
+                return Ok(Some(self.buffer.split_to(length)));
+            }
+            if self.buffer.remaining() >= PIECE_BYTES {
+                // A large response is produced as it is read here, so let other tasks use this worker.
+                tokio::task::yield_now().await;
+            }
+            match self.body.frame().await {
+                Some(Ok(frame)) => match frame.into_data() {
+                    Ok(bytes) => self.buffer.push(bytes),
+                    Err(frame) => {
+                        self.final_status =
+                            frame.trailers_ref().and_then(Status::from_header_map).or(self.final_status.take());
+                    }
+                },
+                Some(Err(_)) => return Err(Status::internal("the response is incomplete")),
+                None => {
+                    return match self.final_status.take() {
+                        Some(status) if status.code() != Code::Ok => Err(status),
+                        _ => Ok(None),
+                    };
+                }
+            }
+        }
+    }
+}
+
+/// Converts a unary response to JSON. A large one is converted in pieces as the client reads it.
+async fn unary_response_to_json(answer: Response, method: &MethodDescriptor, service: Service) -> Response {
+    let mut frames = GrpcMessageReader::new(answer);
+    let message = match frames.next_message().await {
+        Ok(Some(message)) => message,
+        Ok(None) => return error_response(&Status::internal("the call returned no response")),
+        Err(status) => return error_response(&status),
+    };
+    let mut transcript = JsonTranscoder::new(&method.output(), message);
+    let mut piece = move || {
+        let mut json = Vec::new();
+        let goes_on = transcript.write_at_least(&mut json, PIECE_BYTES)?;
+        Ok::<_, String>((service.admission().charge(json.len()).attach_to(json.into()), goes_on))
+    };
+    match piece() {
+        Ok((all, false)) => json_response(StatusCode::OK, Body::from(all)),
+        Ok((first, true)) => {
+            let rest = stream::try_unfold((piece, true), async |(mut piece, goes_on)| {
+                if !goes_on {
+                    return Ok(None);
+                }
+                tokio::task::yield_now().await;
+                let (json, goes_on) = piece().map_err(io::Error::other)?;
+                Ok(Some((json, (piece, goes_on))))
+            });
+            json_response(StatusCode::OK, Body::from_stream(stream::iter([Ok::<_, io::Error>(first)]).chain(rest)))
+        }
+        Err(problem) => error_response(&Status::internal(problem)),
+    }
+}
+
+/// Converts a streaming response to one JSON line per message. The headers wait for the first message, because it may
+/// be an error.
+async fn stream_response_to_json(
+    answer: Response,
+    method: &MethodDescriptor,
+    service: Service,
+    fault: RequestStreamError,
+) -> Response {
+    let mut frames = GrpcMessageReader::new(answer);
+    let waits = method.is_client_streaming();
+    let first = match waits {
+        // Do not wait, because the first message depends on what the client sends next.
+        true => None,
+        false => match frames.next_message().await {
+            Err(status) => return stream_error_response(&status),
+            Ok(first) => Some(first),
+        },
+    };
+    let output = method.output();
+    let lines = stream::unfold(Some((frames, first)), move |state| {
+        let (output, service, fault) = (output.clone(), service.clone(), Arc::clone(&fault));
+        async move {
+            let (mut frames, first) = state?;
+            let message = match first {
+                Some(first) => Ok(first),
+                None => frames.next_message().await,
+            };
+            match message.and_then(|message| message.map(|message| message_to_json_line(&output, message)).transpose())
+            {
+                Ok(None) => fault.get().map(|status| (Ok(format_stream_error(status)), None)),
+                // Not charged to the budget, because a watch's pending responses have their own limits.
+                Ok(Some(line)) if waits => Some((Ok::<_, io::Error>(line), Some((frames, None)))),
+                Ok(Some(line)) => {
+                    Some((Ok(service.admission().charge(line.len()).attach_to(line)), Some((frames, None))))
+                }
+                Err(status) => Some((Ok(format_stream_error(fault.get().unwrap_or(&status))), None)),
+            }
+        }
+    });
+    let mut response = json_response(StatusCode::OK, Body::from_stream(lines.boxed()));
+    // Otherwise nginx holds events back until its buffer is full.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response
+}
+
+fn message_to_json_line(output: &MessageDescriptor, message: Chunks) -> Result<Bytes, Status> {
+    let mut json = br#"{"result":"#.to_vec();
+    protobuf_to_json(output, message, &mut json).map_err(Status::internal)?;
+    json.extend_from_slice(b"}\n");
+    Ok(json.into())
+}
+
+fn json_response(status: StatusCode, body: Body) -> Response {
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response.headers_mut().insert(hyper::header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
+}
+
+pub(crate) fn error_response(status: &Status) -> Response {
+    let (code, message) = (i32::from(status.code()), status.message());
+    let body = json!({"error": message, "code": code, "message": message});
+    json_response(grpc_code_to_http_status(status.code()), Body::from(body.to_string()))
+}
+
+fn format_stream_error(status: &Status) -> Bytes {
+    let http = grpc_code_to_http_status(status.code());
+    // etcd called it `grpc_code` up to 3.5, and `code` since.
+    let error = json!({"error": {
+        "code": i32::from(status.code()),
+        "grpc_code": i32::from(status.code()),
+        "http_code": http.as_u16(),
+        "message": status.message(),
+        "http_status": http.canonical_reason().unwrap_or_default(),
+    }});
+    format!("{error}\n").into()
+}
+
+fn stream_error_response(status: &Status) -> Response {
+    json_response(grpc_code_to_http_status(status.code()), Body::from(format_stream_error(status)))
+}
+
+/// Maps a gRPC code to an HTTP status, as other gRPC gateways do.
+fn grpc_code_to_http_status(code: Code) -> StatusCode {
+    match code {
+        Code::Ok => StatusCode::OK,
+        Code::Cancelled => StatusCode::REQUEST_TIMEOUT,
+        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => StatusCode::BAD_REQUEST,
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        Code::Unknown | Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gateway_paths_cover_every_grpc_method() {
+        let gateway = Gateway::new();
+        assert_eq!(gateway.methods.len(), PATHS.len(), "a path names a method that is not there");
+        let pool = DescriptorPool::decode(pb::DESCRIPTORS).unwrap();
+        let known: Vec<String> = pool
+            .services()
+            .filter(|service| service.package_name() != "grpc.health.v1")
+            .flat_map(|service| service.methods().map(|method| method.full_name().to_owned()).collect::<Vec<_>>())
+            // etcd's gateway has no path for it.
+            .filter(|name| name != "etcdserverpb.KV.RangeStream")
+            .collect();
+        for name in known {
+            assert!(PATHS.iter().any(|(_, method)| *method == name), "{name} has no path");
+        }
+    }
+}

@@ -1,0 +1,562 @@
+//! etcd's `Watch` service: many watches on one stream.
+//!
+//! One task reads the requests and drives all watches, so a change that many watches report wakes it only once. The
+//! watches send into one bounded queue, which keeps each watch's order.
+//!
+//! Invariants: `created` comes before a watch's events, and `canceled` after them. Nothing is omitted, and nothing is
+//! split unless the client asks for fragments. A progress notification never overtakes the events of a watch that it
+//! covers.
+
+mod codec;
+mod progress;
+mod queue;
+
+use super::audit::end_trail_with_code;
+use super::convert::{header_to_proto, key_value_to_proto, to_watch_range};
+use super::errors::{NO_LEADER, STOPPED, etcd_error_to_status, failure_to_status, translate_size_error};
+use super::pb::etcdserverpb as pb;
+use super::pb::etcdserverpb::watch_create_request::FilterType;
+use super::pb::etcdserverpb::watch_request::RequestUnion;
+use super::pb::mvccpb;
+use super::{GrpcHandler, Identity, ResponseStream};
+use crate::api::access::credentials::client_ip;
+use crate::model::limits::TIMEOUT_ETCD_MS;
+use crate::model::limits::WATCHES_PER_STREAM_MAX;
+use crate::model::{Caller, EventKind, Failure, Rejection, Revision};
+use crate::service::audit::Trail;
+use crate::service::{
+    Change, Context, Kinds, OnCompacted, WatchGroup, WatchRequest, WatchStart, WatchStep, WatchStream,
+};
+use codec::{SharedResponse, WatchCodec};
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use progress::{ReportOutcome, WatchRegistry, WatchSignal};
+use prost::Message;
+use queue::{ResponseSender, new_response_queue};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tonic::codec::CompressionEncoding;
+use tonic::server::Grpc;
+use tonic::{Code, Request, Response, Status, Streaming};
+
+/// How often to check for a leader, for a client that requires one.
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The delay before asking a watch again that has not yet reached the revision of a progress request.
+const PROGRESS_RETRY_DELAY: Duration = Duration::from_millis(2);
+/// etcd's id for "no particular watch".
+const NO_WATCH: i64 = -1;
+const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
+const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
+const TOO_MANY_WATCHES: &str = "etcdserver: too many watches on one stream";
+
+/// Serves the method `Watch`. tonic's generated server is not used, because it would encode each response separately.
+pub(super) async fn serve_watch(
+    handler: GrpcHandler,
+    request: axum::extract::Request,
+    message_bytes_max: usize,
+) -> hyper::Response<tonic::body::Body> {
+    let open = tower::service_fn(move |request| std::future::ready(handler.open_watch_stream(request)));
+    Grpc::new(WatchCodec::default())
+        .accept_compressed(CompressionEncoding::Gzip)
+        .max_decoding_message_size(message_bytes_max)
+        .max_encoding_message_size(usize::MAX)
+        .streaming(open, request)
+        .await
+}
+
+impl GrpcHandler {
+    fn open_watch_stream(
+        &self,
+        request: Request<Streaming<pb::WatchRequest>>,
+    ) -> Result<Response<ResponseStream<SharedResponse>>, Status> {
+        let needs_leader = self.needs_leader(request.metadata());
+        if needs_leader && !self.has_leader() {
+            return Err(etcd_error_to_status(NO_LEADER));
+        }
+        let caller = Identity::caller_from_request(&request);
+        let trail = request.extensions().get::<Arc<Trail>>().cloned();
+        if let Some(trail) = &trail {
+            trail.suppress_line();
+        }
+        let (out, answers) = new_response_queue(self.service().stopping().clone());
+        let (follow, followed) = mpsc::channel(1);
+        // A caller that was refused gets an anonymous group, but never opens a watch in it.
+        let group = self.service().watches().open_group(caller.clone().unwrap_or(Caller::Anonymous));
+        let group = group.map_err(|failure| self.audit_failure_to_status(&failure))?;
+        let side = Arc::new(SharedStreamState { handler: self.clone(), group, watches: WatchRegistry::default(), out });
+        let session =
+            Session { shared: side, caller, address: client_ip(request.extensions()), trail, new_watches: follow };
+        self.state
+            .tasks
+            .spawn("etcd watch stream", serve_watch_stream(session, request.into_inner(), needs_leader, followed));
+        Ok(Response::new(answers))
+    }
+}
+
+/// Runs a watch stream. It observes shutdown itself, so that it can notify the client.
+fn serve_watch_stream(
+    session: Session,
+    requests: Streaming<pb::WatchRequest>,
+    needs_leader: bool,
+    followed: mpsc::Receiver<RunningWatch>,
+) -> BoxFuture<'static, ()> {
+    let following = drive_watches(followed, Arc::clone(&session.shared));
+    Box::pin(async move {
+        tokio::select! {
+            () = session.run(requests, needs_leader) => {}
+            () = following => {}
+        }
+    })
+}
+
+/// Drives a stream's watches. Each runs on its own, but changes for those that have caught up with the store are read
+/// together.
+async fn drive_watches(mut new: mpsc::Receiver<RunningWatch>, side: Arc<SharedStreamState>) {
+    let mut watches = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            biased;
+            followed = new.recv() => match followed {
+                Some(followed) => watches.push(followed.run()),
+                None => return,
+            },
+            Some(()) = watches.next() => {}
+            () = side.group.wait_for_changes() => if side.send_group_changes() {
+                tokio::task::yield_now().await;
+            },
+        }
+    }
+}
+
+/// State that a stream shares with its watches.
+struct SharedStreamState {
+    handler: GrpcHandler,
+    group: WatchGroup,
+    watches: WatchRegistry,
+    out: ResponseSender,
+}
+
+impl SharedStreamState {
+    /// Sends changes for the watches that have caught up with the store, and returns true if there are more. If the
+    /// queue is full, the watch keeps its changes and waits for room itself.
+    fn send_group_changes(&self) -> bool {
+        let at = header_at_revision(&self.handler, 0);
+        let mut last: Option<(Vec<Change>, Arc<pb::WatchResponse>)> = None;
+        self.group.deliver_changes(|watch_id, changes| {
+            let Some(revision) = changes.last().map(|change| change.events.revision) else { return true };
+            last.take_if(|(known, _)| !are_same_changes(known, &changes));
+            let (_, content) = last.get_or_insert_with(|| {
+                self.watches.record_sent_revision(revision);
+                let content = events_response(pb::ResponseHeader { revision, ..at }, 0, &changes);
+                (changes, Arc::new(content))
+            });
+            self.out.try_send(SharedResponse { watch_id, content: Arc::clone(content) }).is_none()
+        })
+    }
+
+    /// Sends the progress notification once every watch has reported. Returns false if the client is gone.
+    async fn send_progress_if_ready(&self) -> bool {
+        while let Some(revision) = self.watches.try_finish_round(|| self.group.progress_and_watch_ids()) {
+            if !self.out.send(progress_response(&self.handler, NO_WATCH, revision)).await {
+                return false;
+            }
+            self.watches.start_queued_round(self.handler.service().header().revision);
+        }
+        true
+    }
+}
+
+/// One watch stream.
+struct Session {
+    shared: Arc<SharedStreamState>,
+    /// The caller, or the reason why every watch on this stream will be refused.
+    caller: Result<Caller, Failure>,
+    address: Option<IpAddr>,
+    /// The stream's audit trail. Each watch is recorded as a part of it.
+    trail: Option<Arc<Trail>>,
+    new_watches: mpsc::Sender<RunningWatch>,
+}
+
+/// The client has disconnected.
+struct ClientDisconnected;
+
+impl Session {
+    async fn run(self, mut requests: Streaming<pb::WatchRequest>, needs_leader: bool) {
+        let stopping = self.shared.handler.service().stopping().clone();
+        let leaderless = self.wait_for_leader_loss(needs_leader);
+        tokio::pin!(leaderless);
+        let mut listening = true;
+        loop {
+            let request = tokio::select! {
+                request = requests.message(), if listening => request,
+                () = self.shared.out.closed() => return,
+                () = &mut leaderless => return self.shared.out.send_final_error(etcd_error_to_status(NO_LEADER)),
+                () = stopping.cancelled() => return self.shared.out.send_final_error(etcd_error_to_status(STOPPED)),
+            };
+            let done = match request {
+                // The client has stopped sending but is still receiving.
+                Ok(None) => {
+                    listening = false;
+                    Ok(())
+                }
+                Ok(Some(request)) => self.handle_request(request).await,
+                Err(status) => {
+                    if let Some(status) = translate_size_error(&status) {
+                        self.shared.out.send_final_error(status);
+                    }
+                    return;
+                }
+            };
+            if done.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Completes once there has been no leader for three election timeouts. Never completes unless `needed`.
+    async fn wait_for_leader_loss(&self, needed: bool) {
+        if !needed {
+            return std::future::pending().await;
+        }
+        let most = self.shared.handler.state.options.etcd.leader_patience;
+        let mut missing = Duration::ZERO;
+        loop {
+            tokio::time::sleep(LEADER_POLL_INTERVAL).await;
+            missing = if self.shared.handler.has_leader() { Duration::ZERO } else { missing + LEADER_POLL_INTERVAL };
+            if missing >= most {
+                return;
+            }
+        }
+    }
+
+    async fn handle_request(&self, request: pb::WatchRequest) -> Result<(), ClientDisconnected> {
+        match request.request_union {
+            Some(RequestUnion::CreateRequest(create)) => self.create_watch(create).await,
+            Some(RequestUnion::CancelRequest(cancel)) => {
+                // An unknown watch has already ended, so it gets no response.
+                if let Some(ended) = self.shared.watches.cancel(cancel.watch_id) {
+                    ended.cancelled().await;
+                    self.shared.watches.remove(cancel.watch_id);
+                    self.send_progress_if_ready().await?;
+                }
+                Ok(())
+            }
+            Some(RequestUnion::ProgressRequest(_)) => {
+                self.shared.watches.start_or_queue_round(self.shared.handler.service().header().revision);
+                self.send_progress_if_ready().await
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn send(&self, answer: pb::WatchResponse) -> Result<(), ClientDisconnected> {
+        if self.shared.out.send(answer).await { Ok(()) } else { Err(ClientDisconnected) }
+    }
+
+    async fn send_progress_if_ready(&self) -> Result<(), ClientDisconnected> {
+        if self.shared.send_progress_if_ready().await { Ok(()) } else { Err(ClientDisconnected) }
+    }
+
+    async fn reject_watch(&self, watch_id: i64, reason: &str) -> Result<(), ClientDisconnected> {
+        let answer = pb::WatchResponse {
+            header: Some(header_to_proto(&self.shared.handler.service().header())),
+            watch_id,
+            created: true,
+            canceled: true,
+            cancel_reason: reason.to_owned(),
+            ..pb::WatchResponse::default()
+        };
+        self.send(answer).await
+    }
+
+    async fn create_watch(&self, create: pb::WatchCreateRequest) -> Result<(), ClientDisconnected> {
+        let trail = self.trail.as_ref().map(|trail| Arc::new(trail.fork_for_stream_request()));
+        let told = |code| {
+            if let Some(trail) = &trail {
+                end_trail_with_code(trail, code);
+            }
+        };
+        let caller = match &self.caller {
+            Ok(caller) => caller.clone(),
+            Err(failure) => {
+                if let Some(trail) = &trail {
+                    trail.record_access_denial(failure);
+                }
+                told(failure_to_status(failure).code());
+                return self.reject_watch(NO_WATCH, &format_cancel_reason(failure)).await;
+            }
+        };
+        let context = Context { trail: trail.clone(), ..Context::new(caller, Duration::from_millis(TIMEOUT_ETCD_MS)) };
+        let invalid = |why| {
+            told(Code::InvalidArgument);
+            self.reject_watch(NO_WATCH, why)
+        };
+        let asked = create.watch_id;
+        let Some(range) = to_watch_range(create.key, create.range_end) else {
+            return invalid(EMPTY_RANGE).await;
+        };
+        if self.shared.watches.len() >= WATCHES_PER_STREAM_MAX {
+            return invalid(TOO_MANY_WATCHES).await;
+        }
+        let Some(id) = self.shared.watches.choose_watch_id(asked) else {
+            return invalid(DUPLICATE_ID).await;
+        };
+        let filtered = |kind: FilterType| create.filters.contains(&i32::from(kind));
+        let request = WatchRequest {
+            targets: vec![range],
+            start: if create.start_revision > 0 { WatchStart::At(create.start_revision) } else { WatchStart::Now },
+            initial: false,
+            on_compacted: OnCompacted::Fail,
+            kinds: Kinds { puts: !filtered(FilterType::Noput), deletes: !filtered(FilterType::Nodelete) },
+            prev: create.prev_kv,
+            keys_only: false,
+            progress_every: create.progress_notify.then_some(self.shared.handler.state.options.etcd.progress_every),
+            min_revision: None,
+        };
+        let at = header_to_proto(&self.shared.handler.service().header());
+        let created = |watch_id| pb::WatchResponse { header: Some(at), watch_id, created: true, ..Default::default() };
+        let opened = self.shared.handler.service().watches().open(&context, request).await;
+        if let (Some(trail), Err(failure)) = (&trail, &opened) {
+            trail.record_access_denial(failure);
+        }
+        told(opened.as_ref().map_or_else(|failure| failure_to_status(failure).code(), |_| Code::Ok));
+        match opened {
+            Ok(mut answer) => {
+                answer.body.record_client_address(self.address);
+                // A watch that may send fragments has to wait for room between them, so it stays out of the group.
+                if !create.fragment {
+                    answer.body.join(&self.shared.group, id);
+                }
+                // Register the watch before the client learns of it, so that no progress notification overtakes its
+                // events.
+                let (bell, ended) = (Arc::new(WatchSignal::default()), CancellationToken::new());
+                self.shared.watches.add(id, Arc::clone(&bell), ended.clone());
+                let begins = if create.start_revision > 0 { at } else { header_to_proto(&answer.header) };
+                self.send(pb::WatchResponse { header: Some(begins), ..created(id) }).await?;
+                let followed = RunningWatch {
+                    shared: Arc::clone(&self.shared),
+                    id,
+                    stream: answer.body,
+                    fragment: create.fragment,
+                    compacted: self.shared.handler.service().past().compacted_revision(),
+                    progress_notify: create.progress_notify,
+                    signal: bell,
+                    _ended: ended.drop_guard(),
+                };
+                self.new_watches.send(followed).await.map_err(|_| ClientDisconnected)
+            }
+            Err(Failure::Rejected(Rejection::Compacted { compacted, .. })) => {
+                self.send(created(id)).await?;
+                self.send(compacted_cancel_response(&self.shared.handler, id, compacted)).await
+            }
+            // The stream is about to end, and the client then creates this watch again.
+            Err(_) if self.shared.handler.service().has_moved() => Ok(()),
+            Err(failure) => self.reject_watch(NO_WATCH, &format_cancel_reason(&failure)).await,
+        }
+    }
+}
+
+/// Formats the reason for cancelling a watch, in the form that etcd's clients match on.
+fn format_cancel_reason(failure: &Failure) -> String {
+    let status = failure_to_status(failure);
+    format!("rpc error: code = {:?} desc = {}", status.code(), status.message())
+}
+
+fn header_at_revision(door: &GrpcHandler, revision: Revision) -> pb::ResponseHeader {
+    let (cluster_id, member_id, raft_term) = door.service().ids_and_term();
+    pb::ResponseHeader { cluster_id, member_id, revision, raft_term }
+}
+
+fn progress_response(door: &GrpcHandler, watch_id: i64, revision: Revision) -> pb::WatchResponse {
+    pb::WatchResponse { header: Some(header_at_revision(door, revision)), watch_id, ..pb::WatchResponse::default() }
+}
+
+/// Builds the cancellation of a compacted watch as etcd does: no revision in the header, and no reason other than
+/// `compact_revision`.
+fn compacted_cancel_response(door: &GrpcHandler, watch_id: i64, compact_revision: Revision) -> pb::WatchResponse {
+    pb::WatchResponse {
+        header: Some(header_at_revision(door, 0)),
+        watch_id,
+        canceled: true,
+        compact_revision,
+        ..pb::WatchResponse::default()
+    }
+}
+
+/// A running watch.
+struct RunningWatch {
+    shared: Arc<SharedStreamState>,
+    id: i64,
+    stream: WatchStream,
+    fragment: bool,
+    /// The compacted revision when the watch began. Changes up to this revision are sent without previous values.
+    compacted: Revision,
+    progress_notify: bool,
+    signal: Arc<WatchSignal>,
+    /// Signals when dropped, so that a cancel request can wait for the watch's last response.
+    _ended: DropGuard,
+}
+
+impl RunningWatch {
+    async fn run(mut self) {
+        loop {
+            let step = tokio::select! {
+                biased;
+                () = self.signal.wait() => {
+                    if !self.signal.should_end() {
+                        self.stream.request_progress();
+                        continue;
+                    }
+                    let canceled = pb::WatchResponse {
+                        header: Some(header_to_proto(&self.shared.handler.service().header())),
+                        watch_id: self.id,
+                        canceled: true,
+                        ..pb::WatchResponse::default()
+                    };
+                    self.shared.out.send(canceled).await;
+                    return;
+                }
+                step = self.stream.next() => step,
+            };
+            let going_on = match step {
+                Some(WatchStep::Changes(changes)) => self.send_changes(changes).await,
+                Some(WatchStep::Progress(revision)) => self.handle_progress(revision).await,
+                Some(WatchStep::Failed(failure)) => {
+                    if self.send_failure(failure).await {
+                        self.shared.watches.remove(self.id);
+                        self.shared.send_progress_if_ready().await;
+                    }
+                    false
+                }
+                // These steps occur only with an initial listing, which etcd watches never request.
+                Some(WatchStep::Listed(_) | WatchStep::Synced(_) | WatchStep::Reset(_)) => true,
+                None => false,
+            };
+            // If the client was not told that the watch ended, it stays registered, so that no progress notification
+            // covers it.
+            if !going_on {
+                return;
+            }
+        }
+    }
+
+    async fn send_changes(&mut self, mut changes: Vec<Change>) -> bool {
+        let compacted = changes.iter_mut().take_while(|change| change.events.revision <= self.compacted);
+        compacted.for_each(|change| change.previous.clear());
+        let Some(revision) = changes.last().map(|change| change.events.revision) else { return true };
+        self.shared.watches.record_sent_revision(revision);
+        let whole = events_response(header_at_revision(&self.shared.handler, revision), self.id, &changes);
+        let most = self.shared.handler.state.options.request_bytes_max;
+        if !self.fragment || whole.encoded_len() <= most {
+            return self.shared.out.send(whole).await;
+        }
+        for part in split_into_fragments(whole, most) {
+            if !self.shared.out.send(part).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    async fn handle_progress(&mut self, revision: Revision) -> bool {
+        match self.shared.watches.record_progress(self.id, revision) {
+            ReportOutcome::NotRequested if self.progress_notify => {
+                self.shared.out.send(progress_response(&self.shared.handler, self.id, revision)).await
+            }
+            ReportOutcome::NotRequested => true,
+            ReportOutcome::Behind => {
+                tokio::time::sleep(PROGRESS_RETRY_DELAY).await;
+                self.stream.request_progress();
+                true
+            }
+            ReportOutcome::Recorded => self.shared.send_progress_if_ready().await,
+        }
+    }
+
+    async fn send_failure(&mut self, failure: Failure) -> bool {
+        let answer = match failure {
+            Failure::Rejected(Rejection::Compacted { compacted, .. }) => {
+                compacted_cancel_response(&self.shared.handler, self.id, compacted)
+            }
+            failure => pb::WatchResponse {
+                header: Some(header_to_proto(&self.shared.handler.service().header())),
+                watch_id: self.id,
+                canceled: true,
+                cancel_reason: format_cancel_reason(&failure),
+                ..pb::WatchResponse::default()
+            },
+        };
+        self.shared.out.send(answer).await
+    }
+}
+
+/// Whether two watches of one delivery get the same response. Both read previous values from the same view, so
+/// comparing their number is enough.
+fn are_same_changes(a: &[Change], b: &[Change]) -> bool {
+    let is_same = |(a, b): (&Change, &Change)| {
+        Arc::ptr_eq(&a.events.events, &b.events.events) && a.previous.len() == b.previous.len()
+    };
+    a.len() == b.len() && a.iter().zip(b).all(is_same)
+}
+
+fn events_response(at: pb::ResponseHeader, watch_id: i64, changes: &[Change]) -> pb::WatchResponse {
+    let mut events = Vec::with_capacity(changes.len());
+    changes.iter().for_each(|change| push_events(&mut events, change));
+    pb::WatchResponse { header: Some(at), watch_id, events, ..pb::WatchResponse::default() }
+}
+
+fn push_events(events: &mut Vec<mvccpb::Event>, change: &Change) {
+    use mvccpb::event::EventType;
+    let mut previous = change.previous.iter();
+    events.extend(change.events.events.iter().map(|event| mvccpb::Event {
+        r#type: i32::from(match event.kind {
+            EventKind::Put => EventType::Put,
+            EventKind::Delete(_) => EventType::Delete,
+        }),
+        kv: Some(key_value_to_proto(&event.kv)),
+        prev_kv: previous.next().and_then(Option::as_ref).map(key_value_to_proto),
+    }));
+}
+
+/// Splits a response into fragments of roughly `bytes_max` at most, each with at least one event. All but the last have
+/// `fragment` set.
+fn split_into_fragments(whole: pb::WatchResponse, bytes_max: usize) -> Vec<pb::WatchResponse> {
+    let empty = pb::WatchResponse { events: Vec::new(), ..whole.clone() };
+    let mut parts = Vec::new();
+    let (mut part, mut bytes) = (empty.clone(), empty.encoded_len());
+    for event in whole.events {
+        let size = event.encoded_len() + 8;
+        if !part.events.is_empty() && bytes + size > bytes_max {
+            parts.push(pb::WatchResponse { fragment: true, ..std::mem::replace(&mut part, empty.clone()) });
+            bytes = empty.encoded_len();
+        }
+        bytes += size;
+        part.events.push(event);
+    }
+    parts.push(part);
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fragments_keep_every_event_and_flag_all_but_the_last() {
+        let event = |size: usize| {
+            let kv = mvccpb::KeyValue { value: vec![b'x'; size].into(), ..Default::default() };
+            mvccpb::Event { kv: Some(kv), ..Default::default() }
+        };
+        let events: Vec<_> = [10, 900, 50, 50, 2000, 1].map(event).into();
+        let whole = pb::WatchResponse { watch_id: 7, events: events.clone(), ..Default::default() };
+        let parts = split_into_fragments(whole, 1000);
+        let flags: Vec<bool> = parts.iter().map(|part| part.fragment).collect();
+        assert_eq!(flags, [true, true, true, false]);
+        assert!(parts.iter().all(|part| part.watch_id == 7 && !part.events.is_empty()));
+        assert_eq!(parts.into_iter().flat_map(|part| part.events).collect::<Vec<_>>(), events);
+    }
+}

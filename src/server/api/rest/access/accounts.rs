@@ -1,0 +1,436 @@
+//! Users, roles and named tokens: `/v1/users`, `/v1/roles`, `/v1/tokens`.
+
+use super::rules;
+use crate::api::access::credentials::{Credentials, client_ip};
+use crate::api::access::guard::Scope;
+use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
+use crate::api::json::{Value, Writer};
+use crate::api::receive;
+use crate::api::rest::codec::fields::Fields;
+use crate::api::rest::codec::idempotency;
+use crate::api::rest::codec::query::AllowedParams;
+use crate::api::rest::list::link_in_namespace;
+use crate::env::format_timestamp;
+use crate::model::Need;
+use crate::model::auth::rule::{Rule, list_rules};
+use crate::service::auth::RoleEdit;
+use crate::service::{
+    Answer, Context, Header, KeyHolder, NamedTokenInfo, Password, RoleInfo, Service, StoredRole, UserInfo,
+    UserResources,
+};
+use bytes::Bytes;
+use hyper::StatusCode;
+use hyper::header::{HeaderValue, LOCATION};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+/// The characters to percent-encode in a path segment: all but the unreserved ones.
+const PATH_SEGMENT_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+
+const CLUSTER_WRITE_PARAMS: AllowedParams = AllowedParams { allowed: &[WRITE, ALWAYS] };
+const NAMESPACED_WRITE_PARAMS: AllowedParams = AllowedParams { allowed: &[NAMESPACE, WRITE, ALWAYS] };
+
+const USER_GET: AllowedParams = AllowedParams { allowed: &[NAMESPACE, ALWAYS, &["details"]] };
+const USER_DELETE: AllowedParams = AllowedParams { allowed: &[NAMESPACE, WRITE, ALWAYS, &["all"]] };
+/// A response lists at most this many of a user's leases, and as many claims. It only counts the rest.
+const HOLDINGS_SHOWN_MAX: usize = 1_000;
+
+/// Parses the query and returns the context of a write that has no body.
+pub(super) fn parse_write_context(call: &mut Call) -> Result<Context, Problem> {
+    let names = if call.operation.scope == Scope::Namespace { &NAMESPACED_WRITE_PARAMS } else { &CLUSTER_WRITE_PARAMS };
+    let query = call.parse_query(names)?;
+    idempotency::reject_if_present(call)?;
+    call.build_context(&query)
+}
+
+/// Returns the context and the JSON body of a write.
+pub(in crate::api::rest) async fn read_write_request(call: &mut Call) -> Result<(Context, Bytes), Problem> {
+    let context = parse_write_context(call)?;
+    call.require_content_type(&["application/json"])?;
+    Ok((context, receive::read_whole_body(call).await?))
+}
+
+/// Parses the fields of a JSON body. Secrets must come in the body, because queries get logged in transit.
+pub(in crate::api::rest) fn parse_body_fields(body: &[u8]) -> Result<Fields<'_>, Problem> {
+    Fields::from_optional_body(body)
+}
+
+pub(in crate::api::rest) fn missing_field_error(name: &str) -> Problem {
+    Problem::invalid_body(format!("`{name}` is missing")).with_string_field("parameter", name)
+}
+
+pub(in crate::api::rest) fn write_string_array(json: &mut Writer, name: &str, texts: &[String]) {
+    json.write_field_name(name);
+    json.begin_array();
+    texts.iter().for_each(|text| json.write_string_item(text));
+    json.end_array();
+}
+
+pub(in crate::api::rest) fn write_string_or_null(json: &mut Writer, name: &str, text: Option<&str>) {
+    match text {
+        Some(text) => json.write_string(name, text),
+        None => json.write_raw_json(name, b"null"),
+    }
+}
+
+/// Reads an array of strings. Returns `None` if the field is absent.
+pub(in crate::api::rest) fn take_string_array(
+    fields: &mut Fields<'_>,
+    name: &'static str,
+) -> Result<Option<Vec<String>>, Problem> {
+    let wrong = fields.invalid_field_error(name, "an array of strings");
+    let Some(node) = fields.take(name) else { return Ok(None) };
+    let Value::Array(items) = node.value else { return Err(wrong) };
+    let text = |item| if let Value::String(text) = item { Some(text.into_owned()) } else { None };
+    items.into_iter().map(|item| text(item.value)).collect::<Option<Vec<_>>>().map(Some).ok_or(wrong)
+}
+
+pub(in crate::api::rest) fn respond_with_json(
+    call: &mut Call,
+    status: StatusCode,
+    header: Header,
+    write: impl FnOnce(&mut Writer),
+) -> Outcome {
+    let mut json = Writer::with_capacity(256);
+    write(&mut json);
+    call.json_response(status, Some(header), json)
+}
+
+pub(in crate::api::rest) fn respond_with_list<T>(
+    call: &mut Call,
+    name: &str,
+    answer: &Answer<Vec<T>>,
+    write: impl Fn(&mut Writer, &T),
+) -> Outcome {
+    respond_with_json(call, StatusCode::OK, answer.header.clone(), |json| {
+        json.begin_object();
+        json.write_field_name(name);
+        json.begin_array();
+        answer.body.iter().for_each(|item| write(json, item));
+        json.end_array();
+        json.end_object();
+    })
+}
+
+pub(in crate::api::rest) fn with_location_header(call: &Call, mut reply: Reply, at: &str, name: &str) -> Reply {
+    let location = format!("/v1/{at}/{}", utf8_percent_encode(name, PATH_SEGMENT_ESCAPES));
+    if let Ok(location) = HeaderValue::try_from(link_in_namespace(call, &location)) {
+        reply.response.headers_mut().insert(LOCATION, location);
+    }
+    reply
+}
+
+pub(in crate::api::rest) fn respond_deleted(call: &mut Call, header: Header) -> Outcome {
+    let revision = header.revision;
+    respond_with_json(call, StatusCode::OK, header, |json| {
+        json.begin_object();
+        json.write_i64("deleted", 1);
+        json.write_i64("revision", revision);
+        json.end_object();
+    })
+}
+
+fn write_user(json: &mut Writer, user: &UserInfo) {
+    write_user_with_extras(json, user, None, |_| ());
+}
+
+fn write_user_with_extras(
+    json: &mut Writer,
+    user: &UserInfo,
+    last_login_ms: Option<u64>,
+    more: impl FnOnce(&mut Writer),
+) {
+    json.begin_object();
+    json.write_string("name", &user.name);
+    write_string_array(json, "roles", &user.roles);
+    json.write_bool("has_password", user.has_password);
+    if let Some(at_ms) = last_login_ms {
+        json.write_string("last_login_at", &format_timestamp(at_ms));
+    }
+    more(json);
+    json.end_object();
+}
+
+fn write_holdings(json: &mut Writer, UserResources { tokens, leases, claims }: &UserResources) {
+    json.write_field_name("holdings");
+    json.begin_object();
+    json.write_field_name("tokens");
+    json.begin_array();
+    tokens.iter().for_each(|token| write_token(json, token, None));
+    json.end_array();
+    write_string_array(
+        json,
+        "leases",
+        &leases.iter().take(HOLDINGS_SHOWN_MAX).map(|id| format!("{id:016x}")).collect::<Vec<_>>(),
+    );
+    json.write_field_name("claims");
+    json.begin_array();
+    for claim in claims.iter().take(HOLDINGS_SHOWN_MAX) {
+        json.begin_object();
+        json.write_string("kind", claim.kind.singular());
+        json.write_string("name", &claim.name);
+        json.end_object();
+    }
+    json.end_array();
+    json.write_u64(
+        "more",
+        [leases.len(), claims.len()].iter().map(|count| count.saturating_sub(HOLDINGS_SHOWN_MAX) as u64).sum(),
+    );
+    json.end_object();
+}
+
+pub(crate) async fn list_users(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let answer = call.service.accounts().list(&call.build_context(&query)?).await?;
+    let service = call.service.clone();
+    respond_with_list(call, "users", &answer, |json, user| {
+        write_user_with_extras(json, user, service.accounts().last_login_ms(&user.name), |_| ())
+    })
+}
+
+pub(crate) async fn get_user(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&USER_GET)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let (service, context, name) =
+        (call.service.clone(), call.build_context(&query)?, call.require_name("name", "user")?);
+    let Answer { header, body: user, .. } = service.accounts().describe(&context, &name).await?;
+    let holdings = if query.get_flag("details")? {
+        Some(service.accounts().list_user_holdings(&context, &name).await?)
+    } else {
+        None
+    };
+    let write_details = |json: &mut Writer| {
+        let Some(holdings) = &holdings else { return };
+        json.write_field_name("rules");
+        rules::write_rules(json, service.rbac().list_rules(&user.roles));
+        write_holdings(json, holdings);
+    };
+    respond_with_json(call, StatusCode::OK, header, |json| {
+        write_user_with_extras(json, &user, service.accounts().last_login_ms(&name), write_details)
+    })
+}
+
+pub(crate) async fn add_user(call: &mut Call) -> Outcome {
+    let (context, body) = read_write_request(call).await?;
+    let mut fields = parse_body_fields(&body)?;
+    let name = fields.take_string("name")?.ok_or_else(|| missing_field_error("name"))?.into_owned();
+    let password = fields.take_string("password")?.map(|password| Password::new(password.into_owned()));
+    let roles = take_string_array(&mut fields, "roles")?.unwrap_or_default();
+    fields.reject_unknown_fields()?;
+    let answer = call.service.accounts().create(&context, name, password, roles).await?;
+    let reply = respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_user(json, &answer.body))?;
+    Ok(with_location_header(call, reply, "users", &answer.body.name))
+}
+
+pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
+    let name = call.require_name("name", "user")?;
+    let (context, body) = read_write_request(call).await?;
+    call.service.read_barrier(&context).await?;
+    let (as_root, is_own) = (
+        call.service.auth().require(&context, &Need::Administer),
+        call.service.accounts().is_same_user(&call.caller, &name),
+    );
+    if !is_own {
+        as_root.clone()?;
+    }
+    let mut fields = parse_body_fields(&body)?;
+    let password = fields.take_string("password")?.map(|password| Password::new(password.into_owned()));
+    let (roles, current) = (take_string_array(&mut fields, "roles")?, fields.take_string("current_password")?);
+    fields.reject_unknown_fields()?;
+    if password.is_none() && roles.is_none() {
+        return Err(Problem::invalid_body("give at least one of `password` and `roles`")
+            .with_string_field("parameter", "password"));
+    }
+    let answer = match password {
+        Some(new) if is_own && roles.is_none() && (current.is_some() || as_root.is_err()) => {
+            let current = match (current, Credentials::from_rest(&call.parts.headers)) {
+                (Some(current), _) => current.into_owned(),
+                (None, Ok(Credentials::Password { password, .. })) => password,
+                (None, _) => {
+                    return Err(missing_field_error("current_password")
+                        .with_hint("include your current password, or use `tenure passwd`"));
+                }
+            };
+            call.service
+                .accounts()
+                .change_own_password(&context, client_ip(&call.parts.extensions), &current, new)
+                .await?
+        }
+        _ if current.is_some() => {
+            return Err(Problem::invalid_body(
+                "`current_password` is only for changing your own password, without `roles`",
+            )
+            .with_string_field("parameter", "current_password"));
+        }
+        password => call.service.accounts().update(&context, &name, password, roles).await?,
+    };
+    respond_with_json(call, StatusCode::OK, answer.header, |json| write_user(json, &answer.body))
+}
+
+pub(crate) async fn delete_user(call: &mut Call) -> Outcome {
+    let name = call.require_name("name", "user")?;
+    let query = call.parse_query(&USER_DELETE)?;
+    idempotency::reject_if_present(call)?;
+    let answer = call
+        .service
+        .accounts()
+        .delete_with_holdings(&call.build_context(&query)?, &name, query.get_flag("all")?)
+        .await?;
+    let revision = answer.header.revision;
+    respond_with_json(call, StatusCode::OK, answer.header, |json| {
+        json.begin_object();
+        json.write_i64("deleted", 1);
+        json.write_i64("revision", revision);
+        if answer.body != UserResources::default() {
+            write_holdings(json, &answer.body);
+        }
+        json.end_object();
+    })
+}
+
+/// Writes a role that is not built in.
+fn write_custom_role(json: &mut Writer, role: &RoleInfo) {
+    write_role_with_rules(json, &role.name, list_rules(role.permissions.as_deref().unwrap_or_default()), false);
+}
+
+fn write_any_role(json: &mut Writer, service: &Service, role: &RoleInfo) {
+    if !service.rbac().is_builtin(&role.name) {
+        return write_custom_role(json, role);
+    }
+    write_role_with_rules(
+        json,
+        &role.name,
+        service.rbac().list_rules(std::slice::from_ref(&role.name)).collect(),
+        true,
+    );
+}
+
+fn write_role_with_rules(json: &mut Writer, role: &str, rules: Vec<Rule>, is_builtin: bool) {
+    json.begin_object();
+    json.write_string("name", role);
+    json.write_field_name("rules");
+    rules::write_rules(json, rules);
+    json.write_bool("builtin", is_builtin);
+    json.end_object();
+}
+
+pub(crate) async fn list_roles(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let answer = call.service.rbac().list(&call.build_context(&query)?).await?;
+    let service = call.service.clone();
+    respond_with_list(call, "roles", &answer, |json, role| write_any_role(json, &service, role))
+}
+
+pub(crate) async fn get_role(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let (context, name) = (call.build_context(&query)?, call.require_name("name", "role")?);
+    let answer = call.service.rbac().describe(&context, &name).await?;
+    let service = call.service.clone();
+    respond_with_json(call, StatusCode::OK, answer.header, |json| write_any_role(json, &service, &answer.body))
+}
+
+pub(crate) async fn add_role(call: &mut Call) -> Outcome {
+    let (context, body) = read_write_request(call).await?;
+    let mut fields = parse_body_fields(&body)?;
+    let name = fields.take_string("name")?.ok_or_else(|| missing_field_error("name"))?.into_owned();
+    let permissions = rules::parse_permissions("rules", fields.take_array("rules")?)?;
+    fields.reject_unknown_fields()?;
+    let answer = call.service.rbac().put(&context, &name, permissions, false).await?;
+    let reply =
+        respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_custom_role(json, &answer.body.info))?;
+    Ok(with_location_header(call, reply, "roles", &name))
+}
+
+pub(crate) async fn put_role(call: &mut Call) -> Outcome {
+    let name = call.require_name("name", "role")?;
+    let (context, body) = read_write_request(call).await?;
+    let mut fields = parse_body_fields(&body)?;
+    let permissions = rules::parse_permissions("rules", fields.take_array("rules")?)?;
+    fields.reject_unknown_fields()?;
+    let answer = call.service.rbac().put(&context, &name, permissions, true).await?;
+    let StoredRole { info: role, is_new } = answer.body;
+    let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
+    respond_with_json(call, status, answer.header, |json| write_custom_role(json, &role))
+}
+
+pub(crate) async fn patch_role(call: &mut Call) -> Outcome {
+    let name = call.require_name("name", "role")?;
+    let (context, body) = read_write_request(call).await?;
+    let mut fields = parse_body_fields(&body)?;
+    let edit = RoleEdit {
+        grant: rules::parse_permissions("grant", fields.take_array("grant")?)?,
+        revoke: rules::parse_permissions("revoke", fields.take_array("revoke")?)?,
+        new_name: fields.take_string("name")?.map(std::borrow::Cow::into_owned),
+    };
+    fields.reject_unknown_fields()?;
+    if edit.grant.is_empty() && edit.revoke.is_empty() && edit.new_name.is_none() {
+        return Err(Problem::invalid_body("give at least one of `grant`, `revoke` and `name`")
+            .with_string_field("parameter", "grant"));
+    }
+    let answer = call.service.rbac().edit(&context, &name, &edit).await?;
+    respond_with_json(call, StatusCode::OK, answer.header, |json| write_custom_role(json, &answer.body))
+}
+
+pub(crate) async fn delete_role(call: &mut Call) -> Outcome {
+    let name = call.require_name("name", "role")?;
+    let context = parse_write_context(call)?;
+    let answer = call.service.rbac().delete(&context, name).await?;
+    respond_deleted(call, answer.header)
+}
+
+fn write_token(json: &mut Writer, token: &NamedTokenInfo, secret: Option<&str>) {
+    json.begin_object();
+    json.write_string("id", &format!("{:016x}", token.id));
+    json.write_string("name", &token.name);
+    json.write_string("user", &token.user);
+    json.write_string("created_at", &format_timestamp(token.created_ms));
+    write_string_or_null(json, "expires_at", token.ends_ms.map(format_timestamp).as_deref());
+    write_string_or_null(json, "last_used_at", token.used_ms.map(format_timestamp).as_deref());
+    if let Some(secret) = secret {
+        json.write_string("token", secret);
+    }
+    json.end_object();
+}
+
+pub(crate) async fn list_tokens(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let answer = call.service.tokens().list_named(&call.build_context(&query)?).await?;
+    respond_with_list(call, "tokens", &answer, |json, token| write_token(json, token, None))
+}
+
+pub(crate) async fn add_token(call: &mut Call) -> Outcome {
+    let (context, body) = read_write_request(call).await?;
+    let mut fields = parse_body_fields(&body)?;
+    let name = fields.take_string("name")?.ok_or_else(|| missing_field_error("name"))?.into_owned();
+    let user = fields.take_string("user")?.map(std::borrow::Cow::into_owned);
+    let (roles, ttl) = (take_string_array(&mut fields, "roles")?, fields.take_duration("ttl")?);
+    fields.reject_unknown_fields()?;
+    let holder = match (user, roles) {
+        (Some(user), None) => KeyHolder::User(user),
+        (None, Some(roles)) => KeyHolder::Roles(roles),
+        _ => {
+            let problem = "give either `user` (an existing user) or `roles` (to create a user for the token)";
+            return Err(Problem::invalid_body(problem).with_string_field("parameter", "user"));
+        }
+    };
+    let answer = call.service.tokens().create_named(&context, name, holder, ttl).await?;
+    let (token, secret) = answer.body;
+    let secret = secret.into_text();
+    let reply =
+        respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_token(json, &token, Some(&secret)))?;
+    Ok(with_location_header(call, reply, "tokens", &format!("{:016x}", token.id)))
+}
+
+pub(crate) async fn delete_token(call: &mut Call) -> Outcome {
+    let text = call.require_name("id", "token")?;
+    let id = u64::from_str_radix(&text, 16).ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
+    let context = parse_write_context(call)?;
+    let id = id.ok_or_else(|| Problem::new(Code::TokenNotFound, format!("token {text:?} does not exist")))?;
+    let answer = call.service.tokens().delete_named(&context, id).await?;
+    respond_deleted(call, answer.header)
+}

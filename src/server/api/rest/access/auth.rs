@@ -1,0 +1,255 @@
+//! `/v1/auth`: turning authentication on and off, logging in and out, and checking permissions.
+
+use super::{accounts, rules};
+use crate::api::access::credentials::{Credentials, SESSION_COOKIE, client_ip, find_certified_name};
+use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
+use crate::api::errors::problem::Problem;
+use crate::api::json::Writer;
+use crate::api::rest::codec::fields::Fields;
+use crate::api::rest::codec::query::AllowedParams;
+use crate::api::rest::ttl::format_expiry_time;
+use crate::model::auth::ON_CALL;
+use crate::model::auth::qualified_names::SEPARATOR;
+use crate::model::auth::rule::Action;
+use crate::model::limits::{AUTH_TOKEN_TTL_MAX_S, AUTH_TOKEN_TTL_MIN_S};
+use crate::model::namespace::DEFAULT_NAME;
+use crate::model::{Access, Caller, Need, ROOT};
+use crate::service::auth::Grant;
+use crate::service::auth::jwt;
+use crate::service::{Coverage, Header, NarrowRight, Password, RequiredRights};
+use hyper::StatusCode;
+use hyper::header::{HeaderValue, SET_COOKIE};
+use std::time::Duration;
+
+const WHOAMI: AllowedParams = AllowedParams { allowed: &[NAMESPACE, ALWAYS, &["cookie"]] };
+/// The default lifetime of a login token: one working day.
+const LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
+
+pub(crate) async fn get_status(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let answer = call.service.auth().read_status(&call.build_context(&query)?).await?;
+    respond_with_status(call, Some(answer.header), answer.body.enabled)
+}
+
+fn respond_with_status(call: &mut Call, header: Option<Header>, enabled: bool) -> Outcome {
+    let mut json = Writer::with_capacity(48);
+    json.begin_object();
+    json.write_bool("enabled", enabled);
+    json.end_object();
+    call.json_response(StatusCode::OK, header, json)
+}
+
+pub(crate) async fn set_enabled(call: &mut Call) -> Outcome {
+    let (context, body) = accounts::read_write_request(call).await?;
+    let mut fields = accounts::parse_body_fields(&body)?;
+    let enabled = fields.take_bool("enabled")?.ok_or_else(|| accounts::missing_field_error("enabled"))?;
+    fields.reject_unknown_fields()?;
+    if enabled {
+        let name = find_certified_name(&call.parts.extensions, call.state.options.client_naming);
+        let user = name.and_then(|name| call.service.login().parse_certified_name(name));
+        call.service.accounts().enable_auth_safely(&context, user == Some(ROOT)).await?;
+    } else {
+        call.service.accounts().disable_auth(&context).await?;
+    }
+    respond_with_status(call, None, enabled)
+}
+
+/// Lists the available login methods, for clients that have no token yet.
+pub(crate) async fn list_login_methods(call: &mut Call) -> Outcome {
+    call.parse_query(&NAMESPACED_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let mut json = Writer::with_capacity(160);
+    json.begin_object();
+    json.write_bool("password", call.service.auth().is_enabled());
+    match call.service.auth().identity_provider().map(|provider| provider.settings()) {
+        Some(settings) => {
+            json.write_field_name("oidc");
+            json.begin_object();
+            json.write_string("issuer", &settings.issuer);
+            json.write_string("client_id", settings.client_ids.first().map_or("", String::as_str));
+            json.end_object();
+        }
+        None => json.write_raw_json("oidc", b"null"),
+    }
+    json.end_object();
+    call.json_response(StatusCode::OK, None, json)
+}
+
+pub(crate) async fn login(call: &mut Call) -> Outcome {
+    let (context, body) = accounts::read_write_request(call).await?;
+    let mut fields = accounts::parse_body_fields(&body)?;
+    let user = fields.take_string("user")?.ok_or_else(|| accounts::missing_field_error("user"))?.into_owned();
+    let password =
+        fields.take_string("password")?.ok_or_else(|| accounts::missing_field_error("password"))?.into_owned();
+    let ttl = fields.take_duration("ttl")?.unwrap_or(LOGIN_TTL);
+    let is_for_browser = fields.take_bool("cookie")?.unwrap_or(false);
+    fields.reject_unknown_fields()?;
+    if !(AUTH_TOKEN_TTL_MIN_S..=AUTH_TOKEN_TTL_MAX_S).contains(&ttl.as_secs()) {
+        return Err(Problem::invalid_parameter("ttl", "`ttl` must be between 1s and 30d"));
+    }
+    let from = client_ip(&call.parts.extensions);
+    let answer = call.service.login().authenticate(&context, from, user, Password::new(password), Some(ttl)).await?;
+    let token = answer.body.into_text();
+    let left_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+    let mut json = Writer::with_capacity(160);
+    json.begin_object();
+    json.write_string("token", &token);
+    json.write_string("expires_at", &format_expiry_time(&call.state, left_ms));
+    json.end_object();
+    let mut reply = call.json_response(StatusCode::OK, Some(answer.header), json)?;
+    if is_for_browser {
+        set_session_cookie(&mut reply, &token, ttl.as_secs());
+    }
+    Ok(reply)
+}
+
+/// Sets the session cookie. Scripts cannot read it, other sites cannot send it, and browsers send it without TLS only
+/// to localhost.
+pub(super) fn set_session_cookie(reply: &mut Reply, token: &str, seconds: u64) {
+    let cookie = format!("{SESSION_COOKIE}={token}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict; Secure");
+    if let Ok(mut cookie) = HeaderValue::try_from(cookie) {
+        cookie.set_sensitive(true);
+        reply.response.headers_mut().insert(SET_COOKIE, cookie);
+    }
+}
+
+pub(crate) async fn logout(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    let context = call.build_context(&query)?;
+    let shown = Credentials::from_rest(&call.parts.headers).map_err(crate::model::Rejection::from)?;
+    let (ended, header) = match &shown {
+        // A signed token is not revoked. It expires by itself.
+        Credentials::Token(token) | Credentials::Cookie(token) if jwt::is_signed(token) => (false, None),
+        Credentials::Token(token) | Credentials::Cookie(token) => {
+            (true, Some(call.service.tokens().revoke(&context, token).await?.header))
+        }
+        // These credentials are sent with every request, so there is no session to end.
+        Credentials::Nothing | Credentials::Password { .. } | Credentials::Certificate(_) => (false, None),
+    };
+    let mut json = Writer::with_capacity(24);
+    json.begin_object();
+    json.write_bool("ended", ended);
+    json.end_object();
+    let mut reply = call.json_response(StatusCode::OK, header, json)?;
+    if matches!(shown, Credentials::Cookie(_)) {
+        set_session_cookie(&mut reply, "", 0);
+    }
+    Ok(reply)
+}
+
+pub(crate) async fn whoami(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&WHOAMI)?;
+    let is_for_browser = query.get_flag("cookie")?;
+    call.require_acceptable_type(&["application/json"])?;
+    let context = call.build_context(&query)?;
+    let name = call.caller.name().map(str::to_owned);
+    let home = call.service.namespace_table().find_caller_namespace(&call.caller);
+    let shown = Credentials::from_rest(&call.parts.headers).map_err(crate::model::Rejection::from)?;
+    let via = match shown {
+        _ if name.is_none() => None,
+        Credentials::Token(_) => Some("token"),
+        Credentials::Cookie(_) => Some("cookie"),
+        Credentials::Password { .. } => Some("password"),
+        Credentials::Certificate(_) | Credentials::Nothing => Some("mtls"),
+    };
+    let (roles, header) = match (&call.caller, &name) {
+        (Caller::External { roles, .. }, _) => {
+            (roles.iter().filter(|role| !role.contains(SEPARATOR)).cloned().collect(), None)
+        }
+        (_, Some(name)) => {
+            let answer = home.accounts().list_user_roles(&context, name).await?;
+            (answer.body, Some(answer.header))
+        }
+        (_, None) => (Vec::new(), None),
+    };
+    let mut json = Writer::with_capacity(96);
+    json.begin_object();
+    accounts::write_string_or_null(&mut json, "user", name.as_deref());
+    accounts::write_string_array(&mut json, "roles", &roles);
+    accounts::write_string_or_null(&mut json, "via", via);
+    json.write_string("namespace", call.service.namespace().map_or(DEFAULT_NAME, |name| name));
+    if name.is_some() {
+        json.write_string("user_namespace", home.namespace().map_or(DEFAULT_NAME, |name| name));
+        json.write_field_name("rules");
+        rules::write_rules(
+            &mut json,
+            call.service.rbac().list_rules(&call.service.rbac().list_caller_roles(&call.caller)),
+        );
+    }
+    json.end_object();
+    let mut reply = call.json_response(StatusCode::OK, header, json)?;
+    if let (true, Ok(Credentials::Token(token))) = (is_for_browser, Credentials::from_rest(&call.parts.headers)) {
+        set_session_cookie(&mut reply, &token, LOGIN_TTL.as_secs());
+    }
+    Ok(reply)
+}
+
+pub(crate) async fn check_permission(call: &mut Call) -> Outcome {
+    let (context, body) = accounts::read_write_request(call).await?;
+    let mut fields = accounts::parse_body_fields(&body)?;
+    let user = fields.take_string("user")?;
+    let answer =
+        call.service.auth().check_access(&context, user.as_deref(), &parse_required_permissions(fields)?).await?;
+    let mut json = Writer::with_capacity(96);
+    json.begin_object();
+    json.write_bool("allowed", answer.body.allowed);
+    json.write_string("because", &answer.body.because);
+    json.end_object();
+    call.json_response(StatusCode::OK, Some(answer.header), json)
+}
+
+pub(crate) async fn list_who_has_access(call: &mut Call) -> Outcome {
+    let (context, body) = accounts::read_write_request(call).await?;
+    let demand = parse_required_permissions(accounts::parse_body_fields(&body)?)?;
+    let answer = call.service.auth().list_grants(&context, &demand).await?;
+    accounts::respond_with_list(call, "grants", &answer, write_grant)
+}
+
+fn write_grant(json: &mut Writer, grant: &Grant) {
+    json.begin_object();
+    json.write_string("role", &grant.role);
+    json.write_string("namespace", &grant.namespace);
+    let covers = match grant.coverage {
+        Coverage::All => "all",
+        Coverage::Part => "part",
+        Coverage::Indirect => "indirect",
+    };
+    json.write_string("covers", covers);
+    if let Some(users) = &grant.users {
+        accounts::write_string_array(json, "users", users);
+        accounts::write_string_array(json, "oidc_claims", &grant.claims);
+    }
+    json.end_object();
+}
+
+fn parse_required_permissions(mut fields: Fields<'_>) -> Result<RequiredRights, Problem> {
+    let action = fields.take_string("action")?.ok_or_else(|| accounts::missing_field_error("action"))?;
+    let target = rules::parse_target(&mut fields)?;
+    fields.reject_unknown_fields()?;
+    let Some(target) = target else {
+        return match &*action {
+            "admin" => Ok(RequiredRights::new(vec![Need::Administer])),
+            "operate" => Ok(RequiredRights::new(vec![Need::Operate])),
+            "backup" => Ok(RequiredRights::new(vec![Need::Backup])),
+            ON_CALL => Ok(RequiredRights::for_on_call_role()),
+            "read" | "write" | "lock" | "take" => Err(accounts::missing_field_error("key")),
+            _ => Err(unknown_action_error(&action)),
+        };
+    };
+    let (access, narrow_right) =
+        match rules::parse_action(&action, &target).ok_or_else(|| unknown_action_error(&action))? {
+            Action::Access(access) => (access, None),
+            Action::Take => (Access::ReadWrite, Some(NarrowRight::Take)),
+        };
+    let ranges = target.to_ranges();
+    let read = ranges.iter().filter(|_| access.allows_read()).cloned().map(Need::Read);
+    let write = ranges.iter().filter(|_| access.allows_write()).cloned().map(Need::Write);
+    Ok(RequiredRights { needs: read.chain(write).collect(), narrow_right })
+}
+
+fn unknown_action_error(action: &str) -> Problem {
+    let known = "`read` or `write` with keys, `take` or `lock` with `locks`, `semaphores` or `elections`, and `admin`, `operate`, `on-call` or `backup` alone";
+    Problem::invalid_body(format!("`{action}` is not valid here: use {known}")).with_string_field("parameter", "action")
+}

@@ -1,0 +1,299 @@
+//! Maintenance endpoints: this member's status, hash, settings, log level and snapshot, plus compaction and restore.
+
+use super::members::CLUSTER_NAME;
+use crate::api::body::Body;
+use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
+use crate::api::json::Writer;
+use crate::api::receive::BodyReader;
+use crate::api::rest::codec::fields::QueryOrBodyParams;
+use crate::api::rest::codec::query::{AllowedParams, parse_choice};
+use crate::api::{ETCD_VERSION, receive};
+use crate::env::format_timestamp as wall_moment;
+use crate::net::tls::format_unix_seconds;
+use crate::service::{
+    CompactTarget, FEATURE_LEVEL_MAX, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service,
+};
+use futures_util::stream::unfold;
+use hyper::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
+use hyper::{Response, StatusCode};
+use std::io;
+use std::time::Duration;
+
+const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
+const COMPACT: AllowedParams = AllowedParams { allowed: &[&["revision", "keep_revisions", "keep"], NAMESPACE, ALWAYS] };
+const RESTORE: AllowedParams =
+    AllowedParams { allowed: &[NAMESPACE, &["confirm", "without_auth", "keep_leases", "lost_namespace"], ALWAYS] };
+const SNAPSHOT: AllowedParams = AllowedParams { allowed: &[NAMESPACE, &["skip_other_groups"], ALWAYS] };
+const HASH: AllowedParams = AllowedParams { allowed: &[&["revision"], NAMESPACE, ALWAYS] };
+const LOG_LEVEL: AllowedParams = AllowedParams { allowed: &[&["level", "for"], ALWAYS] };
+const LEVELS: [(&str, &str); 5] =
+    [("error", "error"), ("warn", "warn"), ("info", "info"), ("debug", "debug"), ("trace", "trace")];
+/// The longest time for a temporary log level, which is meant for brief debugging.
+const LOG_LEVEL_DURATION_MAX: Duration = Duration::from_secs(24 * 3600);
+
+pub(crate) async fn compact(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&COMPACT)?;
+    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    let context = call.build_context(&query)?;
+    call.require_content_type(&["application/json"])?;
+    let body = receive::read_whole_body(call).await?;
+    let mut scalars = QueryOrBodyParams::new(&query, &body)?;
+    let targets = (
+        scalars.take_revision_or_time("revision")?,
+        scalars.take_non_negative_int("keep_revisions")?,
+        scalars.take_duration("keep")?,
+    );
+    scalars.reject_unknown_fields()?;
+    let target = match targets {
+        (Some(point), None, None) => {
+            CompactTarget::Revision(call.resolve_revision(&context, ReadOptions::default(), Some(point)).await?)
+        }
+        (None, Some(revisions), None) => CompactTarget::KeepRevisions(revisions),
+        (None, None, Some(age)) => CompactTarget::KeepAge(age),
+        _ => {
+            return Err(Problem::invalid_parameter(
+                "revision",
+                "give exactly one of `revision`, `keep_revisions` or `keep`",
+            ));
+        }
+    };
+    let answer = call.service.past().compact(&context, target).await?;
+    let mut json = Writer::with_capacity(48);
+    json.begin_object();
+    json.write_i64("compacted_revision", answer.body);
+    json.end_object();
+    call.json_response(StatusCode::OK, Some(answer.header), json)
+}
+
+pub(crate) async fn get_status(call: &mut Call) -> Outcome {
+    call.parse_query(&NAMESPACED_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let json = render_status(&call.service, call.state.clock.wall_ms());
+    call.json_response(StatusCode::OK, None, json)
+}
+
+pub(super) fn render_status(service: &Service, now_ms: u64) -> Writer {
+    let status = service.health().status();
+    // Omit disk space while the disk is stalled, because the last measurement may be out of date.
+    let space = status.disk_space.filter(|_| !status.alarms.contains(&SLOW_DISK));
+    let mut json = Writer::with_capacity(1024);
+    json.begin_object();
+    json.write_string("name", &status.name);
+    json.write_string("id", &format!("{:016x}", status.id));
+    json.write_string("cluster_id", &format!("{:016x}", status.cluster_id));
+    json.write_string("version", env!("CARGO_PKG_VERSION"));
+    json.write_string("etcd_version", ETCD_VERSION);
+    match &status.leader {
+        Some(leader) => json.write_string("leader", leader),
+        None => json.write_raw_json("leader", b"null"),
+    }
+    json.write_bool("is_leader", status.is_leader);
+    json.write_bool("learner", status.learner);
+    let numbers = [("term", status.term), ("raft_index", status.raft_index), ("applied_index", status.applied_index)];
+    numbers.into_iter().for_each(|(name, value)| json.write_u64(name, value));
+    json.write_i64("revision", status.revision);
+    json.write_i64("compacted_revision", status.compacted_revision);
+    let numbers = [
+        ("feature_level", u64::from(status.feature_level)),
+        ("feature_level_max", u64::from(FEATURE_LEVEL_MAX)),
+        ("db_bytes", status.db_bytes),
+        ("db_bytes_in_use", status.db_bytes_in_use),
+        ("quota_bytes", status.quota_bytes),
+        ("keys", status.keys),
+        ("leases", status.leases),
+        ("watchers", status.watchers),
+        ("uptime_ms", status.uptime_ms),
+    ];
+    numbers.into_iter().for_each(|(name, value)| json.write_u64(name, value));
+    if let Some(space) = space {
+        json.write_u64("disk_free_bytes", space.free);
+        json.write_u64("disk_total_bytes", space.total);
+    }
+    json.write_string("time", &wall_moment(now_ms));
+    json.write_field_name("alarms");
+    json.begin_array();
+    status.alarms.iter().for_each(|alarm| json.write_string_item(alarm));
+    json.end_array();
+    if !status.missing.is_empty() {
+        json.write_field_name("missing");
+        json.begin_array();
+        status.missing.iter().for_each(|name| json.write_string_item(name));
+        json.end_array();
+    }
+    if let Some(why) = &status.snapshot_failure {
+        json.write_string("snapshot_failure", why);
+    }
+    if !status.certificates.ends.is_empty() {
+        json.write_field_name("certificates");
+        json.begin_array();
+        for certificate in &status.certificates.ends {
+            json.begin_object();
+            json.write_string("usage", certificate.usage);
+            json.write_string("subject", &certificate.subject);
+            json.write_string("not_after", &format_unix_seconds(certificate.ends));
+            json.end_object();
+        }
+        json.end_array();
+    }
+    if let Some(why) = &status.certificates.failure {
+        json.write_string("certificate_failure", why);
+    }
+    json.end_object();
+    json
+}
+
+pub(crate) async fn get_state_hash(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&HASH)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let context = call.build_context(&query)?;
+    let answer = call.service.kv().hash_state(&context, query.get_revision("revision")?).await?;
+    // A hash always describes this member's own state, so staleness does not apply.
+    let header = Header { staleness_ms: None, ..answer.header };
+    let mut json = Writer::with_capacity(160);
+    json.begin_object();
+    json.write_string("hash", &answer.body.hash);
+    json.write_i64("revision", answer.body.revision);
+    json.write_i64("compacted_revision", answer.body.compacted_revision);
+    json.write_u64("applied_index", answer.body.applied_index);
+    json.end_object();
+    call.json_response(StatusCode::OK, Some(header), json)
+}
+
+pub(crate) async fn get_config(call: &mut Call) -> Outcome {
+    call.parse_query(&BASIC_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let mut json = Writer::default();
+    let config = call.state.options.config.borrow().to_string();
+    json.write_raw_item(config.as_bytes());
+    call.json_response(StatusCode::OK, None, json)
+}
+
+pub(crate) async fn set_log_level(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&LOG_LEVEL)?;
+    call.require_content_type(&["application/json"])?;
+    let body = receive::read_whole_body(call).await?;
+    let mut scalars = QueryOrBodyParams::new(&query, &body)?;
+    let level = scalars.take_string("level")?;
+    let duration = scalars.take_duration("for")?;
+    scalars.reject_unknown_fields()?;
+    let level = level.ok_or_else(|| Problem::invalid_parameter("level", "`level` is missing"))?;
+    let level = parse_choice("level", &level, &LEVELS)?;
+    let previous = call.state.logs.level();
+    let set = match duration {
+        None => call.state.logs.set(level),
+        Some(duration) if duration.is_zero() || duration > LOG_LEVEL_DURATION_MAX => {
+            return Err(Problem::invalid_parameter("for", "`for` must be between 1ms and 24h"));
+        }
+        Some(duration) => call.state.logs.set_for(level, duration, &call.state.tasks),
+    };
+    set.map_err(|error| Problem::invalid_parameter("level", error.to_string()))?;
+    tracing::info!(level, previous, "log level changed");
+    let mut json = Writer::with_capacity(64);
+    json.begin_object();
+    json.write_string("level", level);
+    json.write_string("previous", &previous);
+    if let Some(duration) = duration {
+        json.write_u64("for_ms", u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
+    }
+    json.end_object();
+    call.json_response(StatusCode::OK, None, json)
+}
+
+/// Replaces the whole store with an uploaded snapshot. `confirm` guards against restoring into the wrong cluster.
+pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&RESTORE)?;
+    crate::api::rest::codec::idempotency::reject_if_present(call)?;
+    let context = call.build_context(&query)?;
+    call.require_content_type(&["application/octet-stream"])?;
+    let options = RestoreOptions {
+        without_auth: query.get_flag("without_auth")?,
+        keep_leases: query.get_flag("keep_leases")?,
+        lost_namespace: query.get_string("lost_namespace")?.map(str::to_owned),
+    };
+    if options.lost_namespace.is_some() && call.service.namespace().is_some() {
+        return Err(Problem::invalid_parameter("lost_namespace", "give `lost_namespace` or `ns`, not both"));
+    }
+    let mut reader = BodyReader::new(call)?;
+    let id = format!("{:016x}", call.service.header().cluster_id);
+    let (whole, named) = match call.service.namespace() {
+        Some(name) => (format!("the namespace {name}"), name.to_string()),
+        None => (format!("cluster {CLUSTER_NAME} ({id})"), CLUSTER_NAME.to_owned()),
+    };
+    let is_id = |confirmed: &str| call.service.namespace().is_none() && confirmed == id;
+    if !query.get_string("confirm")?.is_some_and(|confirmed| confirmed == named || is_id(confirmed)) {
+        reader.discard_remaining(call).await;
+        let detail = format!("this replaces everything in {whole}");
+        let hint = format!("to proceed, add confirm={named} to the query");
+        return Err(Problem::new(Code::PreconditionFailed, detail).with_hint(hint));
+    }
+    reader.reserve_chunk_budget(call)?;
+    let service = call.service.clone();
+    let mut upload = service.backup().begin_upload().await?;
+    while let Some(chunk) = reader.next_chunk(call).await? {
+        upload = upload.write(chunk).await?;
+    }
+    let answer =
+        service.backup().restore_with_options(&context, upload, options).await.map_err(explain_restore_failure)?;
+    let restored = answer.body;
+    let mut json = Writer::with_capacity(160);
+    json.begin_object();
+    json.write_i64("revision", restored.revision);
+    json.write_string("backup_time", &wall_moment(restored.backup_ms));
+    json.write_raw_json("left_out", serde_json::json!(restored.left_out).to_string().as_bytes());
+    json.write_field_name("missing_members");
+    json.begin_array();
+    restored.missing.iter().for_each(|name| json.write_string_item(name));
+    json.end_array();
+    json.end_object();
+    call.json_response(StatusCode::OK, Some(answer.header), json)
+}
+
+fn explain_restore_failure(RestoreFailure { failure, missing }: RestoreFailure) -> Problem {
+    let problem = Problem::from(failure);
+    if missing.is_empty() {
+        return problem;
+    }
+    problem.with_hint(format!(
+        "{} did not receive the backup. Make sure they are running and have disk space, or restore into new data \
+         directories with `tenure snapshot restore --data-dir`",
+        missing.join(", ")
+    ))
+}
+
+pub(crate) async fn download_snapshot(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&SNAPSHOT)?;
+    let context = call.build_context(&query)?;
+    let with_other_groups = !query.get_flag("skip_other_groups")?;
+    let taken = call.service.backup().take_snapshot_of_groups(&context, with_other_groups).await;
+    let has_others = with_other_groups && call.service.namespace().is_none() && call.service.groups().has_others();
+    let answer = taken.map_err(|failure| match Problem::from(failure) {
+        problem if has_others && problem.code() == Code::NoLeader => problem
+            .with_detail("a group that has namespaces has no leader".to_owned())
+            .with_hint("`tenure group ls` shows which; --skip-other-groups (`skip_other_groups`) saves only group 0"),
+        problem => problem,
+    })?;
+    let mut header = answer.header;
+    header.revision = answer.body.revision;
+    let of = call.service.namespace().map_or("tenure", |name| name);
+    let name = format!("attachment; filename=\"{of}-{}.snap\"", answer.body.revision);
+    let length = answer.body.length;
+    let stopping = call.service.stopping().clone();
+    let chunks = unfold((answer.body.chunks, stopping), |(mut chunks, stopping)| async move {
+        let chunk = match stopping.run_until_cancelled(chunks.recv()).await {
+            Some(chunk) => chunk?.map_err(|fault| io::Error::other(fault.to_string())),
+            // Fail the stream. If it ended cleanly, the snapshot would look complete until its digest is checked.
+            None => Err(io::Error::other("this member is shutting down")),
+        };
+        Some((chunk, (chunks, stopping)))
+    });
+    let mut response = Response::new(Body::from_sized_stream(length, chunks));
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache, no-transform"));
+    if let Ok(name) = HeaderValue::try_from(name) {
+        headers.insert(CONTENT_DISPOSITION, name);
+    }
+    Ok(Reply { header: Some(header), response })
+}

@@ -1,0 +1,14 @@
+//! The parts of requests and responses that several operations share. It must not know any one operation.
+
+pub(super) mod conditions;
+pub(super) mod cursor;
+pub(in crate::api) mod dry_run;
+pub(in crate::api) mod fence;
+pub(super) mod fields;
+pub(super) mod idempotency;
+pub(in crate::api) mod keys;
+pub(super) mod media;
+pub(in crate::api) mod query;
+pub(super) mod response;
+mod revision;
+pub(super) mod streaming;

@@ -1,0 +1,225 @@
+//! `POST /v1/leases/{id}/hold`: the server renews a lease for as long as the connection is open.
+//!
+//! Invariants: the response starts only after a first renewal. Each line reports an event, and the last one says why
+//! the stream ended. If the client disconnects, its lease is revoked unless it opted out. A member that shuts down
+//! revokes nothing, so the client can continue on another member. An HTTP/2 client must answer a ping before each
+//! renewal. With `renew=false` the client renews by itself, and the stream only ties the lease to the connection.
+
+use super::lease_id_from_path;
+use crate::api::body::Body;
+use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
+use crate::api::errors::problem::Problem;
+use crate::api::json::Writer;
+use crate::api::receive;
+use crate::api::relay::HoldTtl;
+use crate::api::rest::codec::fields::QueryOrBodyParams;
+use crate::api::rest::codec::query::AllowedParams;
+use crate::api::rest::codec::streaming::{NDJSON, reply_with_stream};
+use crate::env::{Clock, TaskSet};
+use crate::model::limits::HOLD_TIMEOUT_S;
+use crate::model::{Failure, LeaseId, Rejection};
+use crate::net::{AckTimeout, ClientProbe};
+use crate::service::{Context, ReadOptions, Service};
+use bytes::Bytes;
+use futures_util::stream::unfold;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+const HOLD: AllowedParams =
+    AllowedParams { allowed: &[&["revoke_on_disconnect", "every", "renew"], NAMESPACE, ALWAYS] };
+
+/// The longest gap between two lines, so that each side notices when the other is gone.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+/// The delay before retrying a renewal that failed temporarily.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+const RENEW_INTERVAL_MIN: Duration = Duration::from_millis(100);
+const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&HOLD)?;
+    let id = lease_id_from_path(call)?;
+    call.require_content_type(&["application/json"])?;
+    let mut context = call.build_context(&query)?;
+    let body = receive::read_whole_body(call).await?;
+    let mut scalars = QueryOrBodyParams::new(&query, &body)?;
+    let revoke = scalars.take_flag_or("revoke_on_disconnect", true)?;
+    let renews = scalars.take_flag_or("renew", true)?;
+    let every = scalars.take_duration("every")?;
+    scalars.reject_unknown_fields()?;
+    call.admission = None;
+    let answer = call.service.lease().keep_alive(&context, id).await?;
+    let ttl = Duration::from_millis(answer.body);
+    let every = match every {
+        None => ttl / 3,
+        Some(every) if every < RENEW_INTERVAL_MIN || every > ttl / 2 => {
+            let problem = format!("`every` must be between 100ms and half of the TTL, which is {} ms", ttl.as_millis());
+            return Err(Problem::invalid_parameter("every", problem));
+        }
+        Some(every) => every,
+    };
+    // A renewal that takes longer than this is retried.
+    context.timeout = every.max(Duration::from_secs(1));
+    let admission = call.reserve_response_budget(0)?;
+    let clock = Arc::clone(&call.state.clock);
+    let now = clock.monotonic();
+    let probe = ClientProbe::default();
+    let held = LeaseHoldStream {
+        guard: RevokeOnDrop {
+            service: call.service.clone(),
+            tasks: call.state.tasks.clone(),
+            context: context.for_follow_up(REVOKE_TIMEOUT),
+            id,
+            revoke,
+            probe: probe.clone(),
+        },
+        clock,
+        context,
+        renews,
+        renew_interval: every,
+        renew_at: now + every,
+        heartbeat_at: now + HEARTBEAT_INTERVAL,
+        first_line: Some(format_renewed_line(id, answer.body)),
+        ended: false,
+    };
+    let lines = unfold(held, |mut held| async move {
+        let line = held.next_line().await?;
+        Some((Ok::<_, io::Error>(line), held))
+    });
+    let mut reply = reply_with_stream(answer.header, Body::from_stream(lines).with_admission(Some(admission)), NDJSON);
+    reply.response.extensions_mut().insert(AckTimeout(ttl.min(Duration::from_secs(HOLD_TIMEOUT_S))));
+    reply.response.extensions_mut().insert(probe);
+    if renews {
+        reply.response.extensions_mut().insert(HoldTtl(ttl));
+    }
+    Ok(reply)
+}
+
+struct LeaseHoldStream {
+    guard: RevokeOnDrop,
+    clock: Arc<dyn Clock>,
+    context: Context,
+    /// False if the client renews by itself. The stream then only checks whether the lease has ended.
+    renews: bool,
+    renew_interval: Duration,
+    renew_at: Duration,
+    heartbeat_at: Duration,
+    first_line: Option<Bytes>,
+    ended: bool,
+}
+
+impl LeaseHoldStream {
+    /// Returns the next line, or `None` after the last.
+    async fn next_line(&mut self) -> Option<Bytes> {
+        if self.ended {
+            return None;
+        }
+        if let Some(first) = self.first_line.take() {
+            return Some(first);
+        }
+        let service = self.guard.service.clone();
+        let line = service.stopping().run_until_cancelled(self.wait_for_renewal_or_heartbeat()).await;
+        let line = line.unwrap_or_else(|| self.end_with_code("shutting-down"));
+        self.heartbeat_at = self.clock.monotonic() + HEARTBEAT_INTERVAL;
+        Some(line)
+    }
+
+    async fn wait_for_renewal_or_heartbeat(&mut self) -> Bytes {
+        loop {
+            if self.heartbeat_at <= self.renew_at {
+                self.sleep_until(self.heartbeat_at).await;
+                return format_json_line(|json| json.write_string("type", "heartbeat"));
+            }
+            self.sleep_until(self.renew_at).await;
+            let id = self.guard.id;
+            let next_check = self.clock.monotonic() + self.renew_interval;
+            if !self.renews
+                || tokio::time::timeout(self.renew_interval, self.guard.probe.wait_for_client()).await.is_err()
+            {
+                if self.has_lease_ended().await {
+                    return self.end_with_code("lease-not-found");
+                }
+                self.renew_at = next_check;
+                continue;
+            }
+            let now = self.clock.monotonic();
+            match self.guard.service.lease().keep_alive(&self.context, id).await {
+                Ok(answer) => {
+                    self.renew_at = now + self.renew_interval;
+                    return format_renewed_line(id, answer.body);
+                }
+                Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => return self.end_with_code("lease-not-found"),
+                Err(Failure::Rejected(_)) => return self.end_with_code("forbidden"),
+                // The TTL bounds how long this can go on.
+                Err(Failure::Unavailable { .. } | Failure::Fault(_)) => {
+                    self.renew_at = self.clock.monotonic() + RETRY_DELAY
+                }
+            }
+        }
+    }
+
+    /// A lease that is missing here is looked up again after a barrier, because this member may be behind.
+    async fn has_lease_ended(&self) -> bool {
+        let (leases, id) = (self.guard.service.lease(), self.guard.id);
+        leases.ttl_ms(id).is_none()
+            && matches!(
+                leases.describe(&self.context, ReadOptions::default(), id, None).await,
+                Err(Failure::Rejected(_))
+            )
+    }
+
+    async fn sleep_until(&self, at: Duration) {
+        tokio::time::sleep(at.saturating_sub(self.clock.monotonic())).await;
+    }
+
+    fn end_with_code(&mut self, code: &str) -> Bytes {
+        self.ended = true;
+        self.guard.revoke = false;
+        format_json_line(|json| {
+            json.write_string("type", "ended");
+            json.write_string("code", code);
+        })
+    }
+}
+
+fn format_renewed_line(id: LeaseId, ttl_ms: u64) -> Bytes {
+    format_json_line(|json| {
+        json.write_string("type", "renewed");
+        json.write_string("id", &format!("{id:016x}"));
+        json.write_u64("ttl_ms", ttl_ms);
+    })
+}
+
+fn format_json_line(members: impl FnOnce(&mut Writer)) -> Bytes {
+    let mut json = Writer::with_capacity(80);
+    json.begin_object();
+    members(&mut json);
+    json.end_object();
+    json.end_line();
+    json.into_bytes().into()
+}
+
+/// Revokes the lease when the stream is dropped before its end.
+struct RevokeOnDrop {
+    service: Service,
+    tasks: TaskSet,
+    context: Context,
+    id: LeaseId,
+    revoke: bool,
+    probe: ClientProbe,
+}
+
+impl Drop for RevokeOnDrop {
+    fn drop(&mut self) {
+        if !self.revoke || self.service.stopping().is_cancelled() || self.probe.is_cut_off() {
+            return;
+        }
+        let (service, id, context) = (self.service.clone(), self.id, self.context.clone());
+        self.tasks.spawn("revoke of a held lease", async move {
+            match service.lease().revoke(&context, id, None).await {
+                Ok(_) | Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {}
+                Err(failure) => tracing::debug!(%failure, "could not revoke a held lease; it will expire"),
+            }
+        });
+    }
+}

@@ -1,0 +1,185 @@
+//! Leases, which serve as sessions: `/v1/leases`. `hold` has its own module.
+
+pub(in crate::api) mod hold;
+
+use super::codec::fields::{Fields, QueryOrBodyParams};
+use super::codec::query::AllowedParams;
+use super::codec::{idempotency, response};
+use super::list::add_next_page_link;
+use super::ttl::{parse_lease_id, validate_and_round_ttl};
+use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, WRITE, parse_read_options};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
+use crate::api::json::{Value, Writer};
+use crate::api::receive;
+use crate::model::limits::{LEASE_METADATA_BYTES_MAX, LEASE_NAME_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
+use crate::model::{LeaseId, LeaseLabel};
+use crate::service::{LeaseGrant, LeaseList, LeaseState};
+use bytes::Bytes;
+use hyper::StatusCode;
+use hyper::header::{HeaderValue, LOCATION};
+
+const GRANT: AllowedParams = AllowedParams { allowed: &[&["ttl", "name", "id"], WRITE, NAMESPACE, ALWAYS] };
+const LIST: AllowedParams = AllowedParams { allowed: &[&["prefix", "limit", "cursor"], READ, NAMESPACE, ALWAYS] };
+const GET: AllowedParams = AllowedParams { allowed: &[&["keys"], READ, NAMESPACE, ALWAYS] };
+const REVOKE: AllowedParams = AllowedParams { allowed: &[WRITE, NAMESPACE, ALWAYS] };
+
+/// Parses the lease id between the route's fixed part and the next slash.
+pub(super) fn lease_id_from_path(call: &Call) -> Result<LeaseId, Problem> {
+    let text = call.raw_path_tail().split('/').next().unwrap_or_default();
+    parse_lease_id("id", text)
+}
+
+/// Reads the parameters of a new lease.
+fn parse_grant_request(scalars: &mut QueryOrBodyParams<'_, '_>, body: &[u8]) -> Result<LeaseGrant, Problem> {
+    let ttl = scalars.take_duration("ttl")?.ok_or_else(|| {
+        Problem::invalid_parameter("ttl", "`ttl` is missing")
+            .with_hint("for example curl -X POST '…/v1/leases?ttl=15s'")
+    })?;
+    let id = scalars.take_string("id")?.map(|text| parse_lease_id("id", &text)).transpose()?;
+    let name = scalars.take_string("name")?;
+    if name
+        .as_ref()
+        .is_some_and(|name| name.is_empty() || name.len() > LEASE_NAME_BYTES_MAX || name.chars().any(char::is_control))
+    {
+        let problem = format!("`name` must be 1 to {LEASE_NAME_BYTES_MAX} bytes without control characters");
+        return Err(Problem::invalid_parameter("name", problem));
+    }
+    let metadata = parse_metadata(body)?;
+    Ok(LeaseGrant { id, ttl_ms: validate_and_round_ttl("ttl", ttl)?, label: LeaseLabel { name, metadata } })
+}
+
+/// Returns the body's `metadata` object as its original bytes.
+pub(super) fn parse_metadata(body: &[u8]) -> Result<Option<Bytes>, Problem> {
+    let mut fields = Fields::from_optional_body(body)?;
+    let Some(node) = fields.take("metadata") else { return Ok(None) };
+    if !matches!(node.value, Value::Object(_)) {
+        return Err(fields.invalid_field_error("metadata", "an object"));
+    }
+    if node.raw.len() > LEASE_METADATA_BYTES_MAX {
+        let limit = LEASE_METADATA_BYTES_MAX;
+        let problem = format!("`metadata` is {} bytes of JSON, the limit is {limit}", node.raw.len());
+        let problem = Problem::new(Code::TooLarge, problem).with_u64_field("limit_bytes", limit as u64);
+        return Err(problem.with_hint("store the data in a key and refer to that key here; this limit is fixed"));
+    }
+    Ok(Some(Bytes::copy_from_slice(node.raw)))
+}
+
+pub(crate) async fn grant(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&GRANT)?;
+    call.require_content_type(&["application/json"])?;
+    let context = call.build_context(&query)?;
+    let body = receive::read_whole_body(call).await?;
+    let mut scalars = QueryOrBodyParams::new(&query, &body)?;
+    let grant = parse_grant_request(&mut scalars, &body)?;
+    scalars.ignore_field("metadata");
+    scalars.reject_unknown_fields()?;
+    let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
+    let answer = call.service.lease().grant(&context, grant, idempotency).await?;
+    let mut json = Writer::with_capacity(160);
+    write_lease(&mut json, &answer.body);
+    let location = format!("/v1/leases/{:016x}", answer.body.id);
+    let mut answered = call.json_response(StatusCode::CREATED, Some(answer.header), json)?;
+    let headers = answered.response.headers_mut();
+    if let Ok(location) = HeaderValue::try_from(location) {
+        headers.insert(LOCATION, location);
+    }
+    idempotency::set_replayed_header(headers, answer.replayed);
+    Ok(answered)
+}
+
+pub(crate) async fn list(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&LIST)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let context = call.build_context(&query)?;
+    let limit = query.get_positive_int("limit")?.unwrap_or(LIST_PAGE_DEFAULT).min(LIST_PAGE_MAX);
+    let bad_cursor = || Problem::new(Code::BadCursor, "the cursor does not belong to a list of leases");
+    let from = match query.get_string("cursor")? {
+        None => 0,
+        Some(cursor) => parse_lease_id("cursor", cursor).map_err(|_| bad_cursor())?,
+    };
+    let list = LeaseList {
+        name_prefix: query.get_string("prefix")?.unwrap_or_default().to_owned(),
+        implicit: false,
+        from,
+        limit: usize::try_from(limit).unwrap_or(usize::MAX),
+    };
+    let answer = call.service.lease().list(&context, parse_read_options(&query)?, list).await?;
+    let mut json = Writer::with_capacity(64 + answer.body.items.len() * 128);
+    json.begin_object();
+    json.write_field_name("items");
+    json.begin_array();
+    answer.body.items.iter().for_each(|lease| write_lease(&mut json, lease));
+    json.end_array();
+    json.write_bool("more", answer.body.next.is_some());
+    let next = answer.body.next.map(|next| format!("{next:016x}"));
+    if let Some(next) = &next {
+        json.write_string("next", next);
+    }
+    json.end_object();
+    let mut answered = call.json_response(StatusCode::OK, Some(answer.header), json)?;
+    add_next_page_link(call, next.as_deref(), &mut answered);
+    Ok(answered)
+}
+
+pub(crate) async fn get(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&GET)?;
+    let id = lease_id_from_path(call)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let context = call.build_context(&query)?;
+    let most = usize::try_from(LIST_PAGE_MAX).unwrap_or(usize::MAX);
+    let keys = query.get_flag("keys")?.then_some(most);
+    let answer = call.service.lease().describe(&context, parse_read_options(&query)?, id, keys).await?;
+    let mut json = Writer::with_capacity(160);
+    write_lease(&mut json, &answer.body);
+    call.json_response(StatusCode::OK, Some(answer.header), json)
+}
+
+pub(crate) async fn keep_alive(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    let id = lease_id_from_path(call)?;
+    let context = call.build_context(&query)?;
+    let answer = call.service.lease().keep_alive(&context, id).await?;
+    let mut json = Writer::with_capacity(64);
+    json.begin_object();
+    json.write_string("id", &format!("{id:016x}"));
+    json.write_u64("ttl_ms", answer.body);
+    json.end_object();
+    call.json_response(StatusCode::OK, Some(answer.header), json)
+}
+
+pub(crate) async fn revoke(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&REVOKE)?;
+    let id = lease_id_from_path(call)?;
+    let context = call.build_context(&query)?;
+    let idempotency = idempotency::from_request(call, &query, b"", &context.caller)?;
+    let answer = call.service.lease().revoke(&context, id, idempotency).await?;
+    let mut json = Writer::with_capacity(48);
+    response::write_delete_result(&mut json, answer.body, answer.header.revision, None);
+    idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
+}
+
+fn write_lease(json: &mut Writer, lease: &LeaseState) {
+    let LeaseState { id, ttl_ms, remaining_ms, implicit: _, label, keys } = lease;
+    json.begin_object();
+    json.write_string("id", &format!("{id:016x}"));
+    if let Some(name) = &label.name {
+        json.write_string("name", name);
+    }
+    if let Some(metadata) = &label.metadata {
+        json.write_raw_json("metadata", metadata);
+    }
+    json.write_u64("ttl_ms", *ttl_ms);
+    json.write_u64("remaining_ms", *remaining_ms);
+    if let Some(keys) = keys {
+        json.write_field_name("keys");
+        json.begin_array();
+        for key in keys {
+            json.begin_object();
+            json.write_store_key(key);
+            json.end_object();
+        }
+        json.end_array();
+    }
+    json.end_object();
+}

@@ -1,0 +1,242 @@
+//! Encrypts backups. Each object is a file in the age format, so the `age` command can decrypt it too.
+//!
+//! A key file holds either an identity as `age-keygen` writes it, or a passphrase. Deriving a key from a passphrase is
+//! deliberately slow, so the passphrase only decrypts an identity that is stored with the backups in `key.age`, the key
+//! object. Each image gets a copy of the key object, because a lifecycle rule deletes the oldest object first.
+
+mod key_file;
+
+use self::key_file::Key;
+use super::catalog::{self, Catalog, Image};
+use super::error::BackupError;
+use super::location::Place;
+use crate::env::block_in_place_if;
+use crate::model::group::{GROUP_0, GroupId};
+use age::secrecy::{ExposeSecret, SecretString};
+use age::{DecryptError, x25519};
+use bytes::Bytes;
+use std::fmt;
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+const KEY_OBJECT_NAME: &str = "key.age";
+/// The scrypt work factor, as a power of two. It takes a few tenths of a second and 128 MiB. Key objects that were
+/// written elsewhere may use up to `SCRYPT_WORK_FACTOR_MAX`.
+const SCRYPT_WORK_FACTOR: u8 = 17;
+const SCRYPT_WORK_FACTOR_MAX: u8 = 20;
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Encrypts and decrypts objects. The default leaves them unencrypted.
+#[derive(Clone, Default)]
+pub struct Seal {
+    /// The keys. The first is used to encrypt. There is a second if the key object was replaced after an image was
+    /// written.
+    identities: Vec<Arc<x25519::Identity>>,
+    /// The first identity, encrypted with the passphrase.
+    key_object: Option<Bytes>,
+    /// A warning that the passphrase is not really secret, with advice on what to do.
+    pub(super) weak_key_warning: Option<String>,
+    /// Whether there were encrypted images but no key object, so that a new key was made.
+    pub(super) replaces_lost_key: bool,
+}
+
+impl fmt::Debug for Seal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.is_encryption_enabled() { "Seal" } else { "Seal(none)" })
+    }
+}
+
+/// Rejects a file that is not a usable key, if the place is known to have no backups yet. Otherwise the leader raises
+/// an alarm later.
+pub(crate) async fn check_key_file(file: &Path, place: &Place) -> Result<(), BackupError> {
+    let refusal = match key_file::read(file) {
+        Ok(Key::Passphrase { foreign_file_kind: Some(kind), .. }) => key_file::unusable_key_error(file, kind),
+        // Accept a missing or empty file, because a secret may be mounted or filled in after startup.
+        Err(error) if crate::env::read_small_file(file).is_ok_and(|bytes| !bytes.is_empty()) => error,
+        _ => return Ok(()),
+    };
+    match tokio::time::timeout(CHECK_TIMEOUT, catalog::list_cluster_ids(place)).await {
+        Ok(Ok(clusters)) if clusters.is_empty() => Err(refusal),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn key_object_path(cluster: &str) -> String {
+    format!("{cluster}/{KEY_OBJECT_NAME}")
+}
+
+async fn create_key_object(passphrase: &SecretString, place: &Place, name: &str) -> Result<Bytes, BackupError> {
+    let mut recipient = age::scrypt::Recipient::new(passphrase.clone());
+    recipient.set_work_factor(SCRYPT_WORK_FACTOR);
+    let text = x25519::Identity::generate().to_string();
+    let object = block_in_place_if(true, || age::encrypt(&recipient, text.expose_secret().as_bytes()));
+    let object = Bytes::from(object.map_err(|why| BackupError::store(name, why))?);
+    // If another member wrote the key object first, use that one.
+    Ok(place.put_if_absent(name, object.clone()).await?.unwrap_or(object))
+}
+
+fn decrypt_key_object(
+    object: &[u8],
+    name: &str,
+    passphrase: &SecretString,
+    file: &Path,
+) -> Result<x25519::Identity, BackupError> {
+    let mut passphrase = age::scrypt::Identity::new(passphrase.clone());
+    passphrase.set_max_work_factor(SCRYPT_WORK_FACTOR_MAX);
+    let opened = block_in_place_if(true, || age::decrypt(&passphrase, object)).map_err(|why| match why {
+        DecryptError::DecryptionFailed | DecryptError::KeyDecryptionFailed => {
+            BackupError::Wanted(format!("{}: wrong passphrase", file.display()))
+        }
+        _ => BackupError::damaged(name, why),
+    })?;
+    let identity = std::str::from_utf8(&opened).ok().and_then(|text| x25519::Identity::from_str(text.trim()).ok());
+    identity.ok_or_else(|| BackupError::damaged(name, "there is no key in it"))
+}
+
+impl Seal {
+    /// Loads the keys from a key file. `cluster` is the folder of the cluster's backups. If `writes` is set, a missing
+    /// key object is created there.
+    ///
+    /// # Errors
+    /// If the file has no key, the passphrase is wrong, or the store does not respond.
+    pub async fn load_keys(
+        file: Option<&Path>,
+        place: &Place,
+        cluster: &str,
+        writes: bool,
+    ) -> Result<Self, BackupError> {
+        Self::load_keys_for_image(None, file, place, cluster, GROUP_0, writes).await
+    }
+
+    /// Like `load_keys`. Besides the key object, it tries this image's copy of it, or else the group's newest copy.
+    pub(super) async fn load_keys_for_image(
+        image: Option<&Image>,
+        file: Option<&Path>,
+        place: &Place,
+        cluster: &str,
+        group: GroupId,
+        writes: bool,
+    ) -> Result<Self, BackupError> {
+        let Some(file) = file else { return Ok(Self::default()) };
+        let (passphrase, misread) = match key_file::read(file)? {
+            Key::Identity(identity) => return Ok(Self { identities: vec![Arc::new(identity)], ..Self::default() }),
+            Key::Passphrase { text, foreign_file_kind: misread } => (text, misread),
+        };
+        let (name, group) = (key_object_path(cluster), catalog::group_folder(cluster, group));
+        let Catalog { images, mut key_copies, .. } = Catalog::fetch_images(place, &group).await?;
+        let mut objects = Vec::from_iter(place.get(&name).await?);
+        if let Some(copy) =
+            image.map(Image::key_object_name).filter(|own| key_copies.contains(own)).or(key_copies.pop())
+        {
+            objects.extend(place.get(&format!("{group}/{copy}")).await?);
+            objects.dedup();
+        }
+        let mut seal = Self {
+            weak_key_warning: misread.map(|kind| key_file::format_weak_key_warning(file, kind)),
+            ..Self::default()
+        };
+        if objects.is_empty() {
+            if let Some(kind) = misread {
+                return Err(key_file::unusable_key_error(file, kind));
+            }
+            if !writes {
+                let why = "these backups have no passphrase, or the key object and its copies were deleted";
+                return Err(BackupError::Wanted(format!("{name} is missing: {why}")));
+            }
+            objects.push(create_key_object(&passphrase, place, &name).await?);
+            seal.replaces_lost_key = images.iter().any(|image| image.is_sealed);
+        }
+        let mut failure = None;
+        for object in objects {
+            match decrypt_key_object(&object, &name, &passphrase, file) {
+                Ok(identity) => {
+                    seal.identities.push(Arc::new(identity));
+                    seal.key_object.get_or_insert(object);
+                }
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        failure.filter(|_| !seal.is_encryption_enabled()).map_or(Ok(seal), Err)
+    }
+
+    /// Writes the key object under this name if it is missing there. Returns whether it was missing.
+    pub(super) async fn ensure_key_object(&self, place: &Place, name: &str) -> Result<bool, BackupError> {
+        let Some(object) = &self.key_object else { return Ok(false) };
+        Ok(place.get(name).await?.is_none() && place.put_if_absent(name, object.clone()).await?.is_none())
+    }
+
+    /// Whether new objects are encrypted.
+    pub(super) fn is_encryption_enabled(&self) -> bool {
+        !self.identities.is_empty()
+    }
+
+    pub(super) fn encrypt(&self, bytes: Vec<u8>) -> Result<Bytes, BackupError> {
+        let Some(identity) = self.identities.first() else { return Ok(bytes.into()) };
+        let sealed = age::encrypt(&identity.to_public(), &bytes);
+        sealed.map(Bytes::from).map_err(|why| BackupError::store("sealing a backup", why))
+    }
+
+    /// Wraps `to` in a writer that encrypts, if encryption is on. The caller must call `finish` on it.
+    pub(super) fn encrypting_writer<W: Write>(&self, to: W) -> io::Result<EncryptingWriter<W>> {
+        let Some(identity) = self.identities.first() else { return Ok(EncryptingWriter::Plain(to)) };
+        let recipient = identity.to_public();
+        let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).map_err(io::Error::other)?;
+        Ok(EncryptingWriter::Encrypted(Box::new(encryptor.wrap_output(to)?)))
+    }
+
+    /// Returns a reader for an object's contents, which decrypts them if `is_sealed`.
+    pub(super) fn decrypting_reader<'a>(
+        &self,
+        what: &str,
+        is_sealed: bool,
+        from: impl Read + 'a,
+    ) -> Result<Box<dyn Read + 'a>, BackupError> {
+        match (self.is_encryption_enabled(), is_sealed) {
+            (_, false) => Ok(Box::new(from)),
+            (false, true) => {
+                Err(BackupError::Wanted(format!("{what} is encrypted: pass its key with --backup-key-file")))
+            }
+            (true, true) => {
+                let decryptor = age::Decryptor::new(from).map_err(|why| BackupError::damaged(what, why))?;
+                let opened =
+                    decryptor.decrypt(self.identities.iter().map(|identity| &**identity as &dyn age::Identity));
+                let opened =
+                    opened.map_err(|_| BackupError::Wanted(format!("{what} was encrypted with a different key")))?;
+                Ok(Box::new(opened))
+            }
+        }
+    }
+}
+
+pub(super) enum EncryptingWriter<W: Write> {
+    Plain(W),
+    Encrypted(Box<age::stream::StreamWriter<W>>),
+}
+
+impl<W: Write> EncryptingWriter<W> {
+    pub(super) fn finish(self) -> io::Result<W> {
+        match self {
+            Self::Plain(to) => Ok(to),
+            Self::Encrypted(to) => to.finish(),
+        }
+    }
+}
+
+impl<W: Write> Write for EncryptingWriter<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            Self::Plain(to) => to.write(bytes),
+            Self::Encrypted(to) => to.write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        match self {
+            Self::Plain(to) => to.flush(),
+            Self::Encrypted(to) => to.flush(),
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Cleans up the backup: aborts abandoned uploads, merges small log segments, and deletes objects that are no longer
+//! needed.
+//!
+//! A failure here loses nothing, so it raises no alarm. Deleting objects under retention is retried on each pass.
+
+use super::{GroupShipper, TermState};
+use crate::backup::catalog::{Catalog, Segment};
+use crate::backup::encryption::Seal;
+use crate::backup::error::BackupError;
+use crate::backup::rebuild;
+use crate::backup::segment::SegmentContent;
+use futures_util::TryStreamExt;
+use futures_util::future::join_all;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// The time limit for each kind of work in one pass, so that a backlog does not delay the next image.
+const TIME_BUDGET: Duration = Duration::from_secs(30);
+const DELETES_AT_ONCE: usize = 16;
+
+impl GroupShipper {
+    /// Aborts abandoned uploads. It must not run during this member's own upload.
+    pub(super) async fn abort_abandoned_uploads(&self, work: &TermState, catalog: &Catalog) {
+        // There is no such directory before the first image.
+        drop(self.place.remove_unfinished_files(&self.full_object_name("image", false)).await);
+        for marker in catalog.upload_markers.iter().map(|name| self.full_object_name(name, false)) {
+            match self.place.abort_upload(&marker).await {
+                Ok(()) => self.delete_objects(work, [marker].into_iter()).await,
+                Err(error) => tracing::warn!("cannot abort an unfinished upload; its parts remain: {error}"),
+            }
+        }
+    }
+
+    pub(super) async fn merge_and_delete_objects(&self, work: &TermState, seal: &Seal, catalog: &Catalog) {
+        let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
+        let merged = self.merge_small_segments(work, seal, catalog).await;
+        let superfluous = catalog.list_expired_objects(now_ms, self.retention.age, self.retention.images);
+        self.delete_objects(work, superfluous.into_iter().map(|name| self.full_object_name(&name, false))).await;
+        self.delete_objects(work, self.segment_object_names(&catalog.redundant_segments)).await;
+        self.delete_objects(work, self.segment_object_names(&merged)).await;
+    }
+
+    fn segment_object_names<'a>(&'a self, segments: &'a [Segment]) -> Box<dyn Iterator<Item = String> + Send + 'a> {
+        Box::new(segments.iter().map(|segment| self.full_object_name(&segment.object_name(), segment.is_sealed)))
+    }
+
+    fn has_time_left(&self, work: &TermState, begun: Duration) -> bool {
+        self.clock.monotonic() < begun + TIME_BUDGET && !work.wants_image.load(Ordering::Relaxed)
+    }
+
+    /// Merges runs of small segments, starting with the newest, which a restore is most likely to need. Returns the
+    /// segments that were merged.
+    async fn merge_small_segments(&self, work: &TermState, seal: &Seal, catalog: &Catalog) -> Vec<Segment> {
+        let (begun, mut runs, mut merged) = (self.clock.monotonic(), catalog.find_mergeable_segment_runs(), Vec::new());
+        let image_index = catalog.newest_verified_image().map_or(0, |image| image.index);
+        while let Some(parts) = runs.pop().filter(|_| self.has_time_left(work, begun)) {
+            match self.merge_segment_run(work, seal, parts).await {
+                Ok(()) => merged.extend_from_slice(parts),
+                Err(error @ BackupError::Store { .. }) => {
+                    tracing::warn!("cannot merge the backup's small log segments; will retry: {error}");
+                    break;
+                }
+                Err(error) if parts.iter().all(|part| part.first > image_index) => {
+                    tracing::warn!("cannot read the backup's log; requesting a new full image: {error}");
+                    work.request_image();
+                }
+                Err(error) => tracing::debug!(%error, "cannot merge the backup's older log segments"),
+            }
+        }
+        merged
+    }
+
+    async fn merge_segment_run(&self, work: &TermState, seal: &Seal, parts: &[Segment]) -> Result<(), BackupError> {
+        let [first, .., last] = parts else { return Err(BackupError::Wanted("there is nothing to merge".to_owned())) };
+        let (group, mut all) = (self.group_folder(), SegmentContent::default());
+        let mut fetched = rebuild::fetch_segments(&self.place, seal, &group, parts);
+        while let Some(SegmentContent { entries, revision }) = fetched.try_next().await? {
+            all.entries.extend(entries);
+            all.revision = revision;
+        }
+        self.upload_segment(seal, &Segment { first: first.first, term: work.term, bytes: 0, ..last.clone() }, &all)
+            .await
+    }
+
+    /// Deletes objects, which must come oldest first. Stops if a whole batch is refused, because the rest is then under
+    /// retention too.
+    async fn delete_objects(&self, work: &TermState, mut names: impl Iterator<Item = String>) {
+        let begun = self.clock.monotonic();
+        while self.has_time_left(work, begun) {
+            let batch: Vec<String> = names.by_ref().take(DELETES_AT_ONCE).collect();
+            let results = join_all(batch.iter().map(|name| self.place.delete(name))).await;
+            if let Some(Err(error)) = results.iter().find(|result| result.is_err())
+                && !work.has_logged_retention.swap(true, Ordering::Relaxed)
+            {
+                tracing::info!("cannot delete old backup objects yet; will retry: {error}");
+            }
+            if results.iter().all(Result::is_err) {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Reads a backup back and verifies it. An unverified backup cannot be relied on.
+
+use super::catalog::{self, Image};
+use super::encryption::Seal;
+use super::error::BackupError;
+use super::location::Place;
+use crate::env::{TaskSet, yield_if_background};
+use crate::machine::{self, Machines, Spill, Verified};
+use crate::model::Fault;
+use crate::model::group::GROUP_0;
+use crate::storage::blocks::{BlockOptions, BlockStore};
+use crate::storage::disk::remove_incrementally;
+use crate::storage::engine::Engine;
+use crate::storage::memory::MemoryEngine;
+use crate::storage::realdisk::RealDisk;
+use crate::storage::snapshot::{read_file, verify_file};
+use serde::{Deserialize, Serialize};
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// A small cache is enough, because values need not stay in memory.
+const VALUE_CACHE_BYTES: u64 = 16 << 20;
+const READ_AHEAD_BLOCKS: usize = 32;
+
+/// The record that is stored next to an image once it has been verified.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proof {
+    pub keys: u64,
+    /// The hash of the state, as 32 lower-case hex digits.
+    pub state_hash: String,
+    /// How long the verification took.
+    pub load_ms: u64,
+}
+
+/// Returns the result of an image's verification, or `None` if it has not been verified.
+///
+/// # Errors
+/// If the store does not respond, or the key is missing.
+pub async fn fetch_image_proof(
+    place: &Place,
+    key_file: Option<&Path>,
+    cluster: u64,
+    image: &Image,
+) -> Result<Option<Proof>, BackupError> {
+    let name = catalog::cluster_folder(cluster);
+    let seal =
+        Seal::load_keys_for_image(Some(image), key_file.filter(|_| image.is_sealed), place, &name, GROUP_0, false)
+            .await?;
+    fetch_proof(place, &seal, &catalog::group_folder(&name, GROUP_0), image).await
+}
+
+pub(super) async fn fetch_proof(
+    place: &Place,
+    seal: &Seal,
+    group: &str,
+    image: &Image,
+) -> Result<Option<Proof>, BackupError> {
+    let name = catalog::with_encryption_suffix(format!("{group}/{}", image.proof_object_name()), image.is_sealed);
+    let Some(bytes) = place.get(&name).await? else { return Ok(None) };
+    let opened = seal.decrypting_reader(&name, image.is_sealed, &*bytes)?;
+    serde_json::from_reader(opened).map(Some).map_err(|why| BackupError::damaged(&name, why))
+}
+
+/// Downloads an image into `dir`, decrypts it if needed, and returns the file's path.
+pub(super) async fn download_image(
+    place: &Place,
+    seal: &Seal,
+    group: &str,
+    image: &Image,
+    dir: &Path,
+    tasks: &TaskSet,
+) -> Result<PathBuf, BackupError> {
+    let (fetched, file) = (dir.join("fetched"), dir.join("image.snap"));
+    let bare = format!("{group}/{}", image.object_name());
+    if !image.is_sealed {
+        place.download(&bare, &file).await?;
+        return Ok(file);
+    }
+    let name = catalog::with_encryption_suffix(bare, image.is_sealed);
+    place.download(&name, &fetched).await?;
+    let (seal, to) = (seal.clone(), file.clone());
+    let opened = tasks.run_low_priority("backup", move || {
+        decrypt_file(&seal, &name, &fetched, &to)?;
+        remove_incrementally(&RealDisk, &fetched)
+            .map_err(|error| BackupError::store(&fetched.display().to_string(), error))
+    });
+    opened.await.unwrap_or_else(|| Err(BackupError::store(&file.display().to_string(), "opening it panicked")))?;
+    Ok(file)
+}
+
+/// Removes a scratch directory for images. Large files are removed piece by piece, because other writers' flushes would
+/// have to wait for a whole file to be freed.
+pub(crate) fn remove_scratch_dir(dir: &Path) -> io::Result<()> {
+    let entries = match std::fs::read_dir(dir) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(error),
+    };
+    for entry in entries {
+        let entry = entry?;
+        if entry.file_type()?.is_file() {
+            remove_incrementally(&RealDisk, &entry.path())?;
+        }
+    }
+    std::fs::remove_dir_all(dir)
+}
+
+fn decrypt_file(seal: &Seal, name: &str, from: &Path, to: &Path) -> Result<(), BackupError> {
+    let local = |error: io::Error| BackupError::store(&to.display().to_string(), error);
+    let mut opened = seal.decrypting_reader(name, true, BufReader::new(File::open(from).map_err(local)?))?;
+    let mut to = BufWriter::with_capacity(1 << 20, File::create(to).map_err(local)?);
+    io::copy(&mut opened, &mut to).map_err(|why| BackupError::damaged(name, why))?;
+    to.flush().map_err(local)
+}
+
+/// Verifies a whole image file and loads its state. `engine` stores whatever is added to that state later.
+pub(super) fn load_image(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, Fault> {
+    verify_file(&RealDisk, file)?;
+    let store = create_block_store(engine)?;
+    let options = machine::Options {
+        value_cache_bytes: VALUE_CACHE_BYTES,
+        give_way: yield_if_background,
+        ..machine::Options::default()
+    };
+    let reader = read_file(&RealDisk, file)?;
+    let bytes = reader.random_access_handle();
+    Machines::restore_from_file(bytes, store, &options, reader.read_ahead(READ_AHEAD_BLOCKS)?)
+}
+
+/// Verifies a file as `load_image` does, but keeps no keys in memory. Temporary files go in `dir`.
+pub(super) fn verify_image(file: &Path, dir: &Path) -> Result<Verified, Fault> {
+    verify_file(&RealDisk, file)?;
+    let options =
+        machine::Options { value_cache_bytes: 0, give_way: yield_if_background, ..machine::Options::default() };
+    let store = create_block_store(Arc::new(MemoryEngine::new()))?;
+    Machines::verify(store, &options, read_file(&RealDisk, file)?, &mut SpillFiles(dir))
+}
+
+fn create_block_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, Fault> {
+    // Every fault is also returned to the caller.
+    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "the block store failed while reading a backup"));
+    BlockStore::new(engine, BlockOptions::new(told)).map(Arc::new)
+}
+
+/// Spills each pile to its own file in this directory.
+struct SpillFiles<'a>(&'a Path);
+
+impl Spill for SpillFiles<'_> {
+    fn append(&mut self, pile: usize, bytes: &[u8]) -> io::Result<()> {
+        File::options().create(true).append(true).open(self.0.join(format!("pile-{pile}")))?.write_all(bytes)
+    }
+
+    fn take(&mut self, pile: usize) -> io::Result<Box<dyn io::Read>> {
+        let path = self.0.join(format!("pile-{pile}"));
+        let file = File::open(&path)?;
+        std::fs::remove_file(path)?;
+        Ok(Box::new(BufReader::new(file)))
+    }
+}

@@ -1,0 +1,244 @@
+//! A transaction in progress: its writes so far, and how to roll them back.
+//!
+//! Invariants: before `commit`, only the working root's tables and index change, and `abort` restores them exactly.
+//! Reads see the transaction's own writes. All writes share one revision, and each has its own sub-revision.
+
+use crate::machine::error::MachineError;
+use crate::machine::read::authority::{Authorized, AuthorizedOp};
+use crate::machine::read::{ReadSource, build_event};
+use crate::machine::state::hash::HashSum;
+use crate::machine::state::index::{History, KeyRecord, Place};
+use crate::machine::state::leases::{AttachedKeys, Leases};
+use crate::machine::state::root::Root;
+use crate::machine::state::scalars::{Numbers, OWNERS_FEATURE_LEVEL};
+use crate::machine::writer::Machine;
+use crate::model::failure::TooMany;
+use crate::model::log::{OpReply, Txn, TxnReply};
+use crate::model::{Event, LeaseChoice, Rejection, Revision, RevisionEvents, Stamp, limits};
+use crate::storage::record::Record;
+use bytes::Bytes;
+use smallvec::SmallVec;
+use std::sync::Arc;
+
+pub(super) struct OpenTxn<'m> {
+    pub(super) machine: &'m mut Machine,
+    /// The revision of this transaction's writes.
+    pub(super) main: Revision,
+    /// The tables before the transaction. The index is rolled back key by key instead, because holding the old index
+    /// would force a copy of every changed path.
+    before: SavedTables,
+    undo: SmallVec<[IndexChange; 1]>,
+    /// The superseded versions, one for each record that this transaction added to `machine.pending`.
+    pub(super) superseded: SmallVec<[SupersededVersion; 1]>,
+    first_pending: usize,
+    first_change: usize,
+    pub(super) superseded_bytes: u64,
+    /// Compacted versions that were removed from the index when their keys were written.
+    dead_versions: Vec<Place>,
+    /// Something other than a delete was written.
+    pub(super) has_grown: bool,
+}
+
+/// One change to the index. It keeps the new record instead of a clone of its key, because a key whose buffer has been
+/// shared costs 32 more bytes for as long as it exists.
+struct IndexChange {
+    new: Arc<KeyRecord>,
+    old: Option<Arc<KeyRecord>>,
+}
+
+/// The version that a write superseded.
+pub(super) struct SupersededVersion {
+    pub(super) place: Option<Place>,
+    pub(super) bytes: u64,
+}
+
+struct SavedTables {
+    numbers: Numbers,
+    sum: HashSum,
+    leases: Leases,
+    lease_bytes: u64,
+    lease_starts: u64,
+    attached: AttachedKeys,
+    keys: u64,
+}
+
+impl<'m> OpenTxn<'m> {
+    pub(super) fn begin(machine: &'m mut Machine) -> Self {
+        let Root { numbers, sum, leases, lease_bytes, lease_starts, attached, index, .. } = &machine.root;
+        Self {
+            main: numbers.revision + 1,
+            before: SavedTables {
+                numbers: *numbers,
+                sum: *sum,
+                leases: leases.clone(),
+                lease_bytes: *lease_bytes,
+                lease_starts: *lease_starts,
+                attached: attached.clone(),
+                keys: index.live_key_count(),
+            },
+            first_change: machine.lease_changes.len(),
+            undo: SmallVec::new(),
+            superseded: SmallVec::new(),
+            first_pending: machine.pending_records.len(),
+            superseded_bytes: 0,
+            dead_versions: Vec::new(),
+            has_grown: false,
+            machine,
+        }
+    }
+
+    pub(super) fn read_source(&self) -> ReadSource<'_> {
+        let root = &self.machine.root;
+        let newest = if self.superseded.is_empty() { root.numbers.revision } else { self.main };
+        ReadSource { root, pending: &self.machine.pending_records, newest }
+    }
+
+    /// Returns the time and author to record with this transaction's writes.
+    pub(super) fn build_stamp(&self) -> Stamp {
+        let numbers = self.machine.root.numbers;
+        if numbers.feature_level < OWNERS_FEATURE_LEVEL {
+            return Stamp::default();
+        }
+        Stamp { at_ms: numbers.now_ms, author: self.machine.author.clone() }
+    }
+
+    /// Returns the sub-revision of the next write.
+    pub(super) fn next_sub_revision(&self) -> Result<u32, MachineError> {
+        u32::try_from(self.superseded.len())
+            .map_err(|_| MachineError::invariant("a transaction of over four billion writes"))
+    }
+
+    /// Puts a key's new state into the index.
+    pub(super) fn record_write(&mut self, key: KeyRecord, record: Record, former: SupersededVersion) {
+        self.insert_index_entry(key);
+        self.superseded_bytes += former.bytes;
+        self.superseded.push(former);
+        self.machine.pending_records.push(Arc::new(record));
+    }
+
+    /// Returns the history for a key's next version. Drops compacted versions now, while that is free; the trimmer
+    /// would have to look the key up.
+    pub(super) fn build_next_history(&mut self, old: &KeyRecord) -> History {
+        let machine = &*self.machine;
+        let room = limits::DEAD_VERSIONS_MAX.saturating_sub(machine.dead_versions.len() + self.dead_versions.len());
+        let gone = old.count_compacted_versions(machine.root.numbers.compacted).min(room);
+        if gone == 0 {
+            return old.history.with_appended(old.head.place());
+        }
+        self.dead_versions.extend((0..gone).map(|at| old.history.get(at)));
+        old.history.without_oldest(gone).with_appended(old.head.place())
+    }
+
+    fn insert_index_entry(&mut self, key: KeyRecord) {
+        self.machine.values.start_tracking(&key);
+        let new = Arc::new(key);
+        let old = self.machine.root.index.insert(Arc::clone(&new));
+        if let Some(old) = &old {
+            self.machine.values.stop_tracking(old);
+        }
+        self.undo.push(IndexChange { new, old });
+    }
+
+    /// Changes a key's lease without creating a new version of the key.
+    pub(super) fn attach_lease(&mut self, key: &Bytes, choice: LeaseChoice) -> Result<(), MachineError> {
+        let old = self.find_index_entry(key).ok_or_else(|| Rejection::KeyNotFound { key: key.clone() })?;
+        let new = old.with_lease(self.update_lease_attachment(&old.key, old.head.lease, choice)?);
+        self.insert_index_entry(new);
+        Ok(())
+    }
+
+    /// Evaluates every compare, at every depth, against the state before any write. Then runs the transaction.
+    pub(super) fn run_txn(&mut self, txn: Authorized<&Txn>) -> Result<TxnReply, MachineError> {
+        let plan = self.read_source().plan_branches(txn)?;
+        self.precheck(txn, &plan)?;
+        let mut reply = plan.run_txn(txn, None, &mut |op, operation| match op {
+            AuthorizedOp::Range(range) => Ok(OpReply::Range(self.read_source().read_range(range)?)),
+            AuthorizedOp::Write(op) => self.apply_write_op(op, operation),
+            AuthorizedOp::Txn(_) => Err(MachineError::invariant("not an operation of its own")),
+        })?;
+        self.check_limits()?;
+        let root = &self.machine.root;
+        let revision = if self.superseded.is_empty() { root.numbers.revision } else { self.main };
+        set_reply_revision(&mut reply, revision);
+        Ok(reply)
+    }
+
+    /// Checks the writes against the quota and the key and lease limits. A count that is already over its limit may
+    /// shrink.
+    pub(super) fn check_limits(&mut self) -> Result<(), Rejection> {
+        if !self.has_grown {
+            return Ok(());
+        }
+        self.machine.check_quota(self.machine.root.used_bytes() + self.superseded_bytes)?;
+        let Root { limits, index, leases, .. } = &self.machine.root;
+        let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+        let counts = [
+            (TooMany::Keys, limits.keys, self.before.keys, index.live_key_count()),
+            (TooMany::Leases, limits.leases, number(self.before.leases.len()), number(leases.len())),
+        ];
+        for (what, limit, before, now) in counts {
+            if let Some(limit) = limit.filter(|limit| now > before && now > *limit) {
+                return Err(Rejection::LimitReached { what, limit });
+            }
+        }
+        Ok(())
+    }
+
+    /// Commits the transaction and returns its events, or `None` if it wrote nothing.
+    pub(super) fn commit(self) -> Option<RevisionEvents> {
+        if self.superseded.is_empty() {
+            return None;
+        }
+        let machine = self.machine;
+        machine.root.numbers.revision = self.main;
+        let Numbers { now_ms, feature_level, .. } = machine.root.numbers;
+        let by_size = feature_level >= OWNERS_FEATURE_LEVEL;
+        machine.root.timeline.record_revision(self.main, now_ms, self.superseded_bytes, by_size);
+        machine.dead_versions.extend(self.dead_versions);
+        let records = &machine.pending_records[self.first_pending..];
+        let events: Arc<[Event]> =
+            records.iter().zip(&self.superseded).map(|(record, former)| build_event(record, former.place)).collect();
+        for IndexChange { old, .. } in self.undo {
+            // A previous value is reported as it was written, so do not cache one whose lease has changed since.
+            if let Some(old) = old.filter(|old| old.head.is_live() && !old.slot.has_lease_changed()) {
+                machine.values.cache_superseded(old);
+            }
+        }
+        let stamp = records.first().map(|record| record.stamp.clone()).unwrap_or_default();
+        Some(RevisionEvents { revision: self.main, stamp, events })
+    }
+
+    pub(super) fn abort(self) {
+        let machine = self.machine;
+        machine.pending_records.truncate(self.first_pending);
+        for IndexChange { new, old } in self.undo.into_iter().rev() {
+            let new = match old {
+                Some(old) => {
+                    machine.values.start_tracking(&old);
+                    machine.root.index.insert(old)
+                }
+                None => machine.root.index.remove(&new.key),
+            };
+            if let Some(new) = new {
+                machine.values.stop_tracking(&new);
+            }
+        }
+        machine.lease_changes.truncate(self.first_change);
+        let SavedTables { numbers, sum, leases, lease_bytes, lease_starts, attached, keys: _ } = self.before;
+        machine.root.numbers = numbers;
+        machine.root.sum = sum;
+        machine.root.leases = leases;
+        machine.root.lease_bytes = lease_bytes;
+        machine.root.lease_starts = lease_starts;
+        machine.root.attached = attached;
+    }
+}
+
+pub(super) fn set_reply_revision(reply: &mut TxnReply, revision: Revision) {
+    reply.revision = revision;
+    for result in &mut reply.results {
+        if let OpReply::Txn(inner) = result {
+            set_reply_revision(inner, revision);
+        }
+    }
+}

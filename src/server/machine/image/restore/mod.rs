@@ -1,0 +1,501 @@
+//! Builds machines from the blocks of images.
+//!
+//! Invariants: the blocks are not trusted. Order, counts, references between tables and the state hash are checked, and
+//! any mismatch is a `Fault::Corrupt`. A restored machine has the same hash and gives the same replies as the original.
+
+pub(in crate::machine) mod verify;
+
+use super::file::BlockOffsets;
+use crate::machine::image::{
+    ATTACHMENTS, AUTH, BLOCK_LENGTH_BYTES, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES,
+    LIMITS, NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
+};
+use crate::machine::state::auth::PortableAuth;
+use crate::machine::state::hash;
+use crate::machine::state::idempotency::Portable;
+use crate::machine::state::index::{self, Head, History, Index, KeyRecord, ValueSlot};
+use crate::machine::state::leases::{self, Lease};
+use crate::machine::state::root::Root;
+use crate::machine::state::scalars::{FEATURE_LEVEL_MAX, logical_bytes};
+use crate::machine::state::values::ValueCache;
+use crate::machine::writer::{ContentTypes, Machine, Options};
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{Fault, LeaseId, NamespaceId, Revision, codec};
+use crate::storage::blocks::{BlockStore, EncodedBlock};
+use crate::storage::record::{Block, Place, Record, RecordKind};
+use crate::storage::snapshot::SnapshotBytes;
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// The number of threads that decode record blocks. Each gets `BLOCKS_PER_DECODER` blocks at a time.
+const DECODER_THREADS: usize = 4;
+const BLOCKS_PER_DECODER: usize = 4;
+/// The number of keys to index between two calls of `give_way`.
+const KEYS_PER_YIELD: usize = 128;
+const WRITTEN_TWICE: &str = "a key written twice at one revision";
+
+/// The machines loaded from a member's image, with `default` first.
+pub(in crate::machine) struct RestoredMachines {
+    /// Each machine with its namespace id.
+    pub(in crate::machine) machines: Vec<(NamespaceId, Machine)>,
+}
+
+impl RestoredMachines {
+    /// Loads images into an empty block store. If `file` is the blocks' source, history stays in that file and the
+    /// block store must be new.
+    ///
+    /// # Errors
+    /// `Corrupt` if the blocks are not whole images; faults of the blocks or of the store.
+    pub(in crate::machine) fn load(
+        file: Option<SnapshotBytes>,
+        store: Arc<BlockStore>,
+        options: &Options,
+        blocks: impl Iterator<Item = Result<Bytes, Fault>>,
+    ) -> Result<Self, Fault> {
+        let values = Arc::new(ValueCache::new(store, options.value_cache_bytes));
+        Self::load_with_cache(file, values, options, blocks)
+    }
+
+    /// Like `load`, but uses an existing value cache.
+    pub(in crate::machine) fn load_with_cache(
+        file: Option<SnapshotBytes>,
+        values: Arc<ValueCache>,
+        options: &Options,
+        blocks: impl Iterator<Item = Result<Bytes, Fault>>,
+    ) -> Result<Self, Fault> {
+        let places = match file {
+            None => None,
+            Some(file) => {
+                let (places, engine) = BlockOffsets::open(file);
+                values.store.adopt_engine(engine)?;
+                Some(places)
+            }
+        };
+        let mut id = DEFAULT_ID;
+        let mut restore = ImageLoader::new(new_empty_root(&values, options), options, places);
+        let mut machines = Vec::new();
+        for block in blocks {
+            let block = block?;
+            if block.first() != Some(&NAMESPACE) {
+                restore.load_block(&block)?;
+                continue;
+            }
+            let next = codec::decode("the number of a namespace in the image", &block.slice(1..))?;
+            if next <= id {
+                return Err(corrupt_image_error("namespaces out of order"));
+            }
+            let following =
+                restore.start_next_namespace(new_empty_root(&Arc::new(values.new_sibling()), options), &block);
+            machines.push((id, Machine::from_root(std::mem::replace(&mut restore, following).finish()?)));
+            id = next;
+        }
+        machines.push((id, Machine::from_root(restore.finish()?)));
+        Ok(Self { machines })
+    }
+}
+
+fn new_empty_root(values: &Arc<ValueCache>, options: &Options) -> Root {
+    Root::empty(Arc::clone(values), options.quota_bytes, options.idempotency_records_max)
+}
+
+struct ImageLoader {
+    root: Root,
+    offsets: Option<BlockOffsets>,
+    header: Option<Header>,
+    attachments: Vec<(Bytes, LeaseId)>,
+    /// The keys of each block, with their older versions in that block: one run per block, sorted by key, in block
+    /// order.
+    versions: Vec<Arc<KeyRecord>>,
+    /// The total number of versions loaded.
+    records: u64,
+    /// Record blocks waiting to be decoded, with their file offsets.
+    undecoded: Vec<(Bytes, Option<u64>)>,
+    /// The bytes of records whose values are cached; `value_bytes_max` is the limit. Values are copied, because a slice
+    /// would keep a whole block of the image alive.
+    value_bytes: u64,
+    value_bytes_max: u64,
+    give_way: fn(),
+    last: Place,
+    end: Option<End>,
+}
+
+fn corrupt_image_error(detail: impl Into<String>) -> Fault {
+    Fault::corrupt("the image", detail)
+}
+
+fn to_u64(count: usize) -> u64 {
+    u64::try_from(count).unwrap_or(u64::MAX)
+}
+
+impl ImageLoader {
+    fn new(root: Root, options: &Options, places: Option<BlockOffsets>) -> Self {
+        Self::with_cache_budget(root, options.value_cache_bytes, options.give_way, places)
+    }
+
+    fn with_cache_budget(root: Root, value_bytes_max: u64, give_way: fn(), places: Option<BlockOffsets>) -> Self {
+        Self {
+            root,
+            offsets: places,
+            value_bytes: 0,
+            value_bytes_max,
+            give_way,
+            header: None,
+            attachments: Vec::new(),
+            versions: Vec::new(),
+            records: 0,
+            undecoded: Vec::new(),
+            last: (0, 0),
+            end: None,
+        }
+    }
+
+    /// Starts loading the next namespace's image. `block` is the block with its id.
+    fn start_next_namespace(&mut self, root: Root, block: &Bytes) -> Self {
+        let mut places = self.offsets.take();
+        if let Some(places) = &mut places {
+            places.advance_past(block);
+        }
+        let Self { value_bytes, value_bytes_max, give_way, .. } = *self;
+        Self { value_bytes, ..Self::with_cache_budget(root, value_bytes_max, give_way, places) }
+    }
+
+    fn load_block(&mut self, block: &Bytes) -> Result<(), Fault> {
+        if self.end.is_some() {
+            return Err(corrupt_image_error("blocks after its end"));
+        }
+        let Some(kind) = block.first() else { return Err(corrupt_image_error("an empty block")) };
+        if self.header.is_some() == (*kind == HEADER) {
+            return Err(corrupt_image_error("its header is not its first block"));
+        }
+        let content = block.slice(1..);
+        let lies_at = self.offsets.as_mut().map(|places| places.advance_past(block).saturating_add(1));
+        match *kind {
+            HEADER => self.load_header(codec::decode("the image's header", &content)?),
+            LEASES => self.load_leases(codec::decode("the image's leases", &content)?),
+            OWNERS => self.load_lease_owners(codec::decode("the image's owners of leases", &content)?),
+            VALUE_LIMIT => {
+                self.root.set_max_value_size(Some(codec::decode("the image's limit of values", &content)?));
+                Ok(())
+            }
+            LIMITS => {
+                self.root.set_limits(codec::decode("the image's limits", &content)?);
+                Ok(())
+            }
+            STOPPED => {
+                self.root.set_stopped(true);
+                Ok(())
+            }
+            CLOSED => {
+                self.root.set_closed(true);
+                Ok(())
+            }
+            NAMESPACES => {
+                let table = codec::decode("the image's namespaces", &content)?;
+                self.root.namespaces.restore(table, &mut self.root.sum).map_err(corrupt_image_error)
+            }
+            REVISION_FLOOR => {
+                let floor = codec::decode("the image's revision floor", &content)?;
+                self.root.namespaces.raise_revision_floor(floor, &mut self.root.sum);
+                Ok(())
+            }
+            GROUPS => {
+                self.root.namespaces.set_groups(codec::decode("the image's groups", &content)?, &mut self.root.sum);
+                Ok(())
+            }
+            ATTACHMENTS => self.load_attachments(codec::decode("the image's attachments", &content)?),
+            IDEMPOTENCY => codec::decode::<Vec<Portable>>("the image's idempotency records", &content)?
+                .into_iter()
+                .try_for_each(|record| self.root.idempotency.restore_record(record, &mut self.root.sum)),
+            CLOCK_OFFSET => {
+                let steps = codec::decode("the image's steps of time", &content)?;
+                self.root.idempotency.restore_clock_offset(steps, &mut self.root.sum)
+            }
+            AUTH => {
+                codec::decode::<Vec<PortableAuth>>("the image's users and roles", &content)?.into_iter().try_for_each(
+                    |entry| self.root.auth.restore_entry(entry, &mut self.root.sum).map_err(corrupt_image_error),
+                )
+            }
+            RECORDS => {
+                self.undecoded.push((content, lies_at));
+                if self.undecoded.len() == DECODER_THREADS * BLOCKS_PER_DECODER {
+                    self.load_record_blocks()
+                } else {
+                    Ok(())
+                }
+            }
+            END => {
+                self.end = Some(codec::decode("the image's end", &content)?);
+                Ok(())
+            }
+            unknown => Err(corrupt_image_error(format!("block kind {unknown} is unknown to this release"))),
+        }
+    }
+
+    fn load_header(&mut self, header: Header) -> Result<(), Fault> {
+        if header.numbers.feature_level > FEATURE_LEVEL_MAX {
+            return Err(Fault::Invariant(format!(
+                "the image needs feature level {}, this release knows {FEATURE_LEVEL_MAX}",
+                header.numbers.feature_level
+            )));
+        }
+        if !header.timeline.is_valid() || header.numbers.compacted > header.numbers.revision {
+            return Err(corrupt_image_error("its numbers contradict each other"));
+        }
+        self.header = Some(header);
+        Ok(())
+    }
+
+    fn load_leases(&mut self, leases: Vec<PortableLease>) -> Result<(), Fault> {
+        for PortableLease { id, ttl_ms, remaining_ms, generation, label, implicit } in leases {
+            let lease = Lease { ttl_ms, remaining_ms, generation, label: label.map(Arc::new), implicit };
+            self.root.sum.add(leases::lease_hash(id, &lease));
+            self.root.lease_bytes += lease.quota_bytes();
+            if self.root.leases.insert(id, lease).is_some() {
+                return Err(corrupt_image_error("a lease twice"));
+            }
+        }
+        Ok(())
+    }
+
+    fn load_lease_owners(&mut self, owners: Vec<(LeaseId, String)>) -> Result<(), Fault> {
+        for (id, user) in owners {
+            if !self.root.leases.contains(id) || self.root.leases.owner(id).is_some() {
+                return Err(corrupt_image_error("an owner of no lease, or a second one"));
+            }
+            self.root.sum.add(leases::owner_hash(id, &user));
+            let user = self.root.auth.shared_user_name(&user).unwrap_or_else(|| user.into());
+            self.root.leases.set_owner(id, user);
+        }
+        Ok(())
+    }
+
+    fn load_attachments(&mut self, attachments: Vec<(LeaseId, Bytes)>) -> Result<(), Fault> {
+        for (id, key) in attachments {
+            if !self.root.leases.contains(id) {
+                return Err(corrupt_image_error("a key attached to no lease"));
+            }
+            self.root.sum.add(leases::attachment_hash(id, &key));
+            self.root.attached.insert(id, key.clone());
+            self.attachments.push((key, id));
+        }
+        Ok(())
+    }
+
+    /// Decodes and hashes the waiting blocks in parallel, and stores them.
+    fn load_record_blocks(&mut self) -> Result<(), Fault> {
+        let blocks = std::mem::take(&mut self.undecoded);
+        let (with_values, give_way) = (self.value_bytes < self.value_bytes_max, self.give_way);
+        let share = blocks.len().div_ceil(DECODER_THREADS).max(1);
+        let decoded: Vec<Result<Vec<DecodedBlock>, Fault>> = std::thread::scope(|scope| {
+            let decode_all = |blocks: &[(Bytes, _)]| {
+                blocks.iter().map(|(block, at)| decode_record_block(block, *at, with_values, give_way)).collect()
+            };
+            let workers: Vec<_> = blocks.chunks(share).map(|blocks| scope.spawn(move || decode_all(blocks))).collect();
+            let joined = workers.into_iter().map(|worker| {
+                worker.join().unwrap_or_else(|_| Err(Fault::Invariant("decoding an image's block panicked".into())))
+            });
+            joined.collect()
+        });
+        for part in decoded {
+            for DecodedBlock { blocks, versions, records, value_bytes } in part? {
+                self.records += records;
+                self.check_record_order(&blocks)?;
+                self.value_bytes += value_bytes;
+                self.root.values.store.append_encoded(blocks)?;
+                self.versions.extend(versions);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_record_order(&mut self, blocks: &[EncodedBlock]) -> Result<(), Fault> {
+        for (first, last) in blocks.iter().filter_map(EncodedBlock::span) {
+            if first <= self.last {
+                return Err(corrupt_image_error("records out of order"));
+            }
+            self.last = last;
+        }
+        Ok(())
+    }
+
+    fn finish(mut self) -> Result<Root, Fault> {
+        self.load_record_blocks()?;
+        let (Some(header), Some(end)) = (self.header.take(), self.end.take()) else {
+            return Err(corrupt_image_error("its end is missing"));
+        };
+        let records = self.records;
+        let index = self.build_index()?;
+        let mut root = self.root;
+        root.index = index;
+        root.timeline = header.timeline;
+        root.idempotency.restore_sequence(header.idempotency_next);
+        root.lease_starts = header.lease_starts;
+        let live_bytes = root.numbers.live_bytes;
+        root.numbers = header.numbers;
+        root.applied = header.applied;
+        root.membership = header.membership;
+        root.trimmed_revision = header.numbers.compacted;
+        let found = End {
+            leases: to_u64(root.leases.len()),
+            attachments: to_u64(root.attached.len()),
+            idempotency: to_u64(root.idempotency.len()),
+            records,
+            state_hash: root.state_hash(),
+        };
+        if found != end || live_bytes != root.numbers.live_bytes || self.last.0 > root.numbers.revision {
+            return Err(corrupt_image_error(format!("it promises {end:?} and holds {found:?}")));
+        }
+        Ok(root)
+    }
+
+    /// Builds the index by grouping the versions into keys with histories.
+    fn build_index(&mut self) -> Result<Index, Fault> {
+        let mut versions = std::mem::take(&mut self.versions);
+        // The sort is stable, and fast because the input consists of sorted runs.
+        versions.sort_by(|a, b| a.key.cmp(&b.key));
+        self.attachments.sort();
+        let mut attachments = std::mem::take(&mut self.attachments).into_iter().peekable();
+        let mut keys: Vec<Arc<KeyRecord>> = Vec::with_capacity(versions.len());
+        let mut versions = versions.into_iter().peekable();
+        while let Some(mut newest) = versions.next() {
+            let mut older = Vec::new();
+            while let Some(next) = versions.next_if(|next| next.key == newest.key) {
+                older.extend(newest.versions_upto(Revision::MAX).collect::<Vec<_>>().into_iter().rev());
+                newest = next;
+            }
+            if !older.is_empty() {
+                older.extend((0..newest.history.len()).map(|at| newest.history.get(at)));
+            }
+            if older.windows(2).any(|pair| pair[0].main == pair[1].main)
+                || older.last().is_some_and(|last| last.main == newest.head.main)
+            {
+                return Err(corrupt_image_error(WRITTEN_TWICE));
+            }
+            let lease = attachments.next_if(|(key, _)| *key == newest.key).map_or(0, |(_, id)| id);
+            if lease != 0 && !newest.head.is_live() {
+                return Err(corrupt_image_error("a deleted key is attached to a lease"));
+            }
+            if let Some(key) = Arc::get_mut(&mut newest) {
+                if key.head.lease != lease {
+                    key.slot.mark_lease_changed();
+                }
+                key.head.lease = lease;
+                if !older.is_empty() {
+                    key.history = History::from_places(older.into_iter());
+                }
+                self.account_for_key(key);
+            }
+            keys.push(newest);
+            if keys.len().is_multiple_of(KEYS_PER_YIELD) {
+                (self.give_way)();
+            }
+        }
+        if attachments.next().is_some() {
+            return Err(corrupt_image_error("a lease is attached to a key that does not exist, or a key to two"));
+        }
+        Ok(Index::from_sorted(keys))
+    }
+
+    fn account_for_key(&mut self, key: &KeyRecord) {
+        self.root.values.start_tracking(key);
+        if key.head.is_live() {
+            self.root.sum.add(hash::join_halves(key.head.hash));
+            let value = usize::try_from(key.head.value_size).unwrap_or(usize::MAX);
+            self.root.numbers.live_bytes += logical_bytes(key.key.len(), value, key.head.content_type.as_deref());
+        }
+    }
+}
+
+/// One decoded block of the image: its record blocks, and each key's newest version in it, sorted by key. Older
+/// versions are kept only as locations, so a frequently written key costs little memory.
+#[derive(Default)]
+struct DecodedBlock {
+    blocks: Vec<EncodedBlock>,
+    versions: Vec<Arc<KeyRecord>>,
+    records: u64,
+    /// The bytes of the records whose values are cached.
+    value_bytes: u64,
+}
+
+fn decode_record_block(
+    block: &Bytes,
+    lies_at: Option<u64>,
+    with_values: bool,
+    give_way: fn(),
+) -> Result<DecodedBlock, Fault> {
+    let mut decoded = DecodedBlock::default();
+    let mut records: Vec<Record> = Vec::new();
+    let mut rest = block.clone();
+    while !rest.is_empty() {
+        give_way();
+        let within = to_u64(block.len() - rest.len());
+        let inner = take_next_block(&mut rest).ok_or_else(|| corrupt_image_error("a block is cut short"))?;
+        let block = Block::open(inner.clone())?;
+        let encoded = EncodedBlock::new(inner);
+        let mut encoded = match lies_at {
+            Some(at) => encoded.with_stored_id(at.saturating_add(within)),
+            None => encoded,
+        };
+        block.for_each(|record| {
+            encoded.count_record(&record);
+            records.push(record);
+        })?;
+        decoded.blocks.push(encoded);
+    }
+    if !records.iter().all(is_valid_record) {
+        return Err(corrupt_image_error("a record that contradicts itself"));
+    }
+    decoded.records = to_u64(records.len());
+    // A key's versions stay in revision order.
+    let mut order: Vec<usize> = (0..records.len()).collect();
+    order.sort_by(|a, b| records[*a].key.cmp(&records[*b].key));
+    let mut content_types = ContentTypes::default();
+    for versions in order.chunk_by(|a, b| records[*a].key == records[*b].key) {
+        let [older @ .., newest] = versions else { continue };
+        let record = &records[*newest];
+        if versions.windows(2).any(|pair| records[pair[0]].main == records[pair[1]].main) {
+            return Err(corrupt_image_error(WRITTEN_TWICE));
+        }
+        let content_type = record.content_type.as_deref().map(|declared| content_types.intern(declared));
+        let mut version = build_key_record(record, content_type, with_values)?;
+        version.history = History::from_places(older.iter().map(|at| to_index_place(&records[*at])));
+        decoded.versions.push(Arc::new(version));
+        if with_values {
+            decoded.value_bytes += to_u64(record.approximate_size());
+        }
+    }
+    Ok(decoded)
+}
+
+fn is_valid_record(record: &Record) -> bool {
+    (record.version > 0) == (record.kind == RecordKind::Put) && !record.key.is_empty()
+}
+
+fn to_index_place(record: &Record) -> index::Place {
+    index::Place { main: record.main, sub: record.sub, tombstone: record.kind != RecordKind::Put }
+}
+
+fn take_next_block(rest: &mut Bytes) -> Option<Bytes> {
+    let length = u32::from_le_bytes(*rest.first_chunk::<BLOCK_LENGTH_BYTES>()?);
+    let end = usize::try_from(length).ok()?.checked_add(BLOCK_LENGTH_BYTES).filter(|end| *end <= rest.len())?;
+    Some(rest.split_to(end).slice(BLOCK_LENGTH_BYTES..))
+}
+
+fn build_key_record(record: &Record, content_type: Option<Arc<str>>, with_value: bool) -> Result<KeyRecord, Fault> {
+    let head = Head {
+        main: record.main,
+        create: record.create_revision,
+        version: record.version,
+        lease: record.lease,
+        content_type,
+        hash: hash::split_into_halves(hash::hash_record(record)),
+        value_size: u32::try_from(record.value.len()).map_err(|_| corrupt_image_error("a value above 4 GiB"))?,
+        sub: record.sub,
+    };
+    let slot = if with_value && head.is_live() {
+        ValueSlot::with_value(Bytes::copy_from_slice(&record.value))
+    } else {
+        ValueSlot::default()
+    };
+    Ok(KeyRecord { key: Bytes::copy_from_slice(&record.key), head, history: History::None, slot })
+}

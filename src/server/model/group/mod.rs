@@ -1,0 +1,268 @@
+//! Raft groups: the table that group 0 keeps of the others, and the commands that change it or copy it to a group.
+//!
+//! Invariants: group and replica ids are never reused. A member has at most one replica of a group in the table. This
+//! module must not know how replicas are started, or how they reach each other.
+
+pub(crate) mod moves;
+
+use super::log::NamespaceLimits;
+use super::{NamespaceId, Rejection, RejectionKind, Revision};
+use moves::{Move, MoveId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub type GroupId = u64;
+/// A replica's node id in its group's Raft.
+pub type ReplicaId = u64;
+
+/// The group that all members are in. It has `default`, the cluster's users and the table of groups.
+pub(crate) const GROUP_0: GroupId = 0;
+/// Replica ids start above this number, and member ids stay below it.
+const REPLICA_ID_BASE: ReplicaId = 1 << 53;
+pub(crate) const GROUPS_MAX: usize = 64;
+/// Each group has its own log. More logs than this on one disk slow each other down.
+pub(crate) const GROUPS_PER_MEMBER_MAX: usize = 8;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GroupTable {
+    pub(crate) groups: BTreeMap<GroupId, Group>,
+    /// The namespaces that are not in group 0.
+    pub(crate) placements: BTreeMap<NamespaceId, Placement>,
+    pub(crate) last_group: GroupId,
+    pub(crate) replicas_issued: u64,
+    /// Counts the changes that concern a group. All versions are values of this counter.
+    pub(crate) last_version: u64,
+    /// The version of the last change to who is root.
+    pub(crate) rights_version: u64,
+    /// Set only in the state of a group other than 0, which has no table: the version that the group has applied.
+    pub(crate) copied_version: u64,
+    /// The group whose state has this table.
+    pub(crate) own_group: GroupId,
+    /// A group other than 0 has it only if it takes part.
+    pub(crate) current_move: Option<Move>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Group {
+    /// The members that should hold the group.
+    pub(crate) members: BTreeSet<u64>,
+    /// The replicas by member. One whose member is not in `members` is leaving.
+    pub(crate) replicas: BTreeMap<u64, ReplicaId>,
+    /// The voters that the group's leader last reported, and the index of that membership in the group's log.
+    pub(crate) voters: BTreeSet<ReplicaId>,
+    pub(crate) voters_index: u64,
+    pub(crate) stage: Stage,
+    /// The version of the last change that concerns this group.
+    pub(crate) version: u64,
+    /// The newest version that the group is known to have applied.
+    pub(crate) applied_version: u64,
+    /// The deleted namespaces that the group may still be serving, each with the version of its deletion.
+    pub(crate) pending_deletions: BTreeMap<String, u64>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Stage {
+    /// The table has not accepted a founder yet.
+    #[default]
+    New,
+    /// The founder has a log, and adds the other replicas.
+    Founded,
+    /// The group has had all its voters, so it may hold namespaces.
+    Formed,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Placement {
+    pub(crate) group: GroupId,
+    pub(crate) limits: NamespaceLimits,
+}
+
+impl GroupTable {
+    pub(crate) fn last_replica_id(&self) -> ReplicaId {
+        REPLICA_ID_BASE + self.replicas_issued
+    }
+
+    pub(crate) fn require_group(&self, id: GroupId) -> Result<&Group, Rejection> {
+        self.groups.get(&id).ok_or_else(|| Rejection::group_not_found(id))
+    }
+
+    pub(crate) fn group_of_namespace(&self, namespace: NamespaceId) -> GroupId {
+        self.placements.get(&namespace).map_or(GROUP_0, |placement| placement.group)
+    }
+
+    pub(crate) fn list_namespaces_in(&self, group: GroupId) -> impl Iterator<Item = (NamespaceId, NamespaceLimits)> {
+        let placed = self.placements.iter().filter(move |(_, placement)| placement.group == group);
+        placed.map(|(id, placement)| (*id, placement.limits))
+    }
+
+    /// Returns the groups that a member holds or should hold.
+    pub(crate) fn list_groups_on(&self, member: u64) -> impl Iterator<Item = (GroupId, &Group)> {
+        let is_there = move |group: &Group| group.members.contains(&member) || group.replicas.contains_key(&member);
+        self.groups.iter().filter(move |(_, group)| is_there(group)).map(|(id, group)| (*id, group))
+    }
+
+    /// Whether a replica is gone for good. A table from before the replica's id was issued cannot tell. A voter
+    /// that went missing is kept, because the group may need it for a majority.
+    pub(crate) fn is_replica_removed(&self, group: GroupId, replica: ReplicaId) -> bool {
+        let is_known = |group: &Group| group.has_replica(replica) || group.voters.contains(&replica);
+        replica <= self.last_replica_id() && !self.groups.get(&group).is_some_and(is_known)
+    }
+
+    /// Whether another replica has taken this one's place on its member.
+    pub(crate) fn is_replica_superseded(&self, group: GroupId, member: u64, replica: ReplicaId) -> bool {
+        let current = self.groups.get(&group).and_then(|group| group.replicas.get(&member));
+        replica <= self.last_replica_id() && current.is_some_and(|current| *current != replica)
+    }
+
+    /// Gives a group a new version to follow.
+    pub(crate) fn mark_changed(&mut self, id: GroupId) {
+        if let Some(group) = self.groups.get_mut(&id) {
+            self.last_version += 1;
+            group.version = self.last_version;
+        }
+    }
+}
+
+impl Group {
+    pub(crate) fn has_replica(&self, replica: ReplicaId) -> bool {
+        self.replicas.values().any(|known| *known == replica)
+    }
+
+    /// Whether a replica still votes although its member has reported it missing.
+    pub(crate) fn is_missing_voter(&self, replica: ReplicaId) -> bool {
+        self.voters.contains(&replica) && !self.has_replica(replica)
+    }
+
+    /// Returns the replica that may create the group's first log: the oldest one, while the group is new.
+    pub(crate) fn founder(&self) -> Option<ReplicaId> {
+        self.replicas.values().copied().min().filter(|_| self.stage == Stage::New)
+    }
+
+    /// Returns the members whose replica votes.
+    pub(crate) fn list_holders(&self) -> impl Iterator<Item = u64> {
+        self.replicas.iter().filter(|(_, replica)| self.voters.contains(replica)).map(|(member, _)| *member)
+    }
+
+    /// Whether the group votes on exactly the members that it should.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.replicas.keys().eq(&self.members) && self.voters == self.replicas.values().copied().collect()
+    }
+
+    /// Records the group's committed membership, and forgets leaving replicas that are no longer in it.
+    pub(crate) fn record_membership(&mut self, membership: &GroupMembership) {
+        let GroupMembership { index, voters, learners } = membership;
+        let is_in_raft = |replica: &ReplicaId| voters.contains(replica) || learners.contains(replica);
+        self.replicas.retain(|member, replica| self.members.contains(member) || is_in_raft(replica));
+        (self.voters, self.voters_index) = (voters.clone(), *index);
+        self.stage = if self.stage == Stage::Formed || self.is_settled() { Stage::Formed } else { Stage::Founded };
+    }
+}
+
+/// A committed membership of a group's Raft.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GroupMembership {
+    pub(crate) index: u64,
+    pub(crate) voters: BTreeSet<ReplicaId>,
+    pub(crate) learners: BTreeSet<ReplicaId>,
+}
+
+/// New variants must be appended. `Follow` goes into the log of the group, and all others into that of group 0.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum GroupCommand {
+    /// Replies with the new group's id.
+    Add {
+        members: BTreeSet<u64>,
+    },
+    SetMembers {
+        group: GroupId,
+        members: BTreeSet<u64>,
+    },
+    /// Replies with a new replica id for a member that has no log of the group. It is refused unless the member's
+    /// replica is still `replaces`, so that a late duplicate does not discard a running replica.
+    Enrol {
+        group: GroupId,
+        member: u64,
+        replaces: Option<ReplicaId>,
+    },
+    /// A leader's report. It is refused if the group has changed in the table since `version`.
+    RecordMembership {
+        group: GroupId,
+        version: u64,
+        membership: GroupMembership,
+    },
+    /// A leader's report that its group has applied `version`.
+    RecordProgress {
+        group: GroupId,
+        version: u64,
+        revision_floor: Revision,
+    },
+    /// Replies with the new namespace's id.
+    CreateNamespace {
+        name: String,
+        hosts: Vec<String>,
+        placement: Placement,
+    },
+    Follow(GroupUpdate),
+    /// Gives a missing voter its place back, because its files have turned up again.
+    Reinstate {
+        group: GroupId,
+        member: u64,
+        replica: ReplicaId,
+    },
+    /// Replies with the move's id. It is refused while another move is under way.
+    BeginMove {
+        namespace: NamespaceId,
+        to: GroupId,
+        max_pause_ms: u64,
+    },
+    /// Decides a move for the target, which must have adopted its copy. It is refused if the move is over.
+    FinishMove {
+        id: MoveId,
+    },
+    /// Decides a move for the source. It is refused if the move is over.
+    UndoMove {
+        id: MoveId,
+    },
+    /// It is refused while the group has namespaces, or takes part in a move.
+    Remove {
+        group: GroupId,
+    },
+}
+
+/// Brings a group from one version of the table to a later one. It is refused unless the group is at `from_version`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GroupUpdate {
+    pub(crate) group: GroupId,
+    pub(crate) from_version: u64,
+    pub(crate) to_version: u64,
+    pub(crate) feature_level: u32,
+    pub(crate) value_bytes_max: Option<u64>,
+    pub(crate) revision_floor: Revision,
+    pub(crate) rights: RootRights,
+    pub(crate) deleted: Vec<NamespaceId>,
+    /// The namespaces that are new, or whose limits have changed.
+    pub(crate) hosted: Vec<HostedNamespace>,
+    pub(crate) current_move: Option<Move>,
+}
+
+/// What a group needs to know of the cluster's users.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RootRights {
+    pub(crate) is_auth_enabled: bool,
+    pub(crate) auth_revision: i64,
+    /// The users with the role `root`, each with the auth revision at which its password was set.
+    pub(crate) roots: BTreeMap<String, i64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HostedNamespace {
+    pub(crate) id: NamespaceId,
+    pub(crate) name: String,
+    pub(crate) limits: NamespaceLimits,
+}
+
+impl Rejection {
+    pub(crate) fn group_not_found(id: GroupId) -> Self {
+        RejectionKind::GroupNotFound.with_problem(format!("there is no group {id}"))
+    }
+}

@@ -1,0 +1,8 @@
+//! The data directory: its identity, its keys, its permissions and the stores in it. It must not know the network.
+
+pub(super) mod etcd_dir;
+pub mod identity;
+pub(super) mod member_key;
+pub(super) mod permissions;
+pub(super) mod replica_dirs;
+pub(super) mod stores;

@@ -1,0 +1,183 @@
+//! The directories of this member's replicas in groups other than 0. `group/N` is laid out like the data directory.
+//!
+//! Invariants: a directory is used only by the member and the cluster that created it; one that may hold data is never
+//! deleted unless its replica was removed; a crash during a removal leaves the whole replica or none. It must not know
+//! which replicas the member should have.
+
+use super::identity::{DataDir, Identity, IdentityError};
+use super::permissions::GROUPS_DIR;
+use super::stores;
+use crate::env::Clock;
+use crate::model::Fault;
+use crate::model::group::{GroupId, ReplicaId};
+use crate::node::config::Settings;
+use crate::node::error::{NodeError, io_error};
+use crate::node::fatal;
+use crate::node::start::{build_machine_options, build_raft_options};
+use crate::peer::PeerTransport;
+use crate::raft::DiskStall;
+use crate::service::groups::{ReplicaParts, ReplicaStore};
+use crate::telemetry::{Metrics, Registry};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The extension of a directory that is being deleted.
+const REMOVED: &str = "removed";
+/// Smaller than group 0's, because a member has a log for each group.
+const SEGMENT_BYTES: u64 = 16 << 20;
+
+#[derive(Debug)]
+pub(in crate::node) struct ReplicaDirs {
+    pub(in crate::node) config: Settings,
+    pub(in crate::node) member: Identity,
+    pub(in crate::node) clock: Arc<dyn Clock>,
+    /// Group 0's transport and disk watchdog. Each replica gets its own, with the same settings.
+    pub(in crate::node) transport: PeerTransport,
+    pub(in crate::node) disk: DiskStall,
+}
+
+impl ReplicaDirs {
+    fn parent(&self) -> PathBuf {
+        self.config.data_dir.join(GROUPS_DIR)
+    }
+
+    fn path_of(&self, group: GroupId) -> PathBuf {
+        self.parent().join(group.to_string())
+    }
+
+    /// The member's id takes the place of the incarnation.
+    fn build_identity(&self, replica: ReplicaId) -> Identity {
+        Identity {
+            node_id: replica,
+            incarnation: self.member.node_id,
+            bootstrapped: false,
+            founder: false,
+            ..self.member
+        }
+    }
+
+    fn open_files(&self, dir: &DataDir, replica: ReplicaId) -> Result<ReplicaParts, NodeError> {
+        // Only group 0's metrics are exported.
+        let (metrics, disk) = (Metrics::new(&mut Registry::default()), self.disk.for_another_log());
+        let stores::Stores { wal, recovered, snapshots, new_store } =
+            stores::open(dir, SEGMENT_BYTES, &self.clock, &metrics, &disk)?;
+        Ok(ReplicaParts {
+            options: build_raft_options(&self.config, &self.build_identity(replica), disk),
+            wal,
+            recovered,
+            snapshots,
+            new_store,
+            machine: build_machine_options(&self.config),
+            transport: Arc::new(self.transport.with_own_connections()),
+            metrics,
+            fatal: fatal::build_fault_handler(),
+        })
+    }
+
+    fn open_existing(&self, path: &Path) -> Result<Option<ReplicaParts>, NodeError> {
+        let dir = DataDir::open(path)?;
+        if dir.is_empty()? {
+            return discard(path).map(|()| None);
+        }
+        let why = match dir.load_identity() {
+            Ok(Some(identity)) if identity == self.build_identity(identity.node_id) => {
+                let parts = self.open_files(&dir, identity.node_id)?;
+                if parts.recovered.has_log() {
+                    return Ok(Some(parts));
+                }
+                parts.wal.close();
+                if parts.snapshots.newest_verified()?.snapshot.is_none() {
+                    return discard(path).map(|()| None);
+                }
+                "it has a snapshot, but no log".to_owned()
+            }
+            Ok(_) => "it belongs to another member or cluster".to_owned(),
+            Err(error @ IdentityError::Io { .. }) => return Err(error.into()),
+            Err(error) => error.to_string().lines().next().unwrap_or_default().to_owned(),
+        };
+        let kept = path.with_extension(format!("lost.{}", self.clock.wall_ms() / 1_000));
+        rename_durably(path, &kept)?;
+        tracing::warn!(kept = %kept.display(), "set a replica's directory aside, and will rejoin its group: {why}");
+        Ok(None)
+    }
+
+    fn create_empty(&self, path: &Path, replica: ReplicaId) -> Result<ReplicaParts, NodeError> {
+        let dir = DataDir::open(path)?;
+        dir.save(&self.build_identity(replica))?;
+        sync_dir(&self.parent()).and_then(|()| sync_dir(&self.config.data_dir))?;
+        self.open_files(&dir, replica)
+    }
+
+    fn list_and_clean_up(&self) -> io::Result<Vec<GroupId>> {
+        let entries = match fs::read_dir(self.parent()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let mut groups = Vec::new();
+        for entry in entries {
+            let path = entry?.path();
+            if path.extension().is_some_and(|extension| extension == REMOVED) {
+                fs::remove_dir_all(&path)?;
+            }
+            let group = path.file_name().and_then(|name| name.to_str()?.parse().ok());
+            groups.extend(group.filter(|group| *group > 0 && self.path_of(*group) == path));
+        }
+        Ok(groups)
+    }
+}
+
+impl ReplicaStore for ReplicaDirs {
+    fn list_groups(&self) -> Result<Vec<GroupId>, Fault> {
+        self.list_and_clean_up().map_err(|error| to_fault(&self.parent(), &error))
+    }
+
+    fn open(&self, group: GroupId) -> Result<Option<ReplicaParts>, Fault> {
+        let path = self.path_of(group);
+        if !path.try_exists().map_err(|error| to_fault(&path, &error))? {
+            return Ok(None);
+        }
+        self.open_existing(&path).map_err(|error| {
+            to_fault(
+                &path,
+                &format!("{error}; if the group's other replicas are sound, move this directory away to rejoin it"),
+            )
+        })
+    }
+
+    fn create(&self, group: GroupId, replica: ReplicaId) -> Result<ReplicaParts, Fault> {
+        let path = self.path_of(group);
+        self.create_empty(&path, replica).map_err(|error| to_fault(&path, &error))
+    }
+
+    fn remove(&self, group: GroupId) -> Result<(), Fault> {
+        let path = self.path_of(group);
+        discard(&path).map_err(|error| to_fault(&path, &error))
+    }
+}
+
+fn to_fault(path: &Path, error: &dyn std::fmt::Display) -> Fault {
+    Fault::corrupt("a replica's directory", format!("{}: {error}", path.display()))
+}
+
+/// Deletes a directory. It is renamed first, so that a crash cannot leave a part of the log under its name.
+fn discard(path: &Path) -> Result<(), NodeError> {
+    let removed = path.with_extension(REMOVED);
+    // A leftover would make the rename fail.
+    fs::remove_dir_all(&removed).ok();
+    rename_durably(path, &removed)?;
+    if let Err(error) = fs::remove_dir_all(&removed) {
+        tracing::warn!(path = %removed.display(), %error, "could not delete a directory; the next start will retry");
+    }
+    Ok(())
+}
+
+fn rename_durably(from: &Path, to: &Path) -> Result<(), NodeError> {
+    fs::rename(from, to).map_err(io_error(format!("rename {}", from.display()), ""))?;
+    to.parent().map_or(Ok(()), sync_dir)
+}
+
+fn sync_dir(dir: &Path) -> Result<(), NodeError> {
+    File::open(dir).and_then(|dir| dir.sync_all()).map_err(io_error(format!("sync {}", dir.display()), ""))
+}

@@ -1,0 +1,128 @@
+//! Opens the on-disk state: the log, the snapshots, and the storage engine that holds the history.
+
+use super::identity::DataDir;
+use crate::env::{Clock, sync_then_pause, yield_if_background};
+use crate::model::Fault;
+use crate::node::error::{NodeError, io_error};
+use crate::node::fatal;
+use crate::node::tasks::disk_watch;
+use crate::raft::{DiskStall, NewStore};
+use crate::storage::blocks::{BlockOptions, BlockStore, Rotation};
+use crate::storage::engine::Engine;
+use crate::storage::realdisk::RealDisk;
+use crate::storage::sled::SledFactory;
+use crate::storage::snapshot::{SnapshotStore, YieldHooks};
+use crate::storage::wal::{Observer, Recovered, Wal, WalOptions};
+use crate::storage::watched::WatchdogEngine;
+use crate::telemetry::Metrics;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(in crate::node) struct Stores {
+    pub(in crate::node) wal: Wal,
+    pub(in crate::node) recovered: Recovered,
+    pub(in crate::node) snapshots: SnapshotStore,
+    pub(in crate::node) new_store: NewStore,
+}
+
+pub(in crate::node) fn open(
+    data: &DataDir,
+    segment_bytes_max: u64,
+    clock: &Arc<dyn Clock>,
+    metrics: &Metrics,
+    stall: &DiskStall,
+) -> Result<Stores, NodeError> {
+    let fatal = fatal::build_fault_handler();
+    let disk = Arc::new(RealDisk);
+    let space =
+        disk_watch::read_disk_space(&data.root).map_err(io_error(format!("measure {}", data.root.display()), ""))?;
+    let options = WalOptions {
+        segment_bytes: disk_watch::choose_segment_bytes(space, segment_bytes_max),
+        observer: Arc::new(LogWriteTimer {
+            clock: Arc::clone(clock),
+            metrics: metrics.clone(),
+            stall: stall.clone(),
+            started_at: Mutex::new(None),
+        }),
+        ..WalOptions::new(data.wal(), Arc::clone(&fatal))
+    };
+    let snapshots = SnapshotStore::open_with_hooks(
+        disk.clone(),
+        data.snapshot(),
+        YieldHooks { give_way: yield_if_background, take_turns: sync_then_pause },
+    )?;
+    let (wal, recovered) = std::thread::scope(|scope| {
+        // Verify the newest snapshot in parallel. The store caches the result, including damage, for when the state is
+        // loaded.
+        scope.spawn(|| drop(snapshots.newest_verified()));
+        Wal::open(disk, options)
+    })?;
+    let new_store = build_store_factory(data, clock, metrics)?;
+    Ok(Stores { wal, recovered, snapshots, new_store })
+}
+
+/// Opens the log, runs `work`, and closes the log again. Raft must not be running on this directory.
+pub(in crate::node) fn with_offline_log<T>(
+    data: &DataDir,
+    work: impl FnOnce(&Wal) -> Result<T, Fault>,
+) -> Result<T, Fault> {
+    // Every fault is also returned to the caller.
+    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "storage fault while using the log offline"));
+    let opened = Wal::open(Arc::new(RealDisk), WalOptions::new(data.wal(), told));
+    let (wal, _) = opened.map_err(|error| Fault::corrupt("the log", error.to_string()))?;
+    let result = work(&wal);
+    wal.close();
+    result
+}
+
+/// Returns a factory for stores, each with a fresh engine. Wipes whatever an earlier run left in `state/`.
+fn build_store_factory(data: &DataDir, clock: &Arc<dyn Clock>, metrics: &Metrics) -> Result<NewStore, NodeError> {
+    let fatal = fatal::build_fault_handler();
+    let factory = SledFactory::new(data.state())?;
+    let watching = Arc::clone(&fatal);
+    let engine = move || -> Result<Arc<dyn Engine>, Fault> {
+        Ok(Arc::new(WatchdogEngine::new(factory.create_engine()?, Arc::clone(&watching))?))
+    };
+    let engine: Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync> = Arc::new(engine);
+    let (clock, metrics) = (Arc::clone(clock), metrics.clone());
+    Ok(Arc::new(move || {
+        let (clock, times) = (Arc::clone(&clock), metrics.engine_commit.clone());
+        let options = BlockOptions {
+            around_commit: Arc::new(move |commit| {
+                let begun = clock.monotonic();
+                commit();
+                times.observe(clock.monotonic().saturating_sub(begun).as_secs_f64());
+            }),
+            rotation: Some(Rotation::new(Arc::clone(&engine))),
+            ..BlockOptions::new(Arc::clone(&fatal))
+        };
+        Ok(Arc::new(BlockStore::new(engine()?, options)?))
+    }))
+}
+
+/// Times the log's writes and syncs: `storage` itself has no clock.
+#[derive(Debug)]
+struct LogWriteTimer {
+    clock: Arc<dyn Clock>,
+    metrics: Metrics,
+    stall: DiskStall,
+    started_at: Mutex<Option<Duration>>,
+}
+
+impl Observer for LogWriteTimer {
+    fn started(&self) {
+        self.stall.write_began();
+        *self.started_at.lock() = Some(self.clock.monotonic());
+    }
+
+    fn finished(&self, bytes: usize) {
+        self.stall.write_ended();
+        // The time includes `write`, where a frozen or throttled disk blocks. File maintenance reports 0 bytes and is
+        // not a flush.
+        if let Some(begun) = self.started_at.lock().take().filter(|_| bytes > 0) {
+            self.metrics.wal_fsync.observe(self.clock.monotonic().saturating_sub(begun).as_secs_f64());
+        }
+        self.metrics.wal_bytes.inc_by(u64::try_from(bytes).unwrap_or(u64::MAX));
+    }
+}

@@ -1,0 +1,48 @@
+//! Turns the collected facts into findings. Every check is a pure function of its argument.
+
+mod connectivity;
+mod groups;
+mod maintenance;
+mod resources;
+#[cfg(test)]
+mod tests;
+
+use super::facts::ClusterFacts;
+use super::finding::Finding;
+
+type Check = fn(&ClusterFacts) -> Vec<Finding>;
+
+/// Equally urgent findings keep this order, which puts causes before their consequences.
+const CHECKS: &[Check] = &[
+    connectivity::check_wrong_cluster,
+    connectivity::check_split_restore,
+    maintenance::check_certificates,
+    maintenance::check_tls_handshakes,
+    resources::check_disk_stalls,
+    resources::check_storage_space,
+    connectivity::check_quorum,
+    groups::check_groups,
+    connectivity::check_reachability,
+    connectivity::check_corruption_alarms,
+    resources::check_slow_fsyncs,
+    connectivity::check_replication_lag,
+    connectivity::check_clock_skew,
+    maintenance::check_access_control,
+    maintenance::check_backups,
+    resources::check_snapshot_failures,
+    resources::check_watch_lag,
+    resources::check_open_file_limit,
+    resources::check_rejected_requests,
+    connectivity::check_leader_changes,
+    maintenance::check_settings_match,
+    connectivity::check_versions,
+    connectivity::check_voters_and_learners,
+    maintenance::check_panics_and_audit_loss,
+];
+
+/// Runs all checks and returns the findings, most urgent first.
+pub fn run_checks(examined: &ClusterFacts) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = CHECKS.iter().flat_map(|check| check(examined)).collect();
+    findings.sort_by_key(|finding| finding.level);
+    findings
+}

@@ -1,0 +1,484 @@
+//! Tests every check by changing one thing in a healthy cluster.
+
+use super::run_checks;
+use crate::node::config::KEYS;
+use crate::node::doctor::facts::{
+    Certificate, ClockOffset, ClusterFacts, ForeignStore, Known, MemberFacts, MemberReport, Setting, SilentEndpoint,
+    Status, resolve_wildcard_host,
+};
+use crate::node::doctor::finding::{Finding, Level};
+use crate::node::doctor::metrics_page::Metrics;
+
+const DAY_MS: u64 = 24 * 3_600_000;
+
+/// Returns a healthy member with default settings, except for its name and `backup-to`.
+fn healthy_member_report(name: &str, is_leader: bool) -> MemberReport {
+    let status = Status {
+        name: name.to_owned(),
+        leader: Some("n1".to_owned()),
+        is_leader,
+        feature_level: 3,
+        feature_level_max: 3,
+        db_bytes: 1 << 27,
+        db_bytes_in_use: 1 << 20,
+        quota_bytes: 2 << 30,
+        disk_free_bytes: Some(50 << 30),
+        disk_total_bytes: Some(100 << 30),
+        uptime_ms: 10 * DAY_MS,
+        time: Some("2026-12-20T12:00:00.000Z".to_owned()),
+        ..Status::default()
+    };
+    let setting = |name: &str, value: &str| {
+        let (value, source) = (Some(value.to_owned()), "default".to_owned());
+        (
+            name.to_owned(),
+            serde_json::from_value::<Setting>(serde_json::json!({ "name": name, "value": value, "source": source }))
+                .unwrap(),
+        )
+    };
+    let mut settings: std::collections::BTreeMap<_, _> =
+        KEYS.iter().map(|key| setting(key.name, key.default)).collect();
+    settings.extend([setting("name", name), setting("backup-to", "s3://backups/a")]);
+    let after = Metrics::parse(
+        "tenure_backup_image_time_seconds 1797764400\nprocess_open_fds 20\nprocess_max_fds 65536\n\
+         tenure_wal_fsync_duration_seconds_count 1000\ntenure_wal_fsync_duration_seconds_bucket{le=\"0.1\"} 999\n",
+    );
+    let clock = ClockOffset { ahead_ms: 1_000_000, error_ms: 2 };
+    MemberReport {
+        status,
+        settings,
+        metrics_before: after.clone(),
+        metrics_after: after,
+        clock,
+        backup_warning: String::new(),
+    }
+}
+
+fn healthy_cluster(count: usize) -> ClusterFacts {
+    let member = |at: usize| {
+        let name = format!("n{at}");
+        let known = Known {
+            id: at.to_string(),
+            name: name.clone(),
+            role: "voter".to_owned(),
+            state: if at == 1 { "leader" } else { "follower" }.to_owned(),
+            peer_url: format!("http://10.0.0.{at}:2380"),
+            client_url: format!("http://10.0.0.{at}:2379"),
+            version: Some("0.2.0".to_owned()),
+            lag_entries: Some(3),
+        };
+        MemberFacts {
+            info: known,
+            lag_after_pause: Some(5),
+            report: Some(healthy_member_report(&name, at == 1)),
+            ..MemberFacts::default()
+        }
+    };
+    let members = (1..=count).map(member).collect();
+    ClusterFacts { members, has_authentication: true, ..ClusterFacts::default() }
+}
+
+fn report_mut(examined: &mut ClusterFacts, at: usize) -> &mut MemberReport {
+    examined.members[at - 1].report.as_mut().unwrap()
+}
+
+fn set_setting(own: &mut MemberReport, name: &str, value: &str) {
+    own.settings.get_mut(name).unwrap().value = Some(value.to_owned());
+    own.settings.get_mut(name).unwrap().source = "flag".to_owned();
+}
+
+fn make_unreachable(examined: &mut ClusterFacts, at: usize) {
+    let member = &mut examined.members[at - 1];
+    member.report = None;
+    member.info.state = "unreachable".to_owned();
+    member.failure_reason = "Connection refused".to_owned();
+}
+
+fn levels_and_checks(findings: &[Finding]) -> Vec<(Level, &'static str)> {
+    findings.iter().map(|finding| (finding.level, finding.check)).collect()
+}
+
+#[test]
+fn healthy_cluster_has_no_findings() {
+    assert_eq!(run_checks(&healthy_cluster(3)), []);
+    assert_eq!(run_checks(&healthy_cluster(5)), []);
+    assert_eq!(levels_and_checks(&run_checks(&healthy_cluster(1))), [(Level::Note, "single")]);
+    assert_eq!(run_checks(&ClusterFacts::default()), []);
+}
+
+/// A change to a healthy cluster, and the one finding it must cause: its level, its check and part of its text.
+type Case = (fn(&mut ClusterFacts), Level, &'static str, &'static str);
+
+#[track_caller]
+fn assert_single_findings(cases: &[Case]) {
+    for (change, level, check, part) in cases {
+        let mut examined = healthy_cluster(3);
+        change(&mut examined);
+        let findings = run_checks(&examined);
+        assert_eq!(levels_and_checks(&findings), [(*level, *check)], "{part}: {findings:#?}");
+        let Finding { problem, advice, .. } = &findings[0];
+        assert!(problem.contains(part) && !advice.is_empty(), "{part} is not in: {problem}");
+    }
+}
+
+#[test]
+fn unreachable_or_diverging_members_are_reported() {
+    assert_single_findings(&[
+        (|all| make_unreachable(all, 2), Level::Now, "unreachable", "if another voter fails, nothing can be written"),
+        (|all| all.members[1].report = None, Level::Soon, "not-examined", "n2 was not looked at"),
+        (|all| report_mut(all, 3).status.leader = None, Level::Now, "cut-off", "n3 answers clients"),
+        (|all| report_mut(all, 2).status.alarms = vec!["corrupt".to_owned()], Level::Now, "corrupt", "n2"),
+        (
+            |all| all.silent_endpoints.push(SilentEndpoint { url: "http://x:1".into(), reason: "refused".into() }),
+            Level::Now,
+            "endpoint",
+            "x:1",
+        ),
+        (
+            |all| (all.members[2].info.lag_entries, all.members[2].lag_after_pause) = (Some(5_000), Some(6_000)),
+            Level::Soon,
+            "lag",
+            "n3 is 6000 log entries behind and does not",
+        ),
+        (|all| report_mut(all, 3).clock.ahead_ms -= 90_040, Level::Soon, "clock", "n3 is 1m 30s behind the others'"),
+        (
+            |all| all.members[0].info.version = Some("0.1.0".to_owned()),
+            Level::Soon,
+            "releases",
+            "n1 0.1.0, n2 and n3 0.2.0",
+        ),
+        (
+            |all| all.members[1].info.peer_url = "http://10.0.0.1:2480".to_owned(),
+            Level::Soon,
+            "one-host",
+            "n1 and n2 are all on 10.0.0.1",
+        ),
+    ]);
+    // Entries in flight are not lag, and a slow response is not clock skew.
+    let mut busy = healthy_cluster(3);
+    busy.members[2].lag_after_pause = Some(9_000);
+    report_mut(&mut busy, 2).clock = ClockOffset { ahead_ms: 1_000_900, error_ms: 500 };
+    assert_eq!(run_checks(&busy), []);
+}
+
+#[test]
+fn scarce_resources_are_reported() {
+    assert_single_findings(&[
+        (|all| report_mut(all, 1).status.db_bytes_in_use = 1_800 << 20, Level::Soon, "quota", "(87 %)"),
+        (
+            |all| {
+                let leader = report_mut(all, 1);
+                (leader.status.db_bytes_in_use, leader.status.alarms) = (2 << 30, vec!["storage-full".to_owned()]);
+            },
+            Level::Now,
+            "quota",
+            "growth is refused",
+        ),
+        (
+            |all| report_mut(all, 2).status.disk_free_bytes = Some(600 << 20),
+            Level::Soon,
+            "disk",
+            "n2 has 600.00 MiB free",
+        ),
+        (
+            |all| report_mut(all, 2).status.disk_free_bytes = Some(100 << 20),
+            Level::Now,
+            "disk",
+            "writes go on while a majority has room",
+        ),
+        (|all| report_mut(all, 2).status.alarms = vec!["slow-disk".to_owned()], Level::Now, "disk-stall", "n2"),
+        (
+            |all| {
+                report_mut(all, 3).metrics_after = Metrics::parse(
+                    "tenure_wal_fsync_duration_seconds_count 400\ntenure_wal_fsync_duration_seconds_bucket{le=\"0.1\"} 300\n",
+                )
+            },
+            Level::Soon,
+            "flush",
+            "25 % of its 400 flushes in the 10days since its start",
+        ),
+        (
+            |all| report_mut(all, 2).status.snapshot_failure = Some("no room".to_owned()),
+            Level::Soon,
+            "snapshot",
+            "no room",
+        ),
+        (
+            |all| {
+                let own = report_mut(all, 3);
+                own.metrics_before = Metrics::parse("tenure_watch_lag_revisions 4000");
+                own.metrics_after = Metrics::parse("tenure_watch_lag_revisions 5000");
+            },
+            Level::Soon,
+            "watch-lag",
+            "5000 revisions behind",
+        ),
+        (
+            |all| report_mut(all, 2).metrics_after = Metrics::parse("process_open_fds 900\nprocess_max_fds 1024"),
+            Level::Soon,
+            "open-files",
+            "900",
+        ),
+        (
+            |all| report_mut(all, 2).metrics_after = Metrics::parse("process_open_fds 20\nprocess_max_fds 1024"),
+            Level::Note,
+            "open-files",
+            "1024",
+        ),
+        (
+            |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_admission_refused_total 7"),
+            Level::Soon,
+            "refused",
+            "7 in the last second",
+        ),
+    ]);
+}
+
+fn certificates_expiring_at(not_after: &str) -> Vec<Certificate> {
+    let (usage, subject) = ("server".to_owned(), "CN=n1".to_owned());
+    vec![Certificate { usage, subject, not_after: not_after.to_owned() }]
+}
+
+#[test]
+fn certificate_backup_and_config_problems_are_reported() {
+    assert_single_findings(&[
+        (
+            |all| report_mut(all, 1).status.certificates = certificates_expiring_at("2026-12-20T11:00:00Z"),
+            Level::Now,
+            "certificate",
+            "has ended",
+        ),
+        (
+            |all| report_mut(all, 1).status.certificates = certificates_expiring_at("2026-12-22T13:00:00Z"),
+            Level::Soon,
+            "certificate",
+            "in 2 days",
+        ),
+        (
+            |all| report_mut(all, 1).status.certificates = certificates_expiring_at("2027-01-10T13:00:00Z"),
+            Level::Note,
+            "certificate",
+            "in 21 days",
+        ),
+        (
+            |all| report_mut(all, 2).status.certificate_failure = Some("no key".to_owned()),
+            Level::Soon,
+            "certificate-files",
+            "no key",
+        ),
+        (
+            |all| {
+                all.has_authentication = false;
+                set_setting(report_mut(all, 2), "listen-client", "127.0.0.1:2379,0.0.0.0:2379");
+            },
+            Level::Soon,
+            "authentication",
+            "whoever reaches n2",
+        ),
+        (
+            |all| set_setting(report_mut(all, 3), "listen-namespace", "team=10.0.0.3:2381"),
+            Level::Soon,
+            "tls",
+            "to n3 in the clear",
+        ),
+        (
+            |all| {
+                let leader = report_mut(all, 1);
+                (leader.status.alarms, leader.backup_warning) = (vec!["backup-behind".to_owned()], "403".to_owned());
+            },
+            Level::Soon,
+            "backup-behind",
+            "403",
+        ),
+        (
+            |all| report_mut(all, 1).metrics_after = Metrics::parse("tenure_backup_image_time_seconds 1797439680"),
+            Level::Soon,
+            "backup-image",
+            "3 days old",
+        ),
+        (
+            |all| {
+                all.members.iter_mut().for_each(|member| set_setting(member.report.as_mut().unwrap(), "backup-to", ""))
+            },
+            Level::Soon,
+            "backup-none",
+            "in the last 10 days",
+        ),
+        (
+            |all| set_setting(report_mut(all, 3), "quota-bytes", "4GiB"),
+            Level::Soon,
+            "settings",
+            "quota-bytes differs: 2GiB on n1 and n2, 4GiB on n3",
+        ),
+        (
+            |all| set_setting(report_mut(all, 3), "audit-log", "/var/log/audit"),
+            Level::Soon,
+            "settings",
+            "audit-log differs: not set on n1 and n2, set on n3",
+        ),
+        (
+            |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_http_panics_total 1"),
+            Level::Soon,
+            "panics",
+            "inside n2",
+        ),
+        (
+            |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_audit_lost_total 4"),
+            Level::Soon,
+            "audit",
+            "4 lines",
+        ),
+        (
+            |all| {
+                report_mut(all, 1).metrics_after =
+                    Metrics::parse("tenure_backup_image_time_seconds 1797764400\ntenure_raft_leader_changes_total 2000")
+            },
+            Level::Soon,
+            "elections",
+            "2000 times",
+        ),
+    ]);
+}
+
+#[test]
+fn equivalent_settings_and_manual_backups_are_not_reported() {
+    let mut same = healthy_cluster(3);
+    set_setting(report_mut(&mut same, 2), "quota-bytes", "2147483648");
+    set_setting(report_mut(&mut same, 2), "auth-token-ttl", "300s");
+    set_setting(report_mut(&mut same, 2), "log-level", "debug");
+    assert_eq!(run_checks(&same), []);
+    let mut by_hand = healthy_cluster(3);
+    (1..=3).for_each(|at| set_setting(report_mut(&mut by_hand, at), "backup-to", ""));
+    let taken = "tenure_http_requests_total{operation=\"snapshotGet\",status=\"2xx\"} 1";
+    report_mut(&mut by_hand, 3).metrics_after = Metrics::parse(taken);
+    assert_eq!(run_checks(&by_hand), []);
+    let mut certified = healthy_cluster(3);
+    certified.has_authentication = false;
+    for at in 1..=3 {
+        let settings = [("listen-client", "0.0.0.0:2379"), ("tls-cert", "a"), ("tls-client-ca", "b")];
+        settings.iter().for_each(|(name, value)| set_setting(report_mut(&mut certified, at), name, value));
+    }
+    assert_eq!(run_checks(&certified), []);
+}
+
+#[test]
+fn lost_quorum_is_reported_first() {
+    let mut lost = healthy_cluster(3);
+    [2, 3].into_iter().for_each(|at| make_unreachable(&mut lost, at));
+    let left = report_mut(&mut lost, 1);
+    (left.status.leader, left.status.is_leader) = (None, false);
+    let findings = run_checks(&lost);
+    assert_eq!(
+        levels_and_checks(&findings),
+        [(Level::Now, "no-quorum"), (Level::Now, "unreachable"), (Level::Now, "unreachable")]
+    );
+    assert!(findings[0].advice.contains("bring back n2 and n3"), "{}", findings[0].advice);
+    assert!(findings.iter().all(|finding| !finding.command.contains("replace")), "{findings:#?}");
+    let mut split = healthy_cluster(3);
+    for at in 1..=3 {
+        let own = report_mut(&mut split, at);
+        (own.status.leader, own.status.is_leader) = (None, false);
+    }
+    report_mut(&mut split, 1).status.missing = vec!["n2".to_owned(), "n3".to_owned()];
+    let findings = run_checks(&split);
+    assert_eq!(levels_and_checks(&findings), [(Level::Now, "no-leader")]);
+    assert!(findings[0].advice.contains("n1 does not reach n2 and n3"), "{}", findings[0].advice);
+}
+
+#[test]
+fn causes_come_before_consequences() {
+    let mut all = healthy_cluster(3);
+    let status = &mut report_mut(&mut all, 3).status;
+    (status.leader, status.alarms) = (None, vec!["slow-disk".to_owned()]);
+    status.certificates = certificates_expiring_at("2026-12-20T11:00:00Z");
+    assert_eq!(
+        levels_and_checks(&run_checks(&all)),
+        ["certificate", "disk-stall", "cut-off"].map(|check| (Level::Now, check))
+    );
+}
+
+#[test]
+fn full_disks_are_not_blamed_on_the_quota() {
+    let mut all = healthy_cluster(3);
+    (1..=3).for_each(|at| report_mut(&mut all, at).status.alarms = vec!["storage-full".to_owned()]);
+    (2..=3).for_each(|at| report_mut(&mut all, at).status.disk_free_bytes = Some(100 << 20));
+    report_mut(&mut all, 1).status.db_bytes_in_use = 1_800 << 20;
+    let findings = run_checks(&all);
+    assert_eq!(levels_and_checks(&findings), [(Level::Now, "disk"), (Level::Now, "disk"), (Level::Soon, "quota")]);
+    assert!(findings[0].problem.contains("growth is refused"), "{findings:#?}");
+}
+
+#[test]
+fn wiping_a_foreign_store_is_advised_only_if_it_displaces_a_lost_member() {
+    let advice = |all: &ClusterFacts| {
+        let first = run_checks(all).remove(0);
+        assert_eq!(first.check, "wrong-cluster");
+        first.advice
+    };
+    let mut all = healthy_cluster(3);
+    all.foreign_stores.push(ForeignStore {
+        url: "http://x:1".to_owned(),
+        cluster_id: "b".to_owned(),
+        is_misplaced: false,
+    });
+    assert!(advice(&all).contains("--endpoints"));
+    (all.members[2].report, all.members[2].other_cluster) = (None, Some("b".to_owned()));
+    assert!(advice(&all).contains("advertise-client"));
+    make_unreachable(&mut all, 3);
+    assert!(advice(&all).contains("empty its data directory"));
+    assert_eq!(run_checks(&all).len(), 1);
+    make_unreachable(&mut all, 1);
+    report_mut(&mut all, 2).status.leader = None;
+    assert!(advice(&all).contains("stop the former members"));
+}
+
+#[test]
+fn a_wildcard_client_url_gets_the_peer_host() {
+    assert_eq!(resolve_wildcard_host("https://0.0.0.0:2379", "http://n1:2380").unwrap(), "https://n1:2379");
+    assert_eq!(resolve_wildcard_host("http://[::]:2379", "http://[fd00::1]:2380").unwrap(), "http://[fd00::1]:2379");
+    assert_eq!(resolve_wildcard_host("https://10.0.0.1:2379", "http://n1:2380"), None);
+}
+
+#[test]
+fn voters_and_learners_are_counted() {
+    let even = run_checks(&healthy_cluster(4));
+    assert_eq!(levels_and_checks(&even), [(Level::Soon, "even-voters")]);
+    assert!(even[0].problem.contains("4 members vote, of which 1 may fail: no more than of 3"), "{}", even[0].problem);
+    let mut learning = healthy_cluster(4);
+    learning.members[3].info.role = "learner".to_owned();
+    let ready = run_checks(&learning);
+    assert_eq!(
+        (levels_and_checks(&ready), ready[0].command.as_str()),
+        (vec![(Level::Note, "learner")], "tenure member promote n4")
+    );
+    let mut waiting = healthy_cluster(3);
+    (1..=3).for_each(|at| report_mut(&mut waiting, at).status.feature_level = 2);
+    assert_eq!(run_checks(&waiting), [], "it rises in a moment");
+    make_unreachable(&mut waiting, 2);
+    waiting.members[1].info.version = None;
+    assert_eq!(levels_and_checks(&run_checks(&waiting)), [(Level::Now, "unreachable"), (Level::Soon, "feature-level")]);
+}
+
+#[test]
+fn a_member_that_reaches_no_quorum_does_not_advise_recovery() {
+    let mut examined = ClusterFacts { examiner: Some("n1".to_owned()), ..healthy_cluster(3) };
+    make_unreachable(&mut examined, 2);
+    make_unreachable(&mut examined, 3);
+    let status = &mut report_mut(&mut examined, 1).status;
+    (status.leader, status.is_leader) = (None, false);
+    let findings = run_checks(&examined);
+    assert_eq!((findings[0].check, findings[0].command.as_str()), ("no-quorum", "tenure doctor"));
+    assert!(findings[0].advice.contains("n1 is cut off"), "{}", findings[0].advice);
+}
+
+#[test]
+fn a_member_that_cannot_report_counts_as_running() {
+    let mut examined = ClusterFacts { examiner: Some("n1".to_owned()), ..healthy_cluster(3) };
+    for member in &mut examined.members[1..] {
+        (member.report, member.cannot_report) = (None, true);
+    }
+    assert_eq!(levels_and_checks(&run_checks(&examined)), [(Level::Soon, "not-examined"); 2]);
+    let status = &mut report_mut(&mut examined, 1).status;
+    (status.leader, status.is_leader) = (None, false);
+    assert_eq!(run_checks(&examined)[0].check, "no-leader");
+}

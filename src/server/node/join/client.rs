@@ -1,0 +1,108 @@
+//! Sends requests to other members' peer ports, with credentials, before this member is in their cluster.
+//!
+//! Invariants: a join token or a proof of the cluster secret is sent only over TLS. A token is sent only to members
+//! that were in the cluster when it was created.
+
+use super::secret::Secret;
+use super::server::{Answer, Asked, Card, Question, Told};
+use crate::env::{Clock, Entropy};
+use crate::model::codec;
+use crate::node::error::{NodeError, setting_error};
+use crate::peer::{MeetClient, Settings};
+use crate::raft::{Consensus, MemberId};
+use crate::service::Invitation;
+use std::sync::Arc;
+use std::time::Duration;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Clone)]
+pub(in crate::node) struct FormingClient {
+    pub(in crate::node) settings: Settings,
+    pub(in crate::node) clock: Arc<dyn Clock>,
+    pub(in crate::node) entropy: Arc<dyn Entropy>,
+    pub(in crate::node) secret: Option<Secret>,
+    /// The join token, as text and parsed.
+    pub(in crate::node) invitation: Option<(String, Invitation)>,
+}
+
+/// A peer's response and the key that it presented.
+#[derive(Debug)]
+pub(in crate::node) struct PeerResponse {
+    pub(in crate::node) response: Told,
+    /// The hash of the peer's key. `None` if the peer runs a release without TLS.
+    pub(in crate::node) key: Option<u128>,
+}
+
+impl FormingClient {
+    pub(in crate::node) async fn send_question(&self, url: &str, question: Question) -> Result<PeerResponse, String> {
+        self.send_request(url, Asked::new(question)).await
+    }
+
+    pub(super) async fn send_request(&self, url: &str, mut asked: Asked) -> Result<PeerResponse, String> {
+        let failed = |fault: crate::model::Fault| fault.to_string();
+        let joins = matches!(asked.question, Question::Join(_));
+        let invitation = self.invitation.as_ref().filter(|_| joins && !self.settings.tls.is_by_authority);
+        let may_be_plain = self.secret.is_none() && invitation.is_none() && !self.settings.tls.is_by_authority;
+        let visit = MeetClient::connect(url, &self.settings, may_be_plain).await?;
+        let Some(key) = visit.key else {
+            let (answer, _) =
+                visit.ask(codec::encode(&asked.question).map_err(failed)?.into(), REQUEST_TIMEOUT).await?;
+            let answer: Answer = codec::decode("peer's answer", &answer).map_err(failed)?;
+            return Ok(PeerResponse { response: Told::new(answer), key: None });
+        };
+        let own = self.settings.tls.key().hash();
+        if let Some((token, invitation)) = invitation {
+            if !invitation.members.contains(&key) {
+                return Err(format!("{url}: the server there was not a member when the token was created"));
+            }
+            asked.token = Some(token.clone());
+        }
+        asked.proof = self.secret.as_ref().and_then(|secret| secret.create_proof(own, key));
+        let (told, by) = visit.ask(codec::encode(&asked).map_err(failed)?.into(), REQUEST_TIMEOUT).await?;
+        let told: Told = codec::decode("peer's answer", &told).map_err(failed)?;
+        if self.secret.as_ref().is_some_and(|secret| invitation.is_none() && !secret.verify_proof(told.proof, key, own))
+        {
+            return Err(format!("{url}: the member there has no --cluster-secret-file, or a different secret"));
+        }
+        Ok(PeerResponse { response: told, key: by })
+    }
+
+    /// Returns the member at `url`, and the cards of the members that it has met.
+    pub(super) async fn fetch_card(&self, url: &str, own: &Card) -> Result<(DiscoveredMember, Vec<Card>), String> {
+        let PeerResponse { response: told, key } = self.send_question(url, Question::Describe(own.clone())).await?;
+        match told.answer {
+            Answer::Card { card, others } => Ok((DiscoveredMember { card, key }, others)),
+            _ => Err(format!("{url} sent an unexpected response")),
+        }
+    }
+
+    /// Fails if another process runs with a copy of this data directory. Two processes with one identity could vote for
+    /// two leaders.
+    pub(in crate::node) async fn reject_duplicate_process(
+        &self,
+        consensus: &Consensus,
+        id: MemberId,
+        session: u64,
+    ) -> Result<(), NodeError> {
+        let members = consensus.roster().list();
+        let Some(own) = members.get(&id).filter(|_| members.len() > 1) else { return Ok(()) };
+        let Ok(heard) = self.send_question(&own.peer_url, Question::Session).await else { return Ok(()) };
+        let is_itself = matches!(heard.response.answer, Answer::Session(there) if there == session);
+        if is_itself || heard.key != Some(self.settings.tls.key().hash()) {
+            return Ok(());
+        }
+        Err(setting_error(format!(
+            "another process is running with a copy of this data directory, at {}\nhint: for a new member, give this \
+             one an empty --data-dir and start it with --join; to move the member, stop the other process first",
+            own.peer_url
+        )))
+    }
+}
+
+/// A member that answered, and the hash of the key that it presented.
+#[derive(Debug, Clone)]
+pub(super) struct DiscoveredMember {
+    pub(in crate::node) card: Card,
+    pub(in crate::node) key: Option<u128>,
+}

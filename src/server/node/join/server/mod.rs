@@ -1,0 +1,487 @@
+//! The messages that members exchange before they are in the same cluster, and this member's handlers for them.
+//!
+//! Invariants: the identity in memory matches the one on disk, and is bound to a cluster only once. A restored member
+//! is bound only when it founds or joins a cluster.
+
+mod restored;
+
+pub(in crate::node) use restored::{Report, RestoreState, Stage};
+
+use super::secret::{Proof, Secret};
+use crate::env::{Clock, TaskSet};
+use crate::model::limits::MEMBER_NAME_BYTES_MAX;
+use crate::model::{Why, codec};
+use crate::net::tls::MemberKey;
+use crate::node::data_dir::identity::{DataDir, Identity};
+use crate::node::data_dir::member_key::Met;
+use crate::node::error::NodeError;
+use crate::peer::{Introduction, MeetHandler};
+use crate::raft::{Consensus, Incarnation, Member, MemberId};
+use crate::service::Invitation;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The most members that are remembered while a cluster forms.
+const DISCOVERED_MAX: usize = 64;
+/// Timeout for adding a member to the cluster.
+const JOIN_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// The poll interval while waiting for a new member to appear in the local membership.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A member's description of itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::node) struct Card {
+    pub(in crate::node) name: String,
+    pub(in crate::node) node_id: MemberId,
+    pub(in crate::node) incarnation: u64,
+    /// 0 if the member has no cluster.
+    pub(in crate::node) cluster_id: u64,
+    /// Whether the member's cluster has started, which means that the member has a log.
+    pub(in crate::node) begun: bool,
+    pub(in crate::node) peer_url: String,
+    pub(in crate::node) client_url: String,
+}
+
+impl Card {
+    /// Builds the membership entry. It identifies the member by `key`, or else by its incarnation number.
+    pub(in crate::node) fn to_member(&self, key: Option<u128>) -> Member {
+        Member {
+            name: self.name.clone(),
+            peer_url: self.peer_url.clone(),
+            client_url: self.client_url.clone(),
+            incarnation: key.map_or(self.incarnation.into(), Incarnation::from_key_hash),
+        }
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::node) enum Question {
+    /// Introduces the sender, and asks for the receiver's card and the cards that it has collected.
+    Describe(Card),
+    /// Asks the receiver to bind itself to this new cluster.
+    Adopt { cluster_id: u64, node_id: MemberId, incarnation: u64, founder: String },
+    /// Asks to join as a learner. From an existing member, it updates that member's URLs.
+    Join(Card),
+    /// Asks for the receiver's process session number. Sent only over TLS.
+    Session,
+    /// Sends the sender's restore status, and asks for the receiver's.
+    Report(Report),
+    /// Asks to join the receiver's restored cluster.
+    JoinRestored(Report),
+    /// Says that the sender's cluster expects one of its members at the receiver's address.
+    Expect(Expectation),
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(in crate::node) struct Expectation {
+    pub(in crate::node) cluster_id: u64,
+    pub(in crate::node) name: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::node) enum Answer {
+    Card {
+        card: Card,
+        others: Vec<Card>,
+    },
+    Adopted,
+    Welcome {
+        cluster_id: u64,
+        node_id: MemberId,
+    },
+    Session(u64),
+    Report(Report),
+    /// Another data directory has joined under that name.
+    NameTaken,
+    Noted,
+}
+
+/// A request over TLS: the question and its credentials.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Asked {
+    pub(super) question: Question,
+    pub(in crate::node) proof: Option<Proof>,
+    /// The join token from `tenure member add`.
+    pub(super) token: Option<String>,
+    /// For `Adopt`: the key hashes of the new cluster's members.
+    pub(in crate::node) members: Vec<u128>,
+}
+
+/// A response over TLS.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::node) struct Told {
+    pub(in crate::node) answer: Answer,
+    pub(in crate::node) proof: Option<Proof>,
+    /// For `Welcome`: the members' keys and the new member's introduction.
+    pub(in crate::node) met: Met,
+}
+
+impl Asked {
+    pub(in crate::node) fn new(question: Question) -> Self {
+        Self { question, proof: None, token: None, members: Vec::new() }
+    }
+}
+
+impl Told {
+    pub(in crate::node) fn new(answer: Answer) -> Self {
+        Self { answer, proof: None, met: Met::default() }
+    }
+}
+
+/// The sender of a request.
+#[derive(Debug, Clone, Copy)]
+struct Requester {
+    /// The hash of the key that it presented. `None` without TLS.
+    key: Option<u128>,
+    /// Whether it proved that it has this member's cluster secret.
+    has_proven_secret: bool,
+}
+
+/// Handles requests to form or join a cluster. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(in crate::node) struct JoinHandler(Arc<Inner>);
+
+struct Inner {
+    data: Arc<DataDir>,
+    tasks: TaskSet,
+    /// This member's card. `JoinHandler::own_card` fills in the cluster fields from the identity.
+    card: Card,
+    /// Whether a founder may adopt this member into a new cluster.
+    is_adoptable: bool,
+    identity: watch::Sender<Identity>,
+    credentials: Credentials,
+    discovered: Mutex<BTreeMap<MemberId, Card>>,
+    restore: Mutex<RestoreState>,
+    /// The latest `Expect` message from another cluster.
+    expectation: watch::Sender<Option<Expectation>>,
+    consensus: OnceLock<Consensus>,
+}
+
+impl fmt::Debug for Inner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reception").field("identity", &*self.identity.borrow()).finish_non_exhaustive()
+    }
+}
+
+/// This member's credentials, which it uses to check joining members and to endorse them.
+#[derive(Debug, Clone)]
+pub(in crate::node) struct Credentials {
+    pub(in crate::node) key: Arc<MemberKey>,
+    pub(in crate::node) secret: Option<Secret>,
+    /// Whether the peer port requires a certificate from the members' CA.
+    pub(in crate::node) uses_peer_ca: bool,
+    pub(in crate::node) clock: Arc<dyn Clock>,
+    /// A random number that identifies this process.
+    pub(in crate::node) session: u64,
+}
+
+/// This member's name and URLs.
+#[derive(Debug, Clone)]
+pub(in crate::node) struct NameAndUrls {
+    pub(in crate::node) name: String,
+    pub(in crate::node) peer_url: String,
+    pub(in crate::node) client_url: String,
+}
+
+impl JoinHandler {
+    pub(in crate::node) fn new(
+        data: Arc<DataDir>,
+        identity: Identity,
+        at: NameAndUrls,
+        pass: Credentials,
+        adoptable: bool,
+        restore: RestoreState,
+        tasks: TaskSet,
+    ) -> Self {
+        let card = Card {
+            name: at.name,
+            node_id: identity.node_id,
+            incarnation: identity.incarnation,
+            cluster_id: 0,
+            begun: false,
+            peer_url: at.peer_url,
+            client_url: at.client_url,
+        };
+        let (identity, met) = (watch::Sender::new(identity), Mutex::new(BTreeMap::new()));
+        let (restore, consensus) = (Mutex::new(restore), OnceLock::new());
+        Self(Arc::new(Inner {
+            data,
+            tasks,
+            card,
+            is_adoptable: adoptable,
+            identity,
+            credentials: pass,
+            discovered: met,
+            restore,
+            expectation: watch::Sender::new(None),
+            consensus,
+        }))
+    }
+
+    pub(in crate::node) fn identity(&self) -> Identity {
+        self.0.identity.borrow().clone()
+    }
+
+    /// Starts accepting join requests.
+    pub(in crate::node) fn accept_joins(&self, consensus: Consensus) {
+        self.0.consensus.get_or_init(|| consensus);
+    }
+
+    pub(in crate::node) fn own_card(&self) -> Card {
+        let identity = self.identity();
+        let begun =
+            identity.bootstrapped || self.0.consensus.get().is_some_and(|inside| inside.state().last_log.is_some());
+        Card { node_id: identity.node_id, cluster_id: identity.cluster_id, begun, ..self.0.card.clone() }
+    }
+
+    /// Notes another member that has no cluster yet.
+    pub(super) fn record_discovered_member(&self, card: Card) {
+        let mut met = self.0.discovered.lock();
+        let known = met.contains_key(&card.node_id);
+        if card.node_id != self.0.card.node_id && (known || met.len() < DISCOVERED_MAX) {
+            met.insert(card.node_id, card);
+        }
+    }
+
+    pub(super) fn watch_expectations(&self) -> watch::Receiver<Option<Expectation>> {
+        self.0.expectation.subscribe()
+    }
+
+    pub(super) fn discovered_members(&self) -> Vec<Card> {
+        self.0.discovered.lock().values().cloned().collect()
+    }
+
+    /// Returns the identity if it is bound to a cluster.
+    pub(super) fn identity_if_in_cluster(&self) -> Option<Identity> {
+        Some(self.identity()).filter(|identity| identity.cluster_id != 0)
+    }
+
+    pub(super) async fn wait_for_adoption(&self, within: Duration) {
+        let mut identity = self.0.identity.subscribe();
+        // The result is not needed, because the caller checks `identity_if_in_cluster` again.
+        drop(tokio::time::timeout(within, identity.wait_for(|identity| identity.cluster_id != 0)).await);
+    }
+
+    /// Replaces the identity in memory. It must have been saved already.
+    fn set_identity(&self, identity: Identity) {
+        self.0.identity.send_replace(identity);
+    }
+
+    pub(super) fn save_identity(&self, identity: Identity) -> Result<(), NodeError> {
+        self.0.data.save(&identity)?;
+        self.set_identity(identity);
+        Ok(())
+    }
+
+    async fn save_identity_and_peers(&self, identity: Identity, met: Met) -> Result<(), NodeError> {
+        let (data, saved) = (self.0.data.clone(), identity.clone());
+        let save = move || {
+            met.save(&data.root)?;
+            data.save(&saved).map_err(NodeError::from)
+        };
+        match self.0.tasks.run_blocking(save).await {
+            Some(result) => result?,
+            None => return Err(crate::node::error::setting_error("saving the identity panicked".to_owned())),
+        }
+        self.set_identity(identity);
+        Ok(())
+    }
+
+    /// Saves that this member joined `cluster_id` as `node_id`, and returns the new identity.
+    pub(super) async fn record_join(
+        &self,
+        cluster_id: u64,
+        node_id: MemberId,
+        met: Met,
+    ) -> Result<Identity, NodeError> {
+        let identity = Identity { cluster_id, node_id, ..self.identity() };
+        self.save_identity_and_peers(identity.clone(), met).await?;
+        Ok(identity)
+    }
+
+    pub(in crate::node) fn to_peer_callback(&self) -> MeetHandler {
+        let this = self.clone();
+        Arc::new(move |question: Bytes, key| {
+            let this = this.clone();
+            Box::pin(async move { this.handle_request(&question, key).await })
+        })
+    }
+
+    /// Decodes, authenticates and answers a request. Plaintext requests use the wire format of releases without TLS.
+    async fn handle_request(&self, question: &Bytes, key: Option<u128>) -> Result<Bytes, String> {
+        let Credentials { key: own, secret, .. } = &self.0.credentials;
+        let failed = |fault: crate::model::Fault| fault.to_string();
+        let Some(key) = key else {
+            if self.requires_tls() {
+                return Err(
+                    "this cluster requires TLS between members, but the caller does not use it: its release may be \
+                     too old"
+                        .into(),
+                );
+            }
+            let asked = Asked::new(codec::decode("peer's question", question).map_err(failed)?);
+            let told = self.dispatch_request(asked, Requester { key: None, has_proven_secret: false }).await?;
+            return codec::encode(&told.answer).map(Bytes::from).map_err(failed);
+        };
+        let asked: Asked = codec::decode("peer's question", question).map_err(failed)?;
+        let is_proven = secret.as_ref().is_some_and(|secret| secret.verify_proof(asked.proof, key, own.hash()));
+        let forms = !matches!(asked.question, Question::Join(_) | Question::Session);
+        if forms && secret.is_some() && !is_proven {
+            return Err(format!("{} accepts only members that have the same --cluster-secret-file", self.0.card.name));
+        }
+        let mut told = self.dispatch_request(asked, Requester { key: Some(key), has_proven_secret: is_proven }).await?;
+        told.proof = secret.as_ref().and_then(|secret| secret.create_proof(own.hash(), key));
+        codec::encode(&told).map(Bytes::from).map_err(failed)
+    }
+
+    fn requires_tls(&self) -> bool {
+        let id = self.identity().node_id;
+        let own = self.0.consensus.get().and_then(|inside| inside.roster().get(id));
+        self.0.credentials.secret.is_some() || own.is_some_and(|own| own.incarnation.key_hash().is_some())
+    }
+
+    async fn dispatch_request(&self, asked: Asked, visitor: Requester) -> Result<Told, String> {
+        match asked.question {
+            Question::Describe(_) if matches!(self.restore_report().stage, Stage::Waiting | Stage::Starting) => {
+                Err(format!("{} was restored from a backup and is not serving yet", self.0.card.name))
+            }
+            Question::Expect(expectation) => {
+                if expectation.cluster_id != self.identity().cluster_id
+                    && expectation.name.len() <= MEMBER_NAME_BYTES_MAX
+                {
+                    self.0.expectation.send_replace(Some(expectation));
+                }
+                Ok(Told::new(Answer::Noted))
+            }
+            Question::Report(other) => Ok(self.handle_restore_report(&other, visitor)),
+            Question::JoinRestored(other) => self.handle_restored_join(other, visitor).await,
+            Question::Describe(card) => {
+                if self.0.is_adoptable && card.cluster_id == 0 {
+                    self.record_discovered_member(card);
+                }
+                Ok(Told::new(Answer::Card { card: self.own_card(), others: self.discovered_members() }))
+            }
+            Question::Adopt { cluster_id, node_id, incarnation, founder } => {
+                let met = Met { members: asked.members, ..Met::default() };
+                self.handle_adopt(cluster_id, node_id, incarnation, &founder, met)
+                    .await
+                    .map(|()| Told::new(Answer::Adopted))
+            }
+            Question::Join(card) => self.handle_join(card, asked.token.as_deref(), visitor).await,
+            Question::Session => Ok(Told::new(Answer::Session(self.0.credentials.session))),
+        }
+    }
+
+    async fn handle_adopt(
+        &self,
+        cluster_id: u64,
+        node_id: MemberId,
+        incarnation: u64,
+        founder: &str,
+        met: Met,
+    ) -> Result<(), String> {
+        let own = self.identity();
+        if (own.node_id, own.incarnation) != (node_id, incarnation) {
+            return Err(format!("{} now has a different data directory", self.0.card.name));
+        }
+        if own.cluster_id == cluster_id {
+            return Ok(());
+        }
+        if own.cluster_id != 0 {
+            return Err(format!(
+                "{} already belongs to cluster {:x}: give it an empty data directory, or correct the members' settings",
+                self.0.card.name, own.cluster_id
+            ));
+        }
+        if !self.0.is_adoptable {
+            return Err(format!("{} is not waiting for a cluster to be created", self.0.card.name));
+        }
+        let identity = Identity { cluster_id, ..own };
+        let by_key = !met.members.is_empty();
+        self.save_identity_and_peers(identity, met).await.map_err(|error| error.to_string())?;
+        let cluster = format!("{cluster_id:x}");
+        tracing::info!(cluster, founder, by_key, "joined a newly created cluster");
+        Ok(())
+    }
+
+    async fn handle_join(&self, card: Card, token: Option<&str>, visitor: Requester) -> Result<Told, String> {
+        let Some(consensus) = self.0.consensus.get() else {
+            return Err(format!("{} has not joined a cluster itself yet", self.0.card.name));
+        };
+        // A member with new URLs sends a join request too, and may have reached the wrong address.
+        if card.begun && card.cluster_id != self.identity().cluster_id {
+            return Err(format!("{} and {} belong to different clusters", card.name, self.0.card.name));
+        }
+        let (cluster_id, members) = (self.identity().cluster_id, consensus.roster().list());
+        // While members are identified by incarnation number, one of them may run a release without keys.
+        let key = visitor.key.filter(|_| self.is_identified_by_key(&members));
+        let member = card.to_member(key);
+        let is_known = members.values().any(|known| known.incarnation.is_same_directory(member.incarnation));
+        let place = if is_known { None } else { self.authorize_join(token, visitor, consensus, &members).await? };
+        let joined = consensus.membership().add_joining(place.unwrap_or(card.node_id), member, JOIN_TIMEOUT).await;
+        let refused = |failure: crate::model::Failure| match failure {
+            crate::model::Failure::Unavailable { why: Why::NoLeader, .. } => "the cluster has no leader now".to_owned(),
+            other => other.to_string(),
+        };
+        let node_id = joined.map_err(refused)?;
+        let mut told = Told::new(Answer::Welcome { cluster_id, node_id });
+        if let Some(key) = key {
+            told.met = self.build_introduction(consensus, node_id, key).await?;
+        }
+        Ok(told)
+    }
+
+    fn is_identified_by_key(&self, members: &BTreeMap<MemberId, Member>) -> bool {
+        members.get(&self.identity().node_id).is_some_and(|own| own.incarnation.key_hash().is_some())
+    }
+
+    /// Checks that a new member may join. Returns the member id that its join token names, if it has one.
+    async fn authorize_join(
+        &self,
+        token: Option<&str>,
+        visitor: Requester,
+        consensus: &Consensus,
+        members: &BTreeMap<MemberId, Member>,
+    ) -> Result<Option<MemberId>, String> {
+        if let (Some(token), Some(key)) = (token, visitor.key) {
+            let (invitation, now) =
+                (Invitation::parse(token)?, Duration::from_millis(self.0.credentials.clock.wall_ms()));
+            invitation.check(self.identity().cluster_id, members, key, now)?;
+            return Ok(Some(invitation.place));
+        }
+        // Authentication may have been turned on a moment ago.
+        consensus.read_barrier(JOIN_TIMEOUT).await.map_err(|failure| failure.to_string())?;
+        let (is_auth_enabled, _) = consensus.reader().view().auth_status();
+        let Credentials { secret, uses_peer_ca: is_by_authority, .. } = &self.0.credentials;
+        if visitor.has_proven_secret || *is_by_authority || (secret.is_none() && !is_auth_enabled) {
+            return Ok(None);
+        }
+        Err("this cluster requires credentials to join: start the new member with the command that `tenure member \
+             add` prints, with the cluster's --cluster-secret-file, or with --peer-tls-cert if all members have one"
+            .to_owned())
+    }
+
+    /// Builds what a new member needs until it has the membership: the members' keys, and an introduction for members
+    /// that do not know it yet.
+    async fn build_introduction(&self, consensus: &Consensus, id: MemberId, key: u128) -> Result<Met, String> {
+        let hears = async {
+            while consensus.roster().get(id).and_then(|member| member.incarnation.key_hash()) != Some(key) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::time::timeout(JOIN_TIMEOUT, hears).await.map_err(|_| format!("{} is behind", self.0.card.name))?;
+        let (at, members) = (consensus.roster().latest_index(), consensus.roster().list());
+        let data = self.0.data.clone();
+        let own = self.0.tasks.run_blocking(move || Met::load(&data.root)).await;
+        let own = own.and_then(Result::ok).unwrap_or_default().parse_introduction();
+        let introduction = Introduction::issue(&self.0.credentials.key, &own, self.identity().cluster_id, key, at);
+        let introduction = introduction.map_err(|error| error.to_string())?.to_base64();
+        Ok(Met { members: members.values().filter_map(|member| member.incarnation.key_hash()).collect(), introduction })
+    }
+}

@@ -1,0 +1,130 @@
+//! Keeps a member that lost its disk from coming back as an empty store of its own.
+//!
+//! Such a member has a new TLS key, which its old cluster refuses, so no Raft message reaches it. The cluster therefore
+//! "visits" each unreachable member: it calls the peer port and says which member it expects there.
+//!
+//! Invariants: only a store that was founded alone at this start, and still has no users
+//! or other members, stops serving; it stays stopped over restarts; no start waits for any of this.
+
+use super::client::FormingClient;
+use super::server::{Expectation, JoinHandler, Question};
+use crate::env::TaskSet;
+use crate::node::config::Forming;
+use crate::node::error::{NodeError, setting_error};
+use crate::raft::{Consensus, Member};
+use crate::service::Service;
+use futures_util::future::join_all;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// A marker file in the data directory of a store that has stopped serving. It holds the reason.
+const FILE: &str = "WRONG-CLUSTER";
+const NOTIFY_INTERVAL: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// The alarm of a store that goes on serving ends after this long without a visit.
+const ALARM_DURATION: Duration = Duration::from_secs(15);
+
+/// Tells whatever listens at each unreachable member's address which member we expect there. Runs until stopped.
+pub(in crate::node) async fn notify_unreachable_members(consensus: Consensus, asker: FormingClient, cluster_id: u64) {
+    loop {
+        tokio::time::sleep(NOTIFY_INTERVAL).await;
+        let visit = async |Member { name, peer_url, .. }| {
+            // Usually nobody listens there.
+            asker.send_question(&peer_url, Question::Expect(Expectation { cluster_id, name })).await.ok();
+        };
+        // Skip members that have never joined: the address may be a typo that points to somebody else's store.
+        let silent = list_unreachable_members(&consensus).await.into_iter();
+        join_all(silent.filter(|member| !member.incarnation.is_awaiting_join()).map(visit)).await;
+    }
+}
+
+/// Returns the unreachable members that this member should visit. The leader does the visits, or every member if there
+/// is none.
+async fn list_unreachable_members(consensus: &Consensus) -> Vec<Member> {
+    if let Some(states) = consensus.roster().local_states() {
+        return states.into_iter().filter(|state| !state.in_reach).map(|state| state.member).collect();
+    }
+    if consensus.state().leader.is_some() {
+        return Vec::new();
+    }
+    let answers = consensus.roster().describe_all(REQUEST_TIMEOUT).await;
+    consensus.roster().other_members().filter(|peer| !answers.contains_key(&peer.id)).map(|peer| peer.member).collect()
+}
+
+/// Returns why this store stopped serving in an earlier run, if it did.
+///
+/// # Errors
+/// If the settings now name a cluster. They would be ignored, because the directory is not empty.
+pub(in crate::node) fn load_out_of_service_reason(
+    data_dir: &Path,
+    forming: &Forming,
+) -> Result<Option<String>, NodeError> {
+    let Ok(reason) = crate::env::read_small_text(data_dir.join(FILE)) else { return Ok(None) };
+    if *forming != Forming::Alone {
+        return Err(setting_error(format!(
+            "{} holds a separate store that was created by mistake\nhint: empty that directory, then run this command \
+             again",
+            data_dir.display()
+        )));
+    }
+    tracing::error!("{reason}");
+    Ok(Some(reason))
+}
+
+/// Raises an alarm or stops serving when another cluster expects one of its members at this address.
+pub(in crate::node) struct Guard {
+    pub(in crate::node) reception: JoinHandler,
+    pub(in crate::node) consensus: Consensus,
+    pub(in crate::node) service: Service,
+    pub(in crate::node) tasks: TaskSet,
+    pub(in crate::node) data_dir: PathBuf,
+    pub(in crate::node) was_founded_alone_now: bool,
+    /// Cancelled to make connected clients go elsewhere.
+    pub(in crate::node) disconnect: CancellationToken,
+}
+
+impl Guard {
+    pub(in crate::node) async fn run(self) {
+        let (mut visits, mut is_alarmed) = (self.reception.watch_expectations(), false);
+        while self.service.health().out_of_service_reason().is_none() {
+            let was_alarmed = std::mem::replace(
+                &mut is_alarmed,
+                tokio::time::timeout(ALARM_DURATION, visits.changed()).await.is_ok(),
+            );
+            self.service.health().set_wrong_cluster_alarm(is_alarmed);
+            let visit = visits.borrow_and_update().clone().filter(|_| is_alarmed && !was_alarmed);
+            let Some(Expectation { cluster_id, name }) = visit else { continue };
+            let problem = format!(
+                "cluster {cluster_id:016x} expects its member {name:?} at this address, but this is a separate store"
+            );
+            let remedy = "If that member lost its disk, stop this process, empty its data directory, and run `tenure member replace` for it";
+            if self.should_keep_serving() {
+                tracing::warn!("{problem}. {remedy}");
+            } else {
+                self.stop_serving(format!("{problem}, so it has stopped serving. {remedy}. To keep this store, delete {FILE} in its data directory and restart it")).await;
+            }
+        }
+    }
+
+    fn should_keep_serving(&self) -> bool {
+        !self.was_founded_alone_now || self.consensus.roster().list().len() > 1 || self.service.accounts().has_users()
+    }
+
+    async fn stop_serving(&self, reason: String) {
+        tracing::error!("{reason}");
+        self.service.health().take_out_of_service(reason.clone());
+        self.disconnect.cancel();
+        let dir = self.data_dir.clone();
+        let saved = self.tasks.run_blocking(move || {
+            let mut file = std::fs::File::create(dir.join(FILE))?;
+            file.write_all(reason.as_bytes())?;
+            file.sync_all()?;
+            std::fs::File::open(dir)?.sync_all()
+        });
+        if let Some(Err(error)) = saved.await {
+            tracing::error!(%error, "{FILE} could not be written: this store would serve again after a restart");
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The peer port. It is bound before the cluster forms, and stays open until consensus has shut down.
+//!
+//! Invariant: a member of a multi-member cluster does not start without its peer port. A single member with no
+//! `listen-peer` setting runs without it if the bind fails.
+
+use crate::env::TaskSet;
+use crate::net::relay::RELAYED_REQUESTS_MAX;
+use crate::net::tls::MemberTls;
+use crate::net::{Limits, Listener};
+use crate::node::config::{Forming, Settings};
+use crate::node::error::{NodeError, io_error};
+use crate::node::start::open_files;
+use crate::peer::PeerServer;
+use crate::raft::Consensus;
+use futures_util::FutureExt;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// The drain time for peer streams at shutdown. It is short because they are cut off anyway.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+/// All relayed requests of a member share one connection, and a few stalled uploads must not hold up the others.
+const CONNECTION_WINDOW: u32 = 64 << 20;
+
+#[derive(Debug)]
+pub(in crate::node) struct PeerPort {
+    bound: Result<Listener, NodeError>,
+}
+
+/// The port while it is served.
+#[derive(Debug)]
+pub(in crate::node) struct RunningPeerPort {
+    bind_error: Option<NodeError>,
+    closing: CancellationToken,
+    tasks: TaskSet,
+}
+
+impl PeerPort {
+    pub(in crate::node) async fn bind(config: &Settings) -> Result<Self, NodeError> {
+        let address = config.listen_peer;
+        let listener = Listener::bind(address).await;
+        let bound = listener.map_err(io_error(format!("listen on {address} for other members"), "--listen-peer"));
+        if config.forming != Forming::Alone || config.listen_peer_set {
+            return Ok(Self { bound: Ok(bound?) });
+        }
+        Ok(Self { bound })
+    }
+
+    /// Returns the advertised peer URL, or an empty string if the port is not bound. `restored` is the URL that a
+    /// restore gave this member.
+    pub(in crate::node) fn advertised_url(&self, config: &Settings, restored: Option<&String>) -> String {
+        let own = match &config.forming {
+            Forming::Static(members) => members.iter().find(|(name, _)| *name == config.name).map(|(_, url)| url),
+            Forming::Alone | Forming::Expect { .. } | Forming::Join(_) => None,
+        };
+        match (&self.bound, restored.or(own)) {
+            (Err(_), _) => String::new(),
+            (Ok(_), _) if !config.advertise_peer.is_empty() => config.advertise_peer.clone(),
+            (Ok(_), Some(own)) => own.clone(),
+            (Ok(listener), None) => format!("http://{}", listener.address()),
+        }
+    }
+
+    pub(in crate::node) fn serve(self, door: PeerServer, tls: &MemberTls) -> RunningPeerPort {
+        let (closing, tasks) = (CancellationToken::new(), TaskSet::new());
+        let listener = match self.bound {
+            Ok(listener) => listener.with_tls(Some(tls.server_tls())).with_connection_window(CONNECTION_WINDOW),
+            Err(error) => return RunningPeerPort { bind_error: Some(error), closing, tasks },
+        };
+        let handler = move |request| door.clone().handle(request);
+        let allowed = super::limits::build_limits(open_files::connection_limits().peers);
+        let allowed = Limits { streams_max: RELAYED_REQUESTS_MAX, ..allowed };
+        let serving = listener.serve(handler, allowed, tasks.clone(), closing.clone(), DRAIN_TIMEOUT);
+        // Peers keep their streams open until the port closes.
+        tasks.spawn("peer port", serving.map(drop));
+        RunningPeerPort { bind_error: None, closing, tasks }
+    }
+}
+
+impl RunningPeerPort {
+    /// Fails if the port could not be bound and the cluster has other members.
+    pub(in crate::node) fn require_bound_unless_alone(&self, consensus: &Consensus) -> Result<(), NodeError> {
+        match &self.bind_error {
+            Some(error) if consensus.roster().list().len() > 1 => {
+                Err(crate::node::error::setting_error(error.to_string()))
+            }
+            Some(error) => {
+                tracing::info!("running without a peer port, so other members cannot join: {error}");
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(in crate::node) async fn shut_down(self) {
+        self.closing.cancel();
+        // Any remaining connections end with the process.
+        self.tasks.stop(STOP_TIMEOUT).await;
+    }
+}

@@ -1,0 +1,118 @@
+//! Compares the current keys with those of a rebuilt backup, in bounded memory.
+//!
+//! It must not know where the backup came from, or who asks.
+
+use crate::backup::{KeyAction, KeyContent};
+use crate::env::yield_if_background;
+use crate::machine::View;
+use crate::model::{Caller, Failure, KeyRange, KeyValue, RangeOp, Why};
+use crate::service::backup::continuous::{RestoreDryRun, RestoredKey};
+use bytes::Bytes;
+use std::collections::VecDeque;
+use tokio_util::sync::CancellationToken;
+
+const CHANGES_MAX: usize = 200;
+const VALUE_BYTES_MAX: usize = 4 << 10;
+const PAGE_KEYS: u64 = 1_000;
+const PAGE_BYTES: u64 = 1 << 20;
+
+/// Reads a range in key order, one page at a time.
+struct KeyCursor<'a> {
+    view: &'a View,
+    page: VecDeque<KeyValue>,
+    /// The range after the page, or `None` if the page is the last.
+    rest: Option<KeyRange>,
+}
+
+impl<'a> KeyCursor<'a> {
+    fn new(view: &'a View, range: &KeyRange) -> Self {
+        Self { view, page: VecDeque::new(), rest: Some(range.clone()) }
+    }
+
+    fn peek_key(&mut self) -> Result<Option<Bytes>, Failure> {
+        if self.page.is_empty()
+            && let Some(range) = self.rest.take()
+        {
+            let op = RangeOp { limit: PAGE_KEYS, bytes_max: PAGE_BYTES, ..RangeOp::at_latest_revision(range) };
+            let reply = self.view.range(&Caller::System, &op)?;
+            let next_start =
+                reply.kvs.last().filter(|_| reply.more).and_then(|last| KeyRange::key(last.key.clone()).end);
+            self.rest = next_start.map(|start| KeyRange { start, end: op.range.end });
+            self.page = reply.kvs.into();
+        }
+        Ok(self.page.front().map(|entry| entry.key.clone()))
+    }
+
+    fn take_if_next(&mut self, key: &Bytes) -> Option<KeyValue> {
+        if self.page.front()?.key == *key { self.page.pop_front() } else { None }
+    }
+}
+
+/// Counts what a restore of `range` would do, and lists the first changes. The times and the revision are left at zero.
+pub(super) fn compare_keys(
+    current: &View,
+    backup: &View,
+    range: &KeyRange,
+    cancelled: &CancellationToken,
+) -> Result<RestoreDryRun, Failure> {
+    let (mut current, mut backup) = (KeyCursor::new(current, range), KeyCursor::new(backup, range));
+    let mut found = RestoreDryRun::default();
+    while let Some(key) = current.peek_key()?.into_iter().chain(backup.peek_key()?).min() {
+        if cancelled.is_cancelled() {
+            return Err(Failure::not_proposed(Why::ShuttingDown));
+        }
+        yield_if_background();
+        let (now, then) = (current.take_if_next(&key), backup.take_if_next(&key));
+        let restored = match KeyAction::choose(now.as_ref().map(KeyContent::from), then.as_ref().map(KeyContent::from))
+        {
+            KeyAction::Keep => {
+                found.unchanged += u64::from(now.is_some());
+                continue;
+            }
+            KeyAction::SkipLeased => {
+                found.skipped_leased += 1;
+                continue;
+            }
+            KeyAction::Write => {
+                found.written += 1;
+                then
+            }
+            KeyAction::Delete => {
+                found.deleted += 1;
+                None
+            }
+        };
+        if found.changes.len() == CHANGES_MAX {
+            found.has_more = true;
+            continue;
+        }
+        found.changes.push(RestoredKey {
+            key: Bytes::copy_from_slice(&key),
+            is_truncated: restored.iter().chain(&now).any(|entry| entry.value.len() > VALUE_BYTES_MAX),
+            restored: restored.map(|entry| truncate_value(&entry.value)),
+            current: now.map(|entry| truncate_value(&entry.value)),
+        });
+    }
+    Ok(found)
+}
+
+/// Copies the start of a value, so that the rest can be freed. Text is cut between characters, so that it stays text.
+fn truncate_value(value: &[u8]) -> Bytes {
+    let length = match std::str::from_utf8(value) {
+        Ok(text) => text.floor_char_boundary(VALUE_BYTES_MAX),
+        Err(_) => value.len().min(VALUE_BYTES_MAX),
+    };
+    Bytes::copy_from_slice(&value[..length])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_cut_between_characters() {
+        assert_eq!(truncate_value("€".repeat(2_000).as_bytes()), "€".repeat(1_365));
+        assert_eq!(truncate_value(&[0xff; 5_000]).len(), VALUE_BYTES_MAX);
+        assert_eq!(truncate_value(b"short"), "short");
+    }
+}

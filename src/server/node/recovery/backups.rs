@@ -1,0 +1,157 @@
+//! Restores continuous backups into a data directory or a snapshot file.
+
+use super::restore::{Outcome, Plan, RestoreError, Source, TargetDir};
+use crate::backup::{BackupError, Rebuilt, fetch_all_catalogs, rebuild, rebuild_groups};
+use crate::env::{Clock as _, SystemClock, TaskSet};
+use crate::machine::Machines;
+use crate::model::namespace::DEFAULT_NAME;
+use crate::model::{Caller, Fault, KeyRange, KeyValue, RangeOp, Revision};
+use crate::storage::realdisk::RealDisk;
+use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+pub use crate::backup::{
+    Catalog, Image, ImageDetails, KeyAction, KeyContent, Place, Proof, RebuildRequest, RestorePoint, Seal,
+    fetch_group_catalogs, fetch_image_proof, inspect_group_images, inspect_images, list_cluster_ids,
+};
+#[doc(hidden)]
+pub use crate::compat::renamed::node_backups::*;
+
+/// Subdirectory of the data directory for backup images that are read back.
+pub(in crate::node) const SCRATCH_DIR: &str = "backup";
+
+/// The result of restoring a backup.
+#[derive(Debug, Clone, Copy)]
+pub struct Restored {
+    pub cluster: u64,
+    /// The point in the backup that was restored.
+    pub moment: RestorePoint,
+    /// The revision of the new store.
+    pub revision: Revision,
+    pub keys: u64,
+}
+
+impl From<BackupError> for RestoreError {
+    fn from(error: BackupError) -> Self {
+        match error {
+            BackupError::Damaged { .. } => Self::BadSnapshot(error.to_string()),
+            BackupError::Fault(fault) => Self::from_read_fault(fault),
+            BackupError::Wanted(_) | BackupError::Gone(_) | BackupError::Store { .. } => Self::Io(error.to_string()),
+        }
+    }
+}
+
+/// Opens the backup location and lists its backups by cluster.
+///
+/// # Errors
+/// If the backup store does not answer.
+pub async fn catalogs(from: &str) -> Result<(Place, Vec<(u64, Catalog)>), RestoreError> {
+    let place = Place::open(from)?;
+    let found = fetch_all_catalogs(&place).await?;
+    Ok((place, found))
+}
+
+async fn rebuild_in_scratch_dir(
+    wanted: &RebuildRequest,
+    scratch: &Path,
+    tasks: &TaskSet,
+) -> Result<Rebuilt, RestoreError> {
+    create_scratch_dir(scratch)?;
+    Ok(rebuild(wanted, scratch, tasks).await?)
+}
+
+fn create_scratch_dir(scratch: &Path) -> Result<(), RestoreError> {
+    std::fs::create_dir_all(scratch).map_err(|error| RestoreError::Io(format!("{}: {error}", scratch.display())))
+}
+
+/// Restores a backup into a fresh data directory, from which a single member boots.
+///
+/// # Errors
+/// If the backup has no such state, or the directory is not empty or cannot be written.
+pub async fn restore_into(
+    wanted: &RebuildRequest,
+    dir: &Path,
+    name: &str,
+    tasks: &TaskSet,
+) -> Result<Restored, RestoreError> {
+    let Outcome { source, revision, keys, .. } = restore_backup(wanted, dir, Plan::new(name), tasks).await?;
+    Ok(Restored { cluster: source.cluster_id, moment: source.moment, revision, keys })
+}
+
+/// Makes a fresh data directory from a continuous backup.
+///
+/// # Errors
+/// As `restore_into`.
+pub async fn restore_backup(
+    wanted: &RebuildRequest,
+    dir: &Path,
+    plan: Plan,
+    tasks: &TaskSet,
+) -> Result<Outcome, RestoreError> {
+    let target = TargetDir::create(dir)?;
+    let Rebuilt { machines, cluster, moment } = rebuild_in_scratch_dir(wanted, &target.scratch_dir(), tasks).await?;
+    let written = tasks.run_blocking(move || {
+        let source = Source { moment, ..Source::new(cluster, &machines) };
+        target.mark_restored(&machines, &source, &plan)?;
+        target.write_state(machines, source, &plan)
+    });
+    written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the data directory panicked".to_owned())))
+}
+
+/// Writes a backup as a snapshot file into an empty directory.
+///
+/// # Errors
+/// As `restore_into`.
+pub async fn restore_to_file(
+    wanted: &RebuildRequest,
+    dir: &Path,
+    tasks: &TaskSet,
+) -> Result<(PathBuf, Restored), RestoreError> {
+    let Rebuilt { machines, cluster, moment } = rebuild_in_scratch_dir(wanted, &dir.join("work"), tasks).await?;
+    let dir = dir.to_owned();
+    let written = tasks.run_blocking(move || {
+        let file =
+            write_snapshot_file(&machines, cluster, &dir).map_err(|fault| RestoreError::from_write_fault(&fault))?;
+        Ok((file, Restored { cluster, moment, revision: moment.revision, keys: machines.count_keys() }))
+    });
+    written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the file panicked".to_owned())))
+}
+
+/// Returns the keys in a backup that start with `prefix`. Skips keys attached to leases, because a backup must not make
+/// anybody an owner.
+///
+/// # Errors
+/// As `restore_into`.
+pub async fn read_backup_keys(
+    wanted: &RebuildRequest,
+    prefix: &[u8],
+    dir: &Path,
+    tasks: &TaskSet,
+) -> Result<(Vec<KeyValue>, RestorePoint), RestoreError> {
+    create_scratch_dir(dir)?;
+    let Rebuilt { machines, moment, .. } = match wanted.namespace {
+        Some(_) => rebuild(wanted, dir, tasks).await?,
+        None => rebuild_groups(wanted, Some(DEFAULT_NAME), dir, tasks).await?,
+    };
+    let range = RangeOp::at_latest_revision(KeyRange::prefix(prefix.to_vec()));
+    let found = machines.reader().view().range(&Caller::System, &range);
+    let found = found.map_err(|failure| RestoreError::Io(failure.to_string()))?;
+    Ok((found.kvs.into_iter().filter(|entry| entry.lease == 0).collect(), moment))
+}
+
+pub(super) fn write_snapshot_file(machines: &Machines, cluster_id: u64, dir: &Path) -> Result<PathBuf, Fault> {
+    let store = SnapshotStore::open(Arc::new(RealDisk), dir)?;
+    let last = machines.applied().unwrap_or_default();
+    let mut writer = store.begin_snapshot(SnapshotMeta {
+        cluster_id,
+        last,
+        membership: machines.membership().map(|(_, bytes)| bytes).unwrap_or_default(),
+        revision: machines.reader().view().revision(),
+        created_wall_ms: SystemClock::new().wall_ms(),
+        extra: Vec::new().into(),
+    })?;
+    machines.image().write_to(&|| Ok(()), &mut |bytes| writer.write_block(bytes))?;
+    writer.finish()?;
+    Ok(dir.join(SnapshotId { index: last.index, term: last.term }.file_name()))
+}

@@ -1,0 +1,12 @@
+//! Gets data back from a snapshot file, from the continuous backups, or from a surviving member. It must not know the
+//! command line.
+
+mod backup_diff;
+pub(super) mod backup_reader;
+pub mod backups;
+pub mod recover;
+pub mod restore;
+pub(super) mod restore_forming;
+pub(super) mod restore_marker;
+#[doc(hidden)]
+pub mod restore_parts;

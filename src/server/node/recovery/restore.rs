@@ -1,0 +1,326 @@
+//! Turns a state into a fresh data directory that `serve` boots from. `snapshot restore`, `restore` and `recover`
+//! differ only in where they load that state from.
+//!
+//! The revision rises by at least `REVISION_BUMP` and everything older counts as compacted, so that a client that
+//! remembers a revision of the lost history is told so. The restored store is another cluster, with identities of its
+//! own: members of the old one cannot talk to it.
+//! Invariants: a restore that fails leaves nothing behind; the identity is written last, so `serve` refuses a directory
+//! whose restore was killed.
+
+use super::restore_marker::{Mark, Origin};
+use crate::backup::RestorePoint;
+use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
+use crate::machine::{self, Machines};
+use crate::model::log::LeasePolicy;
+use crate::model::{Fault, LogPosition, Revision, codec, limits};
+use crate::node::data_dir::identity::{DataDir, Identity, IdentityError};
+use crate::node::data_dir::permissions::RESTORE_MARK;
+use crate::raft::{Member, Seed, seed_cluster_with_policy};
+use crate::storage::blocks::{BlockOptions, BlockStore};
+use crate::storage::engine::Engine;
+use crate::storage::memory::MemoryEngine;
+use crate::storage::realdisk::RealDisk;
+use crate::storage::sled::SledEngine;
+use crate::storage::snapshot::{SnapshotStore, read_file, verify_file};
+use sha2::{Digest, Sha256};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use thiserror::Error;
+
+pub use crate::machine::LeftOut;
+
+/// What an offline restore adds to the snapshot's revision.
+pub const REVISION_BUMP: Revision = limits::LOST_REVISIONS;
+/// A small cache is enough, because copying an image does not need values in memory.
+const VALUE_CACHE_BYTES: u64 = 16 << 20;
+/// `mkfs` creates this in the root of a volume, so it does not count as data.
+const LOST_AND_FOUND: &str = "lost+found";
+
+#[derive(Debug, Clone)]
+pub struct RestoreOptions {
+    /// The name of the member that will boot from the directory.
+    pub name: String,
+}
+
+/// Options for creating a fresh data directory.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Plan {
+    /// The name of the member that will boot from the directory.
+    pub name: String,
+    /// The voters of the new cluster, by name and peer URL. If there are none, the member may start alone.
+    pub initial_cluster: Vec<(String, String)>,
+    /// Directories with different tokens never form one cluster.
+    pub initial_cluster_token: String,
+    pub keep_leases: bool,
+    /// Added to the revision instead of `REVISION_BUMP`, if it is larger.
+    pub bump_revision: Revision,
+}
+
+impl Plan {
+    #[must_use]
+    pub fn new(name: &str) -> Self {
+        Self { name: name.to_owned(), ..Self::default() }
+    }
+
+    fn choose_revision_bump(&self) -> Revision {
+        self.bump_revision.max(REVISION_BUMP)
+    }
+}
+
+/// What a fresh data directory was made from, and what it holds.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Outcome {
+    pub source: Source,
+    /// The revision of the new store.
+    pub revision: Revision,
+    /// Keys in all namespaces.
+    pub keys: u64,
+    pub left_out: LeftOut,
+}
+
+/// The state that was restored.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Source {
+    pub cluster_id: u64,
+    pub moment: RestorePoint,
+    /// The last log entry in it.
+    pub last: LogPosition,
+    /// The size of the snapshot file. 0 for other sources.
+    pub file_bytes: u64,
+    /// The log entry at which `recover` had to stop, because it names a backup that never reached this member.
+    pub stopped_at: Option<u64>,
+    /// The namespaces of other groups whose data was not found.
+    pub missing_namespaces: Vec<String>,
+}
+
+impl Source {
+    pub(in crate::node) fn new(cluster_id: u64, state: &Machines) -> Self {
+        let view = state.reader().view();
+        let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries: 0 };
+        let (last, missing_namespaces) = (state.applied().unwrap_or_default(), state.list_missing_namespaces());
+        Self { cluster_id, moment, last, file_bytes: 0, stopped_at: None, missing_namespaces }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct RestoreReport {
+    /// The snapshot's revision. `revision` is the restored store's.
+    pub snapshot_revision: Revision,
+    pub revision: Revision,
+    pub keys: u64,
+    /// The size of the snapshot file.
+    pub bytes: u64,
+}
+
+/// A summary of a snapshot file that has passed all checks.
+#[derive(Debug, Clone)]
+pub struct SnapshotReport {
+    pub revision: Revision,
+    pub compacted_revision: Revision,
+    pub cluster_id: u64,
+    pub applied_index: u64,
+    pub applied_term: u64,
+    pub keys: u64,
+    pub bytes: u64,
+    /// 64 lower-case hex digits.
+    pub sha256: String,
+}
+
+#[derive(Debug, Error)]
+pub enum RestoreError {
+    #[error("{path} is not empty; restore into a new or empty data directory")]
+    NotEmpty { path: String },
+    #[error("not a usable snapshot: {0}")]
+    BadSnapshot(String),
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    #[error("{0}")]
+    Io(String),
+}
+
+impl RestoreError {
+    /// Converts a fault from reading the source.
+    pub(super) fn from_read_fault(fault: Fault) -> Self {
+        match fault {
+            Fault::Corrupt { what, detail } => Self::BadSnapshot(format!("{what}: {detail}")),
+            Fault::Io { .. } | Fault::Invariant(_) => Self::Io(fault.to_string()),
+        }
+    }
+
+    /// Converts a fault from writing the target directory.
+    pub(super) fn from_write_fault(fault: &Fault) -> Self {
+        Self::Io(fault.to_string())
+    }
+}
+
+/// Verifies every block and the digest of `file`, rebuilds its state in memory, and returns a summary.
+///
+/// # Errors
+/// If the file cannot be read or is damaged anywhere.
+pub fn inspect(file: &Path) -> Result<SnapshotReport, RestoreError> {
+    let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
+    let machine = load_snapshot_file(file, Arc::new(MemoryEngine::new()))?;
+    let view = machine.reader().view();
+    Ok(SnapshotReport {
+        revision: summary.meta.revision,
+        compacted_revision: view.compacted_revision(),
+        cluster_id: summary.meta.cluster_id,
+        applied_index: summary.meta.last.index,
+        applied_term: summary.meta.last.term,
+        keys: view.stats().keys,
+        bytes: summary.file_bytes,
+        sha256: summary.digest.iter().map(|byte| format!("{byte:02x}")).collect(),
+    })
+}
+
+/// Writes a data directory that a single member boots from.
+///
+/// # Errors
+/// If the file is not a whole snapshot, or the directory is not empty or cannot be written.
+pub fn restore_offline(file: &Path, data_dir: &Path, options: &RestoreOptions) -> Result<RestoreReport, RestoreError> {
+    let Outcome { source, revision, keys, .. } = restore_file(file, data_dir, &Plan::new(&options.name))?;
+    Ok(RestoreReport { snapshot_revision: source.moment.revision, revision, keys, bytes: source.file_bytes })
+}
+
+/// Makes a fresh data directory from a snapshot file.
+///
+/// # Errors
+/// As `restore_offline`.
+pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
+    let target = TargetDir::create(data_dir)?;
+    let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
+    let state = load_snapshot_file(file, open_scratch_engine(&target.scratch_dir())?)?;
+    if state.is_single_group() {
+        return Err(RestoreError::BadSnapshot(machine::SINGLE_GROUP.to_owned()));
+    }
+    let source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
+    target.mark_restored(&state, &source, plan)?;
+    target.write_state(state, source, plan)
+}
+
+pub(super) fn load_snapshot_file(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, RestoreError> {
+    let blocks = read_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
+    Machines::restore(open_store(engine)?, &machine_options(), blocks).map_err(RestoreError::from_read_fault)
+}
+
+pub(super) fn open_scratch_engine(dir: &Path) -> Result<Arc<dyn Engine>, RestoreError> {
+    Ok(Arc::new(SledEngine::wipe_and_open(dir).map_err(|fault| RestoreError::from_write_fault(&fault))?))
+}
+
+pub(super) fn open_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, RestoreError> {
+    // Every fault is also returned to the caller.
+    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "storage fault while loading the state"));
+    BlockStore::new(engine, BlockOptions::new(told))
+        .map(Arc::new)
+        .map_err(|fault| RestoreError::from_write_fault(&fault))
+}
+
+pub(super) fn machine_options() -> machine::Options {
+    machine::Options { value_cache_bytes: VALUE_CACHE_BYTES, ..machine::Options::default() }
+}
+
+/// A data directory that is being made. Dropping it before `write_state` has succeeded removes what was written.
+pub(super) struct TargetDir {
+    data: DataDir,
+    existed_before: bool,
+    is_complete: bool,
+}
+
+impl TargetDir {
+    pub(in crate::node) fn create(dir: &Path) -> Result<Self, RestoreError> {
+        require_empty_dir(dir)?;
+        let was_there = dir.exists();
+        Ok(Self { data: DataDir::open(dir)?, existed_before: was_there, is_complete: false })
+    }
+
+    /// A place for files that are needed only while the state is loaded.
+    pub(super) fn scratch_dir(&self) -> PathBuf {
+        self.data.state().join("restore")
+    }
+
+    /// Marks the directory as restored, so that its member looks for peers with the same origin before it serves.
+    pub(super) fn mark_restored(&self, state: &Machines, source: &Source, plan: &Plan) -> Result<(), RestoreError> {
+        let mut voters = plan.initial_cluster.clone();
+        voters.sort();
+        let backup = (source.cluster_id, state.state_hash(), state.root_password_hash());
+        let options = (&voters, &plan.initial_cluster_token, plan.keep_leases, plan.choose_revision_bump());
+        let described = codec::encode(&(backup, options)).map_err(|fault| RestoreError::from_write_fault(&fault))?;
+        let RestorePoint { revision, at_ms, .. } = source.moment;
+        let origin = Origin {
+            secret: Sha256::digest(described).into(),
+            label: format!("cluster {:x} at revision {revision} ({})", source.cluster_id, format_timestamp(at_ms)),
+            is_auth_enabled: state.reader().view().auth_status().0,
+            voters,
+        };
+        Mark::new(origin).save(&self.data).map_err(|error| RestoreError::Io(error.to_string()))
+    }
+
+    pub(super) fn write_state(
+        mut self,
+        mut state: Machines,
+        source: Source,
+        plan: &Plan,
+    ) -> Result<Outcome, RestoreError> {
+        let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).into_founder(&SystemEntropy) };
+        let policy = LeasePolicy::from_keep_flag(plan.keep_leases);
+        let left_out = state.count_dropped_by_restore(policy, None);
+        let seed = Seed {
+            cluster_id: identity.cluster_id,
+            id: identity.node_id,
+            member: Member { name: plan.name.clone(), incarnation: identity.incarnation.into(), ..Member::default() },
+            created_wall_ms: SystemClock::new().wall_ms(),
+            revision_bump: plan.choose_revision_bump(),
+        };
+        let planted = crate::node::data_dir::stores::with_offline_log(&self.data, |wal| {
+            seed_cluster_with_policy(
+                policy,
+                seed,
+                &mut state,
+                wal,
+                &SnapshotStore::open(Arc::new(RealDisk), self.data.snapshot())?,
+            )
+        });
+        let revision = planted.map_err(|fault| RestoreError::from_write_fault(&fault))?.meta.revision;
+        self.data.save(&identity)?;
+        self.is_complete = true;
+        Ok(Outcome { source, revision, keys: state.count_keys(), left_out })
+    }
+}
+
+impl Drop for TargetDir {
+    /// Ignores errors: leftover files only keep the next restore from using this directory.
+    fn drop(&mut self) {
+        drop(std::fs::remove_dir_all(self.scratch_dir()));
+        if self.is_complete {
+            return;
+        }
+        for dir in [self.data.wal(), self.data.snapshot(), self.data.state()] {
+            drop(std::fs::remove_dir_all(dir));
+        }
+        for file in [RESTORE_MARK, "LOCK"] {
+            drop(std::fs::remove_file(self.data.root.join(file)));
+        }
+        if !self.existed_before {
+            drop(std::fs::remove_dir(&self.data.root));
+        }
+    }
+}
+
+/// Fails unless the directory is missing or empty, so that no data is overwritten.
+fn require_empty_dir(data_dir: &Path) -> Result<(), RestoreError> {
+    let failed = |error: std::io::Error| RestoreError::Io(format!("{}: {error}", data_dir.display()));
+    let entries = match std::fs::read_dir(data_dir) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(failed(error)),
+    };
+    for entry in entries {
+        if entry.map_err(failed)?.file_name() != LOST_AND_FOUND {
+            return Err(RestoreError::NotEmpty { path: data_dir.display().to_string() });
+        }
+    }
+    Ok(())
+}

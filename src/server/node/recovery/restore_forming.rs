@@ -1,0 +1,331 @@
+//! How members that were restored from one backup become one cluster.
+//!
+//! Each asks the others that it knows by name or URL. If one serves the same origin, the member joins it. Otherwise the
+//! lowest name among those that wait founds the cluster: it announces that, and then asks the others once more. Of two
+//! members that can reach each other, at most one therefore becomes a founder.
+//!
+//! Invariant: after a restore with `--initial-cluster` all named members are voters from the start, and each binds
+//! itself to one cluster only, so at most one cluster can elect a leader. Without that flag a member starts alone if it
+//! must, and `watch_for_split` keeps asking. This module must not know what is on disk.
+
+use super::restore_marker::{Contact, Mark, Origin, Phase};
+use crate::node::config::Forming;
+use crate::node::data_dir::identity::Identity;
+use crate::node::data_dir::member_key::Met;
+use crate::node::error::{NodeError, setting_error};
+use crate::node::join::client::{FormingClient, PeerResponse};
+use crate::node::join::progress::WaitLogger;
+use crate::node::join::server::{Answer, JoinHandler, Question, Report, Stage, Told};
+use crate::raft::{Consensus, Member, MemberId};
+use crate::service::Service;
+use futures_util::future::join_all;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long a founder waits for members that it could do without.
+const GRACE_PERIOD: Duration = Duration::from_secs(3);
+/// This and `GRACE_PERIOD` are short, so that a member starts within ten seconds even if its peers drop all packets.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_500);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const SPLIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The alarm ends when the other cluster has been silent for this long.
+const SPLIT_ALARM_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long we keep contacting a configured member that has not joined. After that, having restored the same backup
+/// no longer lets it join.
+const LATE_JOIN_WINDOW: Duration = Duration::from_secs(7 * 24 * 3_600);
+
+/// Another member that answered.
+struct Peer {
+    contact: Contact,
+    report: Report,
+    key: u128,
+    has_same_origin: bool,
+}
+
+/// The result of asking every contact once.
+#[derive(Default)]
+struct Survey {
+    peers: Vec<Peer>,
+    /// Why the rest did not answer.
+    failures: Vec<String>,
+}
+
+async fn survey_peers(contacts: &[Contact], reception: &JoinHandler, asker: &FormingClient) -> Survey {
+    let asked = contacts.iter().map(|contact| async move {
+        match tokio::time::timeout(
+            REQUEST_TIMEOUT,
+            asker.send_question(&contact.url, Question::Report(reception.restore_report())),
+        )
+        .await
+        {
+            Ok(Ok(PeerResponse { response: Told { answer: Answer::Report(report), .. }, key: Some(key) })) => {
+                let has_same_origin = reception.compare_origin(&report, key);
+                Ok(Peer { contact: contact.clone(), report, key, has_same_origin })
+            }
+            Ok(Err(why)) => Err(why),
+            Ok(Ok(_)) | Err(_) => Err(format!("{} does not respond", contact.url)),
+        }
+    });
+    let mut survey = Survey::default();
+    for answer in join_all(asked).await {
+        match answer {
+            // `--join` may name this member too.
+            Ok(peer) if peer.key == asker.settings.tls.key().hash() => {}
+            Ok(peer) => survey.peers.push(peer),
+            Err(why) => survey.failures.push(why),
+        }
+    }
+    survey
+}
+
+fn list_other_members(members: &[(String, String)], own_name: &str) -> Vec<Contact> {
+    let others = members.iter().filter(|(name, _)| name != own_name);
+    others.map(|(name, url)| Contact { name: Some(name.clone()), url: url.clone() }).collect()
+}
+
+enum Decision<'a> {
+    Join(&'a Peer),
+    /// Start the cluster, with these peers as voters too.
+    FoundCluster(Vec<&'a Peer>),
+    Wait(String),
+    /// This member was restored differently from this peer, which already serves or has the lower name.
+    Reject(&'a Peer),
+}
+
+/// The inputs to a restored member's decision, apart from its peers' answers.
+struct FoundingRules<'a> {
+    origin: &'a Origin,
+    name: &'a str,
+    key: u128,
+    /// Every member that answers has shown the cluster's secret, or a certificate of its authority.
+    are_peers_verified: bool,
+}
+
+impl FoundingRules<'_> {
+    fn decide_to_found_or_join<'a>(&self, Survey { peers, failures }: &'a Survey, waited: Duration) -> Decision<'a> {
+        let at = |stage| peers.iter().filter(move |peer| peer.report.stage == stage);
+        if let Some(peer) = at(Stage::Serving).find(|peer| peer.has_same_origin) {
+            return Decision::Join(peer);
+        }
+        if let Some(peer) = at(Stage::Serving).find(|peer| peer.report.is_awaiting_you) {
+            return Decision::Reject(peer);
+        }
+        let is_lower = |peer: &&Peer| (peer.report.card.name.as_str(), peer.key) < (self.name, self.key);
+        for peer in at(Stage::Starting).chain(at(Stage::Waiting).filter(is_lower)) {
+            if peer.has_same_origin || peer.report.stage == Stage::Starting {
+                return Decision::Wait(format!("waiting for {} to start the restored cluster", peer.report.card.name));
+            }
+            // With named voters, the majority decides which origin counts.
+            if self.origin.voters.is_empty() {
+                return Decision::Reject(peer);
+            }
+        }
+        let present: Vec<&Peer> = peers.iter().filter(|peer| self.find_reason_to_exclude(peer).is_none()).collect();
+        let absent: Vec<String> =
+            peers.iter().filter_map(|peer| self.find_reason_to_exclude(peer)).chain(failures.clone()).collect();
+        let has_majority = present.len() + 1 > self.origin.voters.len() / 2;
+        if has_majority && (absent.is_empty() || waited >= GRACE_PERIOD) {
+            return Decision::FoundCluster(present);
+        }
+        Decision::Wait(format!("restored from a backup, and waiting for other members: {}", absent.join("; ")))
+    }
+
+    /// Returns the reason why a peer cannot be one of the initial voters, if there is one.
+    fn find_reason_to_exclude(&self, peer: &Peer) -> Option<String> {
+        let Report { card, stage, label, .. } = &peer.report;
+        let objection = match stage {
+            _ if peer.contact.name.as_ref() != Some(&card.name) => "is not listed at that address in --initial-cluster",
+            Stage::Waiting if peer.has_same_origin => return None,
+            Stage::Waiting => &format!("was restored from another backup or with other options, from {label}"),
+            Stage::Empty if self.are_peers_verified || !self.origin.is_auth_enabled => return None,
+            Stage::Empty => {
+                "has no data, and the backup has authentication on: restore it too, or give all members \
+                 --cluster-secret-file or --peer-tls-cert"
+            }
+            Stage::Starting | Stage::Serving | Stage::Other => "was not restored from this backup",
+        };
+        Some(format!("{} at {} {objection}", card.name, peer.contact.url))
+    }
+}
+
+/// Waits until a restored member has founded or joined its cluster. Returns at once for any other member.
+pub(in crate::node) async fn found_or_join_restored_cluster(
+    forming: &Forming,
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<(), NodeError> {
+    let Some(mut mark) = reception.restore_mark().filter(Mark::is_undecided) else { return Ok(()) };
+    let (name, tls) = (reception.own_card().name, &asker.settings.tls);
+    mark.awaited = list_contacts(&mark, forming, &name)?;
+    let are_peers_verified = asker.secret.is_some() || tls.is_by_authority;
+    let rules = FoundingRules { origin: &mark.origin, name: &name, key: tls.key().hash(), are_peers_verified };
+    let (began, mut progress, mut is_founding) = (asker.clock.monotonic(), WaitLogger::new(asker), false);
+    mark.phase = loop {
+        let survey = survey_peers(&mark.awaited, reception, asker).await;
+        let decision = rules.decide_to_found_or_join(&survey, asker.clock.monotonic().saturating_sub(began));
+        let was_founding = std::mem::replace(&mut is_founding, matches!(decision, Decision::FoundCluster(_)));
+        reception.set_founding(is_founding);
+        match decision {
+            Decision::FoundCluster(present) if was_founding => break plan_founding(&mark, &present, reception, asker),
+            Decision::FoundCluster(_) => continue,
+            Decision::Join(peer) => match request_to_join(peer, reception, asker).await? {
+                JoinOutcome::Accepted { identity, met } => break Phase::Joining { identity, met },
+                JoinOutcome::NotYet(why) => progress.log_reason(why),
+            },
+            Decision::Wait(why) => progress.log_reason(why),
+            Decision::Reject(Peer { report, .. }) => {
+                return Err(setting_error(format!(
+                    "{other} was restored from another backup or with other options: {other} from {}, this member from {}\nhint: empty this data directory, and restore the same backup with the same options as for {other}",
+                    report.label,
+                    mark.origin.label,
+                    other = report.card.name,
+                )));
+            }
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    };
+    reception.save_and_apply_mark(mark).await
+}
+
+fn list_contacts(mark: &Mark, forming: &Forming, name: &str) -> Result<Vec<Contact>, NodeError> {
+    let voters = &mark.origin.voters;
+    match forming {
+        _ if mark.voter_url(name).is_some() => Ok(list_other_members(voters, name)),
+        _ if !voters.is_empty() => {
+            let names: Vec<&str> = voters.iter().map(|(name, _)| name.as_str()).collect();
+            Err(setting_error(format!(
+                "this data directory was restored for the members {}, but this member is named {name}\nhint: start it \
+                 with the --name that you restored it with",
+                names.join(", ")
+            )))
+        }
+        Forming::Alone => Ok(Vec::new()),
+        Forming::Static(members) => Ok(list_other_members(members, name)),
+        Forming::Expect { join: urls, .. } | Forming::Join(urls) => {
+            Ok(urls.iter().map(|url| Contact { name: None, url: url.clone() }).collect())
+        }
+    }
+}
+
+fn plan_founding(mark: &Mark, present: &[&Peer], reception: &JoinHandler, asker: &FormingClient) -> Phase {
+    let own = reception.own_card();
+    let mut voters: BTreeMap<MemberId, Member> =
+        [(own.node_id, own.to_member(Some(asker.settings.tls.key().hash())))].into();
+    voters.extend(
+        present
+            .iter()
+            .map(|Peer { report, key, .. }| (report.card.restored_member_id(*key), report.card.to_member(Some(*key)))),
+    );
+    for (name, url) in &mark.origin.voters {
+        if voters.values().all(|voter| voter.name != *name) {
+            let expected = Member { name: name.clone(), peer_url: url.clone(), ..Member::default() };
+            voters.insert(Identity::fresh(&*asker.entropy).node_id, expected);
+        }
+    }
+    let names = voters.values().map(|voter| voter.name.as_str()).collect::<Vec<_>>().join(", ");
+    tracing::info!(backup = mark.origin.label, voters = names, "creating the restored cluster");
+    if voters.len() <= mark.awaited.len() {
+        tracing::warn!(
+            "starting without some of the members listed in the settings. If they were restored too and cannot reach \
+             this one, they form a second cluster. Restoring with --initial-cluster prevents this"
+        );
+    }
+    Phase::Founding { founder: own.node_id, voters }
+}
+
+/// A restored cluster's answer to a member that wants to join it.
+pub(in crate::node) enum JoinOutcome {
+    Accepted { identity: Identity, met: Met },
+    NotYet(String),
+}
+
+async fn request_to_join(
+    peer: &Peer,
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<JoinOutcome, NodeError> {
+    let (url, other) = (&peer.contact.url, &peer.report.card.name);
+    let why = match asker.send_question(url, Question::JoinRestored(reception.restore_report())).await {
+        Ok(heard) if heard.key != Some(peer.key) => "its key has changed".to_owned(),
+        Ok(PeerResponse { response: Told { answer: Answer::Welcome { cluster_id, node_id }, met, .. }, .. }) => {
+            tracing::info!(cluster = format!("{cluster_id:x}"), through = other, "joining the restored cluster");
+            let identity =
+                Identity { cluster_id, node_id, bootstrapped: false, founder: false, ..reception.identity() };
+            return Ok(JoinOutcome::Accepted { identity, met });
+        }
+        Ok(_) => {
+            return Err(setting_error(format!(
+                "{other} serves a restored cluster that already has a member named {}, with a different data \
+                 directory\nhint: remove that member with `tenure member remove`, then start this one with an empty \
+                 --data-dir and --join {url}",
+                reception.own_card().name
+            )));
+        }
+        Err(why) => why,
+    };
+    Ok(JoinOutcome::NotYet(format!("waiting for {other} to admit this member to the restored cluster ({why})")))
+}
+
+/// Asks a restored cluster to admit this empty member. Returns `None` if no peer in `members` is forming such a cluster
+/// or waiting for this member.
+pub(in crate::node) async fn try_join_restored_cluster(
+    members: &[(String, String)],
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<Option<JoinOutcome>, NodeError> {
+    let Survey { peers, .. } =
+        survey_peers(&list_other_members(members, &reception.own_card().name), reception, asker).await;
+    if let Some(peer) = peers.iter().find(|peer| peer.report.stage == Stage::Serving && peer.report.is_awaiting_you) {
+        return request_to_join(peer, reception, asker).await.map(Some);
+    }
+    let restored = peers.iter().find(|peer| matches!(peer.report.stage, Stage::Waiting | Stage::Starting));
+    Ok(restored.map(|peer| {
+        JoinOutcome::NotYet(format!("waiting for {} to start the restored cluster", peer.report.card.name))
+    }))
+}
+
+/// Keeps asking the members that have not arrived, and raises an alarm while one of them serves a second cluster.
+pub(in crate::node) async fn watch_for_split(
+    reception: JoinHandler,
+    asker: FormingClient,
+    consensus: Consensus,
+    service: Service,
+) {
+    let (began, mut twin_heard_at) = (asker.clock.monotonic(), None);
+    while let Some(mut mark) = reception.restore_mark() {
+        let Survey { peers, .. } = survey_peers(&mark.awaited, &reception, &asker).await;
+        let (own, members, before) = (reception.identity(), consensus.roster().list(), mark.awaited.len());
+        let is_ours = |Report { card, stage, .. }: &Report| {
+            card.cluster_id == own.cluster_id && matches!(stage, Stage::Serving | Stage::Other)
+        };
+        mark.awaited.retain(|contact| !peers.iter().any(|peer| peer.contact == *contact && is_ours(&peer.report)));
+        if !mark.origin.voters.is_empty() && members.contains_key(&own.node_id) {
+            // A named voter that is no longer in the membership has been removed.
+            mark.awaited.retain(|contact| members.values().any(|member| contact.name.as_ref() == Some(&member.name)));
+        }
+        let is_overdue = asker.clock.monotonic().saturating_sub(began) > LATE_JOIN_WINDOW;
+        if is_overdue && mark.origin.voters.is_empty() && twin_heard_at.is_none() {
+            mark.awaited.clear();
+        }
+        if mark.awaited.len() < before
+            && let Err(error) = reception.save_and_apply_mark(mark).await
+        {
+            tracing::warn!(%error, "could not save which members have joined");
+        }
+        let now = asker.clock.monotonic();
+        if let Some(twin) = reception.take_split_cluster_member()
+            && twin_heard_at.replace(now).is_none()
+        {
+            let (member, url, cluster) = (twin.name, twin.peer_url, format!("{:x}", twin.cluster_id));
+            tracing::error!(
+                member,
+                url,
+                cluster,
+                "one restore has created two clusters, and both accept writes: run `tenure doctor`"
+            );
+        }
+        twin_heard_at.take_if(|heard_at| now.saturating_sub(*heard_at) > SPLIT_ALARM_TIMEOUT);
+        service.health().set_split_restore_alarm(twin_heard_at.is_some());
+        tokio::time::sleep(SPLIT_POLL_INTERVAL).await;
+    }
+}

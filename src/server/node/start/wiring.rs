@@ -1,0 +1,290 @@
+//! The last stages of a member's start, none of which can fail: the service, the background tasks, and the API's state.
+
+use super::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
+use crate::api;
+use crate::backup::{Place, Shipper};
+use crate::env::TaskSet;
+use crate::model::group::{GROUP_0, GroupId};
+use crate::node::config::Backup;
+use crate::node::data_dir::permissions::GROUPS_DIR;
+use crate::node::data_dir::replica_dirs::ReplicaDirs;
+use crate::node::join::wrong_cluster;
+use crate::node::recovery::backup_reader::PlaceReader;
+use crate::node::recovery::{backups, restore_forming};
+use crate::node::tasks::jwt_keys::OidcKeyFetcher;
+use crate::node::tasks::{audit_writer, cluster_log, disk_watch, reload};
+use crate::node::{fatal, metrics_scrape};
+use crate::peer::PeerRelay;
+use crate::raft::Consensus;
+use crate::service::audit::Audit;
+use crate::service::auth::PasswordPolicy;
+use crate::service::groups::{ReplicaBackups, Supervisor};
+use crate::service::replicated::{self, Replicated};
+use crate::service::{self, Service, auth, compactor, lessor};
+use crate::telemetry::certificates::CertificateEnds;
+use crate::telemetry::grpc::GrpcMetrics;
+use crate::telemetry::{self, HttpMetrics, LogControl, Registry};
+use futures_util::future::BoxFuture;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
+
+/// How long relayed requests may take to finish at shutdown. Relayed streams are cut off then.
+const RELAY_DRAIN_TIME: Duration = Duration::from_millis(500);
+
+pub(in crate::node) struct Services {
+    service: Service,
+    audit: Audit,
+}
+
+pub(in crate::node) fn start_service(
+    node: &Node,
+    files: &ConfiguredFiles,
+    peers: &PeerNetwork,
+    raft: &RunningRaft,
+    out_of_service: Option<String>,
+) -> Services {
+    let Node { config, clock, entropy, metrics, tasks, .. } = node;
+    let RunningRaft { consensus, snapshots, lessor, hubs, identity, .. } = raft;
+    let member =
+        service::Member { cluster_id: identity.cluster_id, id: identity.node_id, name: config.name.as_str().into() };
+    let audit = match &config.audit {
+        Some((_, options)) => Audit::new(options.clone(), member.name.clone(), clock.clone(), metrics.clone()),
+        None => Audit::default(),
+    };
+    let service = Service::new(
+        service::Parts {
+            consensus: consensus.clone(),
+            snapshots: snapshots.clone(),
+            hubs: hubs.clone(),
+            clock: clock.clone(),
+            entropy: entropy.clone(),
+            lessor: lessor.clone(),
+            tasks: tasks.clone(),
+            metrics: metrics.clone(),
+            key: peers.key.clone(),
+            audit: audit.clone(),
+        },
+        service::Options {
+            member,
+            admission_bytes: config.admission_bytes,
+            token_ttl: config.auth_token_ttl,
+            signed: auth::JwtConfig {
+                own: files.own_tokens.clone(),
+                provider: files.oidc_keys.as_ref().map(OidcKeyFetcher::provider),
+            },
+        },
+    );
+    service.passwords().set_policy(PasswordPolicy::new(config.password_min_length, config.password_retry_delay));
+    service.ports().set_own_listeners(config.listen_namespace.clone());
+    if let Some(reason) = out_of_service {
+        service.health().take_out_of_service(reason);
+    }
+    Services { service, audit }
+}
+
+/// The handles on the background tasks that `serve` needs.
+pub(in crate::node) struct BackgroundTasks {
+    /// Cancelled to cut off all clients, if this store turns out to be in the wrong cluster.
+    pub(in crate::node) disconnect: CancellationToken,
+    /// Runs the audit log. It stops last, so that it records what the other tasks do as they end.
+    pub(in crate::node) audit_tasks: TaskSet,
+    pub(in crate::node) reload: reload::Targets,
+}
+
+pub(in crate::node) fn start_background_tasks(
+    node: &Node,
+    files: ConfiguredFiles,
+    peers: &mut PeerNetwork,
+    raft: &RunningRaft,
+    services: Services,
+    logs: LogControl,
+) -> BackgroundTasks {
+    let Node { config, metrics, tasks, disk, .. } = node;
+    let PeerNetwork { reception, asker, .. } = peers;
+    let RunningRaft { consensus, identity, .. } = raft;
+    let Services { service, audit } = services;
+    let disconnect = CancellationToken::new();
+    let guard = wrong_cluster::Guard {
+        reception: reception.clone(),
+        consensus: consensus.clone(),
+        service: service.clone(),
+        tasks: tasks.clone(),
+        data_dir: config.data_dir.clone(),
+        was_founded_alone_now: raft.founds_alone,
+        disconnect: disconnect.clone(),
+    };
+    tasks.spawn_until_stop("wrong cluster", guard.run());
+    let visits = wrong_cluster::notify_unreachable_members(consensus.clone(), asker.clone(), identity.cluster_id);
+    tasks.spawn_until_stop("silent members", visits);
+    let (settings, in_effect) = watch::channel(config.clone());
+    let auto_compact = watch::channel(reload::to_compaction_policy(config)).0;
+    tasks.spawn_until_stop("tokens", auth::run(service.clone()));
+    let wanted = in_effect.clone();
+    let wanted = move || {
+        let settings = wanted.borrow();
+        let value_bytes_max = u64::try_from(settings.max_request_bytes).unwrap_or(u64::MAX);
+        Replicated { quota_bytes: settings.quota_bytes, value_bytes_max }
+    };
+    tasks.spawn_until_stop("replicated settings", replicated::run(service.clone(), wanted));
+    tasks.spawn_until_stop("automatic compaction", compactor::run(service.clone(), auto_compact.subscribe()));
+    let backups = files.backup_place.zip(config.backup.clone()).map(|(place, settings)| {
+        Arc::new(BackupTarget { place, settings, cluster_id: identity.cluster_id, data_dir: config.data_dir.clone() })
+    });
+    let supervisor = build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe(), backups.clone());
+    tasks.spawn_until_stop("groups", supervisor.run());
+    let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
+    tasks.spawn_until_stop("disk watch", watch);
+    tasks.spawn_until_stop("disk room", service::cluster::disk_space::run(service.clone()));
+    let (auditing, reopen) = (TaskSet::new(), Arc::new(Notify::new()));
+    if let Some(output) = files.audit_log {
+        auditing.spawn("audit log", audit_writer::run(audit.clone(), output, reopen.clone(), auditing.clone()));
+    }
+    if let Some(lookup) = files.oidc_keys {
+        tasks.spawn_until_stop("identity provider", lookup.run(tasks.clone()));
+    }
+    if let Some(backups) = backups {
+        let (place, key_file) = (backups.place.clone(), backups.settings.key_file.clone());
+        let reader = PlaceReader::new(place, key_file, identity.cluster_id, &config.data_dir);
+        service.continuous_backup().set_reader(Arc::new(reader));
+        tasks.spawn_until_stop("backup", service.groups().run_backups(&*backups));
+    }
+    let split_watch =
+        restore_forming::watch_for_split(reception.clone(), asker.clone(), consensus.clone(), service.clone());
+    tasks.spawn_until_stop("split watch", split_watch);
+    let told = cluster_log::log_cluster_events(consensus.clone(), service.clone(), config.election_timeout.max);
+    tasks.spawn_until_stop("chronicle", told);
+    tasks.spawn_until_stop("lessor", lessor::run(raft.lessor.clone(), consensus.clone(), metrics.clone(), audit));
+    let mut rereads = vec![reopen];
+    for port in [files.tls, peers.tls.take()].into_iter().flatten() {
+        let now = Arc::new(Notify::new());
+        tasks.spawn_until_stop("certificates", port.reload_on_change(service.clone(), tasks.clone(), now.clone()));
+        rereads.push(now);
+    }
+    let shown = watch::channel(reload::settings_to_json(config)).0;
+    let reload =
+        reload::Targets { settings, auto_compact, shown, logs, service, disk: disk.clone(), reopen_signals: rereads };
+    BackgroundTasks { disconnect, audit_tasks: auditing, reload }
+}
+
+fn build_group_supervisor(
+    node: &Node,
+    raft: &RunningRaft,
+    service: Service,
+    auto_compact: watch::Receiver<compactor::AutoCompact>,
+    backups: Option<Arc<BackupTarget>>,
+) -> Supervisor {
+    let store = ReplicaDirs {
+        config: node.config.clone(),
+        member: raft.identity.clone(),
+        clock: node.clock.clone(),
+        transport: raft.transport.clone(),
+        disk: node.disk.clone(),
+    };
+    Supervisor {
+        service,
+        groups: raft.groups.clone(),
+        store: Arc::new(store),
+        auto_compact,
+        backups: backups.map(|backups| backups as Arc<dyn ReplicaBackups>),
+        fatal: fatal::build_fault_handler(),
+    }
+}
+
+/// Starts the transport for the requests that this member relays.
+pub(in crate::node) fn start_relay(Node { tasks, .. }: &Node, raft: &RunningRaft) -> PeerRelay {
+    let transport = raft.transport.with_own_connections();
+    let (stopping, closing) = (tasks.stopping().clone(), transport.clone());
+    tasks.spawn("relay", async move {
+        stopping.cancelled().await;
+        closing.shutdown_after(RELAY_DRAIN_TIME).await;
+    });
+    PeerRelay { transport, cluster: raft.consensus.clone() }
+}
+
+/// Where this member writes the backups of the groups that it leads.
+struct BackupTarget {
+    place: Place,
+    settings: Backup,
+    cluster_id: u64,
+    data_dir: PathBuf,
+}
+
+impl ReplicaBackups for BackupTarget {
+    fn run(&self, group: GroupId, service: &Service, parts: &service::Parts) -> BoxFuture<'static, ()> {
+        let dir = match group {
+            GROUP_0 => self.data_dir.clone(),
+            group => self.data_dir.join(GROUPS_DIR).join(group.to_string()),
+        };
+        let service = service.clone();
+        let shipper = Shipper {
+            place: self.place.clone(),
+            key_file: self.settings.key_file.clone(),
+            cluster_id: self.cluster_id,
+            retention: self.settings.retention,
+            scratch: dir.join(backups::SCRATCH_DIR),
+            consensus: parts.consensus.clone(),
+            snapshots: parts.snapshots.clone(),
+            clock: parts.clock.clone(),
+            metrics: parts.metrics.clone(),
+            tasks: parts.tasks.clone(),
+            told: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
+        };
+        Box::pin(shipper.run_for_group(group))
+    }
+}
+
+pub(in crate::node) fn build_api_state(
+    node: &Node,
+    consensus: &Consensus,
+    reload: &reload::Targets,
+    mut registry: Registry,
+    listen: SocketAddr,
+) -> api::State {
+    let config = &node.config;
+    let http = HttpMetrics::new(&mut registry, &api::operation_ids());
+    let grpc = if config.etcd_metrics { GrpcMetrics::new(&mut registry) } else { GrpcMetrics::default() };
+    register_metric_collectors(node, &mut registry, &reload.service, consensus);
+    let options = api::Options {
+        listen,
+        cors_origins: config.cors_origin.clone(),
+        request_bytes_max: config.max_request_bytes,
+        client_naming: config.client_naming,
+        namespace_domain: config.namespace_domain.clone(),
+        etcd: api::EtcdOptions {
+            progress_every: config.watch_progress_notify_interval,
+            leader_patience: config.election_timeout.max * 3,
+        },
+        config: reload.shown.subscribe(),
+    };
+    let (service, logs) = (reload.service.clone(), reload.logs.clone());
+    let (clock, entropy, tasks) = (node.clock.clone(), node.entropy.clone(), node.tasks.clone());
+    api::State { service, registry, http, grpc, logs, clock, entropy, tasks, options }
+}
+
+fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Service, consensus: &Consensus) {
+    let Node { config, metrics, .. } = node;
+    telemetry::process::register(registry);
+    let serving = service.clone();
+    telemetry::certificates::register(registry, move || {
+        let ends = serving.health().certificates().ends;
+        let first = |usage| {
+            let of_usage = ends.iter().filter(|certificate| certificate.usage == usage);
+            of_usage.filter_map(|certificate| u64::try_from(certificate.ends).ok()).min().unwrap_or_default()
+        };
+        CertificateEnds { server: first("server"), client_authorities: first("client-ca"), peer: first("peer") }
+    });
+    let lagging = service.clone();
+    telemetry::watch::register(registry, move || lagging.watches().measure_lag());
+    let grouped = service.clone();
+    telemetry::groups::register(registry, move || grouped.groups().sample_metrics());
+    let (known, others) = (service.clone(), consensus.clone());
+    let facts = move || metrics_scrape::collect_for_metrics(&known, &others);
+    telemetry::member::register(registry, metrics.peers.clone(), facts.clone());
+    if config.etcd_metrics {
+        telemetry::etcd::register(registry, metrics, service.header().member_id, facts);
+    }
+}

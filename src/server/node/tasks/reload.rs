@@ -1,0 +1,140 @@
+//! Reloads the settings on SIGHUP, and applies those that can change at runtime.
+//!
+//! Invariants: a file with any error changes nothing. Each change is logged with its old value. A change that needs a
+//! restart is logged but not applied, and `/v1/config` keeps showing the old value.
+
+pub use crate::compat::node::Reread;
+use crate::node::config::{self, ConfigError, KEYS, KeyDef, Settings, ShownSetting};
+use crate::raft::DiskStall;
+use crate::service::compactor::AutoCompact;
+use crate::service::{Context, Service};
+use crate::telemetry::LogControl;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::signal::unix::Signal;
+use tokio::sync::{Notify, watch};
+
+/// Timeout for changing the replicated quota.
+const QUOTA_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Reads the settings again from the same sources as at startup.
+pub(crate) type ReadSettings = Box<dyn Fn() -> Result<Settings, ConfigError> + Send + Sync>;
+
+/// The components that a reload updates.
+pub(in crate::node) struct Targets {
+    pub(in crate::node) settings: watch::Sender<Settings>,
+    pub(in crate::node) auto_compact: watch::Sender<AutoCompact>,
+    pub(in crate::node) shown: watch::Sender<serde_json::Value>,
+    pub(in crate::node) logs: LogControl,
+    pub(in crate::node) service: Service,
+    pub(in crate::node) disk: DiskStall,
+    /// Wakes the tasks that reopen their own files: certificates and the audit log.
+    pub(in crate::node) reopen_signals: Vec<Arc<Notify>>,
+}
+
+impl fmt::Debug for Targets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Parts").finish_non_exhaustive()
+    }
+}
+
+/// Reloads the settings on every SIGHUP until stopped.
+pub(in crate::node) async fn reload_on_sighup(mut hangup: Signal, reread: ReadSettings, parts: Targets) {
+    while hangup.recv().await.is_some() {
+        parts.reopen_signals.iter().for_each(|one| one.notify_one());
+        match reread() {
+            Ok(new) => parts.apply_settings(new).await,
+            Err(error) => {
+                for problem in error.problems {
+                    tracing::error!(problem, "SIGHUP: the settings are invalid, so nothing has changed");
+                }
+            }
+        }
+    }
+}
+
+impl Targets {
+    async fn apply_settings(&self, new: Settings) {
+        for warning in &new.warnings {
+            tracing::warn!("{warning}");
+        }
+        let mut now = self.settings.borrow().clone();
+        let new = new.with_bound_port(now.listen_client);
+        let mut changes = 0_u32;
+        for key in KEYS {
+            let (Some(before), Some(after)) = (find_setting(&now, key), find_setting(&new, key)) else { continue };
+            let (from, to) = (before.value.clone(), after.clone());
+            if from != to.value {
+                if !key.live {
+                    tracing::warn!(
+                        setting = key.name,
+                        from,
+                        to = to.value,
+                        "the setting changed, but takes effect only after a restart"
+                    );
+                    continue;
+                }
+                if let Err(problem) = self.apply_setting(key.name, &mut now, &new).await {
+                    tracing::warn!(setting = key.name, from, to = to.value, problem, "could not apply the setting");
+                    continue;
+                }
+                tracing::info!(setting = key.name, from, to = to.value, "setting changed");
+                changes += 1;
+            }
+            now.shown.iter_mut().filter(|shown| shown.name == key.name).for_each(|shown| *shown = to.clone());
+        }
+        tracing::info!(changes, "SIGHUP: settings reloaded");
+        self.shown.send_replace(settings_to_json(&now));
+        self.settings.send_replace(now);
+    }
+
+    async fn apply_setting(&self, name: &str, now: &mut Settings, new: &Settings) -> Result<(), String> {
+        match name {
+            "log-level" => {
+                self.logs.set(&new.log_level).map_err(|error| error.to_string())?;
+                now.log_level.clone_from(&new.log_level);
+            }
+            "quota-bytes" => {
+                let context = Context::system(QUOTA_CHANGE_TIMEOUT);
+                let set = self.service.settings().set_quota(&context, new.quota_bytes).await;
+                set.map_err(|failure| failure.to_string())?;
+                now.quota_bytes = new.quota_bytes;
+            }
+            "auto-compact" => {
+                self.auto_compact.send_replace(to_compaction_policy(new));
+                now.auto_compact = new.auto_compact;
+            }
+            "admission-bytes" => {
+                self.service.admission().set_limit(new.admission_bytes);
+                now.admission_bytes = new.admission_bytes;
+            }
+            "disk-stall-abort" => {
+                self.disk.set_abort_after(new.disk_stall_abort);
+                now.disk_stall_abort = new.disk_stall_abort;
+            }
+            // The disk watcher reads this from the current settings.
+            "disk-reserve-bytes" => now.disk_reserve_bytes = new.disk_reserve_bytes,
+            _ => return Err("it cannot be changed while the member is running".to_owned()),
+        }
+        Ok(())
+    }
+}
+
+fn find_setting<'a>(settings: &'a Settings, key: &KeyDef) -> Option<&'a ShownSetting> {
+    settings.shown.iter().find(|shown| shown.name == key.name)
+}
+
+pub(in crate::node) fn to_compaction_policy(settings: &Settings) -> AutoCompact {
+    match settings.auto_compact {
+        config::AutoCompact::Off => AutoCompact::Off,
+        config::AutoCompact::Room => AutoCompact::KeepRoom,
+        config::AutoCompact::Age(age) => AutoCompact::KeepAge(age),
+        config::AutoCompact::Revisions(keep) => AutoCompact::KeepRevisions(i64::try_from(keep).unwrap_or(i64::MAX)),
+    }
+}
+
+/// Returns the effective settings and their sources, for display.
+pub(in crate::node) fn settings_to_json(settings: &Settings) -> serde_json::Value {
+    serde_json::json!({ "settings": settings.shown })
+}

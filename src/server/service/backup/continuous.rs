@@ -1,0 +1,274 @@
+//! Shows the continuous backups, and tries a restore from them as a dry run.
+//!
+//! Every member reads the backup location itself, through the `BackupReader` that `node` provides. Only the alarm comes
+//! from the leader. Invariants: a dry run changes nothing, and a member runs at most one. It must not know how backups
+//! are stored.
+
+use crate::machine::View;
+use crate::model::group::GroupId;
+use crate::model::{Failure, KeyRange, NamespaceId, Rejection, Revision, Why};
+use crate::service::questions::Question;
+use crate::service::{Answer, Context, ContinuousBackup, Point, ReadOptions, to_millis};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::fmt::Debug;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::{Mutex, Semaphore};
+use tokio_util::sync::CancellationToken;
+
+/// How long a listing is reused, so that the number of clients does not affect the requests to a bucket.
+const LISTING_TTL: Duration = Duration::from_secs(5);
+const ALARM_TIMEOUT: Duration = Duration::from_secs(2);
+const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(120);
+/// The most image and log bytes that are rebuilt beside the live store. The log after an image grows to 64 MiB before
+/// the next image is due, so this always covers a store whose image is no larger than that.
+const REBUILD_BYTES_MAX: u64 = 128 << 20;
+/// A rebuild may read this fraction of the free disk space. It keeps an encrypted image twice, and writes history.
+const FREE_SPACE_DIVISOR: u64 = 4;
+
+/// Access to the backup location.
+pub(crate) trait BackupReader: Debug + Send + Sync {
+    fn settings(&self) -> &BackupSettings;
+
+    /// Removes credentials from a message that may name the location.
+    fn redact(&self, message: &str) -> String;
+
+    /// Lists the backups in bounded time. `applied` is the index of this member's newest applied log entry.
+    fn list(&self, applied: u64) -> BoxFuture<'_, Result<BackupListing, String>>;
+
+    /// Blocks until the dry run is done or cancelled, and its files are removed.
+    fn run_dry_run(&self, job: &RestoreDryRunJob) -> Result<RestoreDryRun, RestoreDryRunError>;
+}
+
+/// What `tenure restore` needs to find this member's backups. It holds no credentials.
+#[derive(Debug)]
+pub(crate) struct BackupSettings {
+    pub(crate) location: String,
+    /// The path of the key file, if backups are encrypted.
+    pub(crate) key_file: Option<String>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct BackupImage {
+    pub(crate) at_ms: u64,
+    pub(crate) bytes: u64,
+    pub(crate) is_verified: bool,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct BackupListing {
+    /// The newest images, newest first.
+    pub(crate) images: Vec<BackupImage>,
+    /// `None` until there is an image.
+    pub(crate) coverage: Option<BackupCoverage>,
+}
+
+/// The part of the log that the backups cover.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BackupCoverage {
+    pub(crate) from_ms: u64,
+    pub(crate) to_ms: u64,
+    pub(crate) last_index: u64,
+}
+
+impl BackupCoverage {
+    /// Extends the coverage to the present if nothing has been applied since its last entry.
+    pub(crate) fn extend_if_current(self, applied: u64, now_ms: u64) -> Self {
+        if self.last_index >= applied { Self { to_ms: self.to_ms.max(now_ms), ..self } } else { self }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct BackupStatus {
+    pub(crate) listing: BackupListing,
+    /// The leader's alarm, or else why the location could not be listed.
+    pub(crate) warning: Option<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct RestoreDryRunJob {
+    /// The moment to rebuild. `None` selects the newest state.
+    pub(crate) at_ms: Option<u64>,
+    pub(crate) range: KeyRange,
+    /// `None` for `default`.
+    pub(crate) namespace: Option<Arc<str>>,
+    pub(crate) namespace_id: NamespaceId,
+    /// The namespace's group. `applied` is an index of its log.
+    pub(crate) group: GroupId,
+    /// The namespace's current keys.
+    pub(crate) current: View,
+    pub(crate) applied: u64,
+    pub(crate) now_ms: u64,
+    pub(crate) bytes_max: u64,
+    pub(crate) cancelled: CancellationToken,
+}
+
+/// What a restore of keys would change.
+#[derive(Debug, Default)]
+pub(crate) struct RestoreDryRun {
+    /// The time with which a real restore gets the same state.
+    pub(crate) target_ms: u64,
+    /// The log time of the last entry in the rebuilt state.
+    pub(crate) at_ms: u64,
+    pub(crate) revision: Revision,
+    pub(crate) written: u64,
+    pub(crate) deleted: u64,
+    pub(crate) unchanged: u64,
+    pub(crate) skipped_leased: u64,
+    /// The first changes, in key order.
+    pub(crate) changes: Vec<RestoredKey>,
+    pub(crate) has_more: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct RestoredKey {
+    pub(crate) key: Bytes,
+    /// `None` if the key would be deleted.
+    pub(crate) restored: Option<Bytes>,
+    /// `None` if the key does not exist now.
+    pub(crate) current: Option<Bytes>,
+    pub(crate) is_truncated: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum RestoreDryRunError {
+    /// This member has no backup location.
+    NotSetUp,
+    NoImage,
+    /// Another dry run is running on this member.
+    Busy,
+    /// The backups do not cover the moment.
+    NotCovered(String),
+    /// The backup location or the scratch directory failed.
+    Unreachable(String),
+    /// This member cannot rebuild the state: it is too large, damaged, or encrypted with another key.
+    CannotRebuild(String),
+    Failed(Failure),
+}
+
+impl From<Failure> for RestoreDryRunError {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+#[derive(Debug)]
+struct CachedListing {
+    expires: Duration,
+    outcome: Result<BackupListing, String>,
+}
+
+#[derive(Debug)]
+pub(in crate::service) struct ContinuousBackupState {
+    reader: OnceLock<Arc<dyn BackupReader>>,
+    /// The lock is held during a listing, so that concurrent requests share it.
+    listing: Mutex<Option<CachedListing>>,
+    dry_run_permit: Arc<Semaphore>,
+}
+
+impl Default for ContinuousBackupState {
+    fn default() -> Self {
+        Self { reader: OnceLock::new(), listing: Mutex::new(None), dry_run_permit: Arc::new(Semaphore::new(1)) }
+    }
+}
+
+impl<'a> ContinuousBackup<'a> {
+    /// Only the first call counts.
+    pub(crate) fn set_reader(self, reader: Arc<dyn BackupReader>) {
+        self.state.reader.get_or_init(|| reader);
+    }
+
+    /// Returns `None` if this member has no backup location.
+    pub(crate) fn settings(self) -> Option<&'a BackupSettings> {
+        self.state.reader.get().map(|reader| reader.settings())
+    }
+
+    /// Returns `None` if this member has no backup location.
+    pub(crate) async fn read_status(self) -> Option<BackupStatus> {
+        let reader = self.state.reader.get()?;
+        let ask_leader = Question::BackupAlarm.ask_leader::<Option<String>>(self.core, ALARM_TIMEOUT);
+        let (listed, alarm) = tokio::join!(self.list_cached(reader), ask_leader);
+        // The listing is still useful without a leader, or with one that is too old to know the question.
+        let warning = alarm.ok().flatten().or_else(|| listed.as_ref().err().cloned());
+        let mut listing = listed.unwrap_or_default();
+        let (now_ms, applied) = (self.core.parts().clock.wall_ms(), self.applied_index());
+        listing.coverage = listing.coverage.map(|coverage| coverage.extend_if_current(applied, now_ms));
+        Some(BackupStatus { listing, warning: warning.map(|text| reader.redact(&text)) })
+    }
+
+    async fn list_cached(self, reader: &Arc<dyn BackupReader>) -> Result<BackupListing, String> {
+        let clock = &self.core.parts().clock;
+        let mut cached = self.state.listing.lock().await;
+        if let Some(fresh) = cached.as_ref().filter(|cached| clock.monotonic() < cached.expires) {
+            return fresh.outcome.clone();
+        }
+        let outcome = reader.list(self.applied_index()).await;
+        *cached = Some(CachedListing { expires: clock.monotonic() + LISTING_TTL, outcome: outcome.clone() });
+        outcome
+    }
+
+    fn applied_index(self) -> u64 {
+        self.core.parts().consensus.reads().watch_applied().borrow().applied.map_or(0, |at| at.index)
+    }
+
+    /// Converts a time or an age to milliseconds since 1970.
+    ///
+    /// # Errors
+    /// If the point is a revision, because backups are searched by time.
+    pub(crate) fn resolve_time(self, point: Point) -> Result<u64, Rejection> {
+        match point {
+            Point::At(at_ms) => Ok(at_ms),
+            Point::Ago(ago) => Ok(self.core.parts().clock.wall_ms().saturating_sub(to_millis(ago))),
+            Point::Revision(_) => Err(Rejection::Invalid {
+                field: "at".to_owned(),
+                problem: "give a time like 2026-12-17T09:00Z, or a duration before now, like 2h".to_owned(),
+            }),
+        }
+    }
+
+    /// Rebuilds a moment from the backups, and compares its keys in `range` with the current ones. The caller must have
+    /// been admitted to take backups, which reveal every key. Dropping the future cancels the work.
+    pub(crate) async fn dry_run_restore(
+        self,
+        context: &Context,
+        at_ms: Option<u64>,
+        range: KeyRange,
+    ) -> Result<Answer<RestoreDryRun>, RestoreDryRunError> {
+        let reader = Arc::clone(self.state.reader.get().ok_or(RestoreDryRunError::NotSetUp)?);
+        self.service.disk().ensure_local_space().map_err(Failure::from)?;
+        let (header, current) = self.core.read_view(context, ReadOptions::default()).await?;
+        let permit = Arc::clone(&self.state.dry_run_permit).try_acquire_owned();
+        let permit = permit.map_err(|_| RestoreDryRunError::Busy)?;
+        context.audit_read(&range);
+        let free_bytes = self.service.disk().space().map_or(u64::MAX, |space| space.free);
+        let stopping = self.core.shutdown_token();
+        let job = RestoreDryRunJob {
+            at_ms,
+            range,
+            namespace: self.service.namespace().cloned(),
+            namespace_id: self.core.namespace.id,
+            group: self.core.group_id(),
+            current,
+            now_ms: self.core.parts().clock.wall_ms(),
+            applied: self.applied_index(),
+            bytes_max: REBUILD_BYTES_MAX.min(free_bytes / FREE_SPACE_DIVISOR),
+            cancelled: stopping.child_token(),
+        };
+        let _cancel_on_drop = job.cancelled.clone().drop_guard();
+        let work = self.core.parts().tasks.run_low_priority("dry run", move || {
+            // The thread outlives a cancelled request, and the next dry run must wait for its files to be gone.
+            let _permit = permit;
+            reader.run_dry_run(&job)
+        });
+        match stopping.run_until_cancelled(tokio::time::timeout(DRY_RUN_TIMEOUT, work)).await {
+            Some(Ok(Some(outcome))) => Ok(Answer::new(header, outcome?)),
+            Some(Ok(None)) => Err(RestoreDryRunError::CannotRebuild("the dry run failed unexpectedly".to_owned())),
+            Some(Err(_)) => {
+                let why = format!("the dry run did not finish within {} s", DRY_RUN_TIMEOUT.as_secs());
+                Err(RestoreDryRunError::CannotRebuild(why))
+            }
+            None => Err(Failure::not_proposed(Why::ShuttingDown).into()),
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! Takes and restores backups while the cluster runs.
+//!
+//! A snapshot is written once to the snapshot directory and streamed from there, so that a slow download pins no state.
+//! An uploaded backup is spooled to this member's disk, checked, staged on the members, and activated by the leader.
+//! `machine` decides how a restore changes the state.
+
+pub(crate) mod continuous;
+
+use super::questions::Question;
+use super::{Answer, Backups, Context, SnapshotStream, fault_to_failure, mark_outcome_unknown};
+use crate::env::TaskSet;
+use crate::machine::{FEATURE_LEVEL_0_3, LeftOut, Machines};
+use crate::model::group::GroupId;
+use crate::model::log::LeasePolicy;
+use crate::model::{Failure, Fault, NamespaceId, Rejection, Revision, Why, codec};
+use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport};
+use bytes::Bytes;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// How long the members may take to switch to the backup once it is staged on all of them.
+const ACTIVATE_TIMEOUT: Duration = Duration::from_secs(600);
+/// How many chunks are read ahead of a slow client.
+const CHUNKS_AHEAD: usize = 4;
+
+#[derive(Debug)]
+pub(super) struct BackupState {
+    /// Only one backup is uploaded at a time.
+    upload_permit: Arc<Semaphore>,
+    /// Only one image is exported at a time.
+    export_permit: Semaphore,
+}
+
+impl Default for BackupState {
+    fn default() -> Self {
+        Self { upload_permit: Arc::new(Semaphore::new(1)), export_permit: Semaphore::new(1) }
+    }
+}
+
+/// A backup being uploaded. Dropping it leaves nothing behind.
+#[derive(Debug)]
+pub struct Upload {
+    import: SnapshotImport,
+    tasks: TaskSet,
+    _alone: OwnedSemaphorePermit,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RestoreOptions {
+    /// Restore even if that turns authentication off.
+    pub(crate) without_auth: bool,
+    pub(crate) keep_leases: bool,
+    /// Restore only this namespace of a lost group, into group 0.
+    pub(crate) lost_namespace: Option<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Restored {
+    pub(crate) revision: Revision,
+    /// The log time of the backup's last write.
+    pub(crate) backup_ms: u64,
+    pub(crate) left_out: LeftOut,
+    /// Voters that did not get the backup. They fetch it when they are back.
+    pub(crate) missing: Vec<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct RestoreFailure {
+    pub(crate) failure: Failure,
+    /// The voters that could not take the backup, if that is why the restore failed.
+    pub(crate) missing: Vec<String>,
+}
+
+impl<T: Into<Failure>> From<T> for RestoreFailure {
+    fn from(failure: T) -> Self {
+        Self { failure: failure.into(), missing: Vec::new() }
+    }
+}
+
+async fn run_blocking<T: Send + 'static>(
+    tasks: &TaskSet,
+    work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+) -> Result<T, Fault> {
+    let panicked = || Err(Fault::Invariant("work on a backup panicked".to_owned()));
+    tasks.run_blocking(work).await.unwrap_or_else(panicked)
+}
+
+impl Upload {
+    /// # Errors
+    /// Writing to the disk failed.
+    pub async fn write(self, chunk: Bytes) -> Result<Self, Failure> {
+        let Self { mut import, tasks, _alone } = self;
+        let written = run_blocking(&tasks, move || import.write(&chunk).map(|()| import)).await;
+        Ok(Self { import: written.map_err(|problem| fault_to_failure(&problem))?, tasks, _alone })
+    }
+}
+
+impl<'a> Backups<'a> {
+    /// Streams a full image of the store, followed by its SHA-256, through a bounded channel.
+    pub async fn take_snapshot(self, context: &Context) -> Result<Answer<SnapshotStream>, Failure> {
+        self.take_snapshot_of_groups(context, true).await
+    }
+
+    /// Without `with_other_groups`, a snapshot of `default` only lists the namespaces that are not in group 0.
+    pub(crate) async fn take_snapshot_of_groups(
+        self,
+        context: &Context,
+        with_other_groups: bool,
+    ) -> Result<Answer<SnapshotStream>, Failure> {
+        self.core.read_barrier(context).await?;
+        let (tasks, groups) = (self.core.parts().tasks.clone(), self.service.groups());
+        let (revision, raw) = if !self.core.is_default() {
+            let _turn = self.wait_for_export_turn(context).await?;
+            self.core.parts().consensus.storage().export_namespace(self.core.namespace.id).await?
+        } else if with_other_groups && groups.has_placed_namespaces() {
+            let _turn = self.wait_for_export_turn(context).await?;
+            Box::pin(groups.gather_snapshot(context)).await?
+        } else {
+            self.snapshot_group_0(context).await?
+        };
+        let length = raw.length();
+        let (sender, chunks) = tokio::sync::mpsc::channel(CHUNKS_AHEAD);
+        // The reads block. They stop at the end of the file or when the connection drops the receiver, which also
+        // happens at shutdown.
+        let reads = tasks.clone();
+        tasks.spawn("snapshot download", async move {
+            let read = move || {
+                for chunk in raw {
+                    if sender.blocking_send(chunk).is_err() {
+                        return;
+                    }
+                }
+            };
+            if reads.run_blocking(read).await.is_none() {
+                tracing::error!("reading a snapshot panicked");
+            }
+        });
+        let body = SnapshotStream { revision, length, chunks };
+        Ok(Answer::new(self.core.header_at(revision), body))
+    }
+
+    /// Images are written one at a time, because each is a file on this disk until it has been fetched.
+    async fn wait_for_export_turn(self, context: &Context) -> Result<impl Sized + 'a, Failure> {
+        self.service.disk().ensure_local_space()?;
+        let turn = tokio::time::timeout(context.timeout, self.state.export_permit.acquire()).await;
+        turn.map_err(|_| Failure::not_proposed(Why::Overloaded))
+    }
+
+    async fn snapshot_group_0(self, context: &Context) -> Result<(Revision, RawSnapshot), Failure> {
+        let at = self.core.parts().consensus.storage().write_snapshot(context.timeout).await?;
+        let (store, tasks) = (&self.core.parts().snapshots, &self.core.parts().tasks);
+        let (store, id) = (store.clone(), SnapshotId { index: at.index, term: at.term });
+        let opened = tasks.run_blocking(move || Ok((store.read(id)?.meta().revision, store.read_raw(id)?))).await;
+        let panicked = || Err(Fault::Invariant("opening a snapshot panicked".to_owned()));
+        opened.unwrap_or_else(panicked).map_err(|problem| fault_to_failure(&problem))
+    }
+
+    /// # Errors
+    /// If another backup is being uploaded, or the disk has no room.
+    pub async fn begin_upload(self) -> Result<Upload, Failure> {
+        self.service.disk().ensure_local_space()?;
+        let alone = self.state.upload_permit.clone().try_acquire_owned();
+        let alone = alone.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
+        let (store, tasks) = (self.core.parts().snapshots.clone(), self.core.parts().tasks.clone());
+        let import =
+            run_blocking(&tasks, move || store.import()).await.map_err(|problem| fault_to_failure(&problem))?;
+        Ok(Upload { import, tasks, _alone: alone })
+    }
+
+    /// Replaces this namespace with the backup on all members. In `default`, it replaces everything. Returns the new
+    /// revision.
+    ///
+    /// # Errors
+    /// `BadSnapshot` if the backup is incomplete or does not load. `Invalid` if it would turn authentication off and
+    /// `without_auth` is not set. It also fails if too few voters can take the backup. The outcome is unknown if the
+    /// leader's answer was lost.
+    pub async fn restore(
+        self,
+        context: &Context,
+        upload: Upload,
+        without_auth: bool,
+    ) -> Result<Answer<Revision>, Failure> {
+        let restored = self
+            .restore_with_options(context, upload, RestoreOptions { without_auth, ..RestoreOptions::default() })
+            .await;
+        let answer = restored.map_err(|failed| failed.failure)?;
+        Ok(Answer::new(answer.header, answer.body.revision))
+    }
+
+    pub(crate) async fn restore_with_options(
+        self,
+        context: &Context,
+        upload: Upload,
+        RestoreOptions { without_auth, keep_leases, lost_namespace }: RestoreOptions,
+    ) -> Result<Answer<Restored>, RestoreFailure> {
+        if keep_leases && self.core.view().feature_level() < FEATURE_LEVEL_0_3 {
+            let problem = "keeping leases requires all members to run 0.3 or later".to_owned();
+            return Err(Rejection::Invalid { field: "keep_leases".to_owned(), problem }.into());
+        }
+        let lost = self.find_lost_namespace(context, lost_namespace.as_deref()).await?;
+        let Upload { import, tasks, _alone } = upload;
+        let verified = match run_blocking(&tasks, move || import.verify()).await {
+            Ok(verified) => verified,
+            Err(problem @ Fault::Corrupt { .. }) => return Err(Rejection::BadSnapshot(problem.to_string()).into()),
+            Err(problem) => return Err(fault_to_failure(&problem).into()),
+        };
+        let consensus = &self.core.parts().consensus;
+        let (policy, target) =
+            (LeasePolicy::from_keep_flag(keep_leases), lost.map_or(self.core.namespace.id, |(namespace, _)| namespace));
+        let namespace = lost_namespace.as_deref().or(self.service.namespace().map(|name| &**name));
+        let inspect = |backup: &Machines| {
+            let fits = if namespace.is_none() { backup.check_replaces_cluster(&self.core.view()) } else { Ok(()) };
+            (backup.reader().view().now_ms(), backup.count_dropped_by_restore(policy, namespace), fits)
+        };
+        let (staged, (backup_ms, left_out, fits)) = consensus.restores().stage(verified, target, inspect).await?;
+        // Nobody knows any more whether a lost namespace had authentication on.
+        let may_open = without_auth || staged.auth_enabled || lost.is_some();
+        let stage_on_others = async {
+            self.ensure_auth_stays_on(context, may_open).await?;
+            fits?;
+            let missing = consensus.restores().stage_on_others(&staged).await?;
+            if let Err(failure) = consensus.restores().ensure_enough_staged(&missing) {
+                return Err(RestoreFailure { failure, missing });
+            }
+            // Check again, because staging may have taken minutes.
+            self.ensure_auth_stays_on(context, may_open).await?;
+            self.find_lost_namespace(context, lost_namespace.as_deref()).await?;
+            Ok(missing)
+        };
+        let missing = match stage_on_others.await {
+            Ok(missing) => missing,
+            Err(failure) => {
+                consensus.restores().unstage(staged.digest).await;
+                return Err(failure);
+            }
+        };
+        let (digest, timeout) = (staged.digest, context.timeout.max(ACTIVATE_TIMEOUT));
+        let activate = match lost {
+            Some((namespace, from)) => Question::TakeOver { namespace, from, digest, keep_leases },
+            None if keep_leases => Question::RestoreWithLeases(digest),
+            None => Question::Restore(digest),
+        };
+        let revision = activate.ask_leader(self.core, timeout).await?;
+        let restored = Restored { revision, backup_ms, left_out, missing };
+        if lost.is_some() {
+            consensus.read_barrier(ACTIVATE_TIMEOUT).await.map_err(mark_outcome_unknown)?;
+            return Ok(Answer::new(self.core.header(), restored));
+        }
+        self.core.wait_for_revision(revision, ACTIVATE_TIMEOUT).await.map_err(mark_outcome_unknown)?;
+        if namespace.is_none() {
+            self.service.groups().wait_until_rights_applied(context).await?;
+        }
+        Ok(Answer::new(self.core.header_at(revision), restored))
+    }
+
+    async fn find_lost_namespace(
+        self,
+        context: &Context,
+        name: Option<&str>,
+    ) -> Result<Option<(NamespaceId, GroupId)>, Failure> {
+        let Some(name) = name else { return Ok(None) };
+        self.core.read_barrier(context).await?;
+        Ok(Some(self.service.groups().find_in_lost_group(name)?))
+    }
+
+    async fn ensure_auth_stays_on(self, context: &Context, may_open: bool) -> Result<(), Failure> {
+        if may_open || self.service.auth().is_enforced_by_cluster() {
+            return Ok(());
+        }
+        self.core.read_barrier(context).await?;
+        if !self.service.auth().is_enabled() {
+            return Ok(());
+        }
+        let problem = "authentication is enabled in this cluster but disabled in the backup, so after the restore \
+                       anyone who can reach the cluster has full access: set this option to proceed";
+        Err(Rejection::Invalid { field: "without_auth".to_owned(), problem: problem.to_owned() }.into())
+    }
+
+    /// `lost` is a namespace of a lost group, and that group. It is restored instead of this handle's namespace.
+    pub(super) async fn activate_as_leader(
+        self,
+        policy: LeasePolicy,
+        digest: [u8; 32],
+        lost: Option<(NamespaceId, GroupId)>,
+    ) -> Result<Bytes, Failure> {
+        let (parts, (namespace, from)) = (self.core.parts(), lost.unzip());
+        let (namespace, wall_ms) = (namespace.unwrap_or(self.core.namespace.id), parts.clock.wall_ms());
+        let revision = parts.consensus.restores().activate_backup(policy, digest, namespace, from, wall_ms).await?;
+        Ok(codec::encode(&revision)?.into())
+    }
+}

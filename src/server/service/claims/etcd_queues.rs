@@ -1,0 +1,309 @@
+//! Queues of leased keys under any name, as etcd's lock and election services create them. Keys are `<name>/<lease in
+//! hex>`, ordered by create revision, and the first is the holder.
+//!
+//! Claims are such queues too, so locking `_tenure/locks/deploy` here and acquiring the lock `deploy` through `claims`
+//! exclude each other. Invariants: a client is told that it is first only if it was when its own write was applied, or
+//! if a later linearizable read confirmed both entry and lease; an entry that a call created is removed if the call is
+//! abandoned.
+
+use super::txns::build_put;
+use super::{ensure_watch_open, txns};
+use crate::machine::{QueueOrder, View};
+use crate::model::log::{Op, OpReply, Reply, Txn};
+use crate::model::{
+    Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, RangeOp, Rejection,
+    Revision, Why,
+};
+use crate::service::{Answer, Context, Header, LeaseGrant, Queues, Service, mark_outcome_unknown};
+use crate::watch::{Kinds, WatchSpec, Watcher};
+use bytes::Bytes;
+use std::time::Duration;
+
+/// The timeout for withdrawing the entry of an abandoned call. After that, it expires with its lease.
+const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A lease is renewed this often while its entry waits, or more often if its TTL is short.
+const RENEW_INTERVAL_MAX: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Clone)]
+pub struct QueueRequest {
+    pub name: Bytes,
+    /// The lease to attach the entry to. `None` grants a new one.
+    pub lease: Option<LeaseId>,
+    /// The TTL of a newly granted lease.
+    pub ttl_ms: u64,
+    /// The entry's value, which also overwrites that of an existing entry. `None` creates an empty entry and leaves an
+    /// existing one unchanged.
+    pub value: Option<Bytes>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QueueEntry {
+    pub key: Bytes,
+    /// The revision that the entry was created at.
+    pub token: Revision,
+    pub lease: LeaseId,
+}
+
+/// Observes the first entry of a queue.
+#[derive(Debug)]
+pub struct QueueObserver {
+    service: Service,
+    context: Context,
+    range: KeyRange,
+    watcher: Watcher,
+    last_reported: Option<(Bytes, Revision)>,
+}
+
+struct Enqueued {
+    entry: QueueEntry,
+    guard: WithdrawGuard,
+    /// The revision at which the transaction was answered.
+    revision: Revision,
+}
+
+/// A guard that withdraws the entry unless the call succeeds.
+struct WithdrawGuard {
+    service: Service,
+    context: Context,
+    entry: Option<QueueEntry>,
+}
+
+impl Drop for WithdrawGuard {
+    fn drop(&mut self) {
+        let Some(entry) = self.entry.take() else { return };
+        let (service, context) = (self.service.clone(), self.context.clone());
+        self.service.core.parts().tasks.spawn("leave a queue", async move {
+            service.claim().withdraw(context, &entry.key, entry.token, true).await;
+        });
+    }
+}
+
+/// Returns the range of keys under `<name>/`.
+fn queue_key_range(name: &Bytes) -> KeyRange {
+    let mut start = name.to_vec();
+    start.push(b'/');
+    KeyRange::prefix(start)
+}
+
+fn compare_create_revision(key: &Bytes, revision: Revision) -> Compare {
+    Compare { range: KeyRange::key(key.clone()), op: CompareOp::Equal, target: CompareTarget::CreateRevision(revision) }
+}
+
+impl Queues<'_> {
+    /// Queues an entry unless the lease has one, and returns once it is first. It waits indefinitely: dropping the call
+    /// leaves the queue.
+    ///
+    /// # Errors
+    /// Those of a write, and `LeaseNotFound` or `KeyNotFound` if the entry was deleted while it waited.
+    pub async fn enter(self, context: &Context, request: QueueRequest) -> Result<Answer<QueueEntry>, Failure> {
+        let range = queue_key_range(&request.name);
+        let (service, own) = (self.service.clone(), context.clone());
+        // Use a separate task, which can withdraw the entry if the call is dropped meanwhile.
+        let Enqueued { entry, mut guard, revision } =
+            self.service.claim().run_detached(async move { service.queue().enqueue(&own, request).await }).await?;
+        let header = tokio::select! {
+            turn = self.wait_for_turn(context, &range, &entry, revision) => turn.map_err(mark_outcome_unknown)?,
+            failure = self.keep_alive_until_rejected(context, entry.lease) => return Err(failure),
+        };
+        self.service.claim().check_key_permission(context, &entry.key)?;
+        guard.entry = None;
+        Ok(Answer::new(header, entry))
+    }
+
+    async fn enqueue(self, context: &Context, request: QueueRequest) -> Result<Enqueued, Failure> {
+        let lease = match request.lease {
+            Some(lease) => lease,
+            None => {
+                let grant = LeaseGrant { ttl_ms: request.ttl_ms, ..LeaseGrant::default() };
+                self.service.lease().grant(context, grant, None).await?.body.id
+            }
+        };
+        let key = Bytes::from([&queue_key_range(&request.name).start[..], format!("{lease:x}").as_bytes()].concat());
+        let value = request.value.clone().unwrap_or_default();
+        let txn = Txn {
+            compares: vec![compare_create_revision(&key, 0)],
+            success: vec![build_put(&key, value.clone(), LeaseChoice::Attach(lease))],
+            failure: vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(key.clone())))],
+        };
+        let Reply::Txn(reply) = self.service.kv().run_txn(context, txn, None).await?.body else {
+            return Err(unexpected_reply_error());
+        };
+        let withdrawal = context.for_follow_up(WITHDRAWAL_TIMEOUT);
+        let mut guard = WithdrawGuard { service: self.service.clone(), context: withdrawal, entry: None };
+        if reply.succeeded {
+            let entry = QueueEntry { key, token: reply.revision, lease };
+            guard.entry = Some(entry.clone());
+            self.core.wait_for_revision(reply.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
+            return Ok(Enqueued { entry, guard, revision: reply.revision });
+        }
+        self.core.wait_for_revision(reply.revision, context.timeout).await?;
+        // Another call queued the entry and owns it, so this one does not withdraw it.
+        let Some(OpReply::Range(found)) = reply.results.first() else { return Err(unexpected_reply_error()) };
+        let kv = found.kvs.first().ok_or_else(unexpected_reply_error)?;
+        let entry = QueueEntry { key, token: kv.create_revision, lease };
+        let rewrites = request.value.is_some() && kv.value != value;
+        if rewrites && !self.set_value(context, &entry, value).await?.body {
+            return Err(entry_gone_error(&entry));
+        }
+        Ok(Enqueued { entry, guard, revision: reply.revision })
+    }
+
+    /// Waits until the entry is first. `at` is the revision of an answer about the entry, which this member has
+    /// applied.
+    async fn wait_for_turn(
+        self,
+        context: &Context,
+        range: &KeyRange,
+        entry: &QueueEntry,
+        at: Revision,
+    ) -> Result<Header, Failure> {
+        let hub = &self.core.watch_hub()?;
+        let mut own = hub.register_key_wait(entry.key.clone())?;
+        let mut before = None;
+        let predecessor = |view: &View, revision| {
+            self.service.claim().with_queue_order(view, &context.caller, range, revision, |order| {
+                let ahead = order.entries().partition_point(|other| other.token < entry.token);
+                order.entries().range(..ahead).next_back().cloned()
+            })
+        };
+        // The answer is as good as a barrier for the state at its revision. Deletions that this member applied since
+        // then are unconfirmed, and may be as stale as the answer.
+        let mut confirmed = {
+            let view = self.core.view();
+            view.compacted_revision() <= at && predecessor(&view, at)?.is_none()
+        };
+        loop {
+            let view = self.core.view();
+            let there = view.get(&context.caller, &entry.key, 0)?;
+            if there.is_none_or(|kv| kv.create_revision != entry.token) {
+                return Err(entry_gone_error(entry));
+            }
+            let Some(earlier) = predecessor(&view, view.revision())? else {
+                if !confirmed {
+                    drop(view);
+                    self.core.read_barrier(context).await?;
+                    confirmed = true;
+                    continue;
+                }
+                return match view.lease(entry.lease) {
+                    Some(_) => Ok(self.core.header_at(view.revision())),
+                    None => Err(Rejection::LeaseNotFound(entry.lease).into()),
+                };
+            };
+            drop(view);
+            let waited = match &mut before {
+                Some((key, waited)) if *key == earlier.key => waited,
+                // Register first and then read again, so that no change is missed.
+                _ => {
+                    before = Some((earlier.key.clone(), hub.register_key_wait(earlier.key)?));
+                    continue;
+                }
+            };
+            let running = tokio::select! {
+                running = waited.changed() => running,
+                running = own.changed() => running,
+            };
+            if !running {
+                return Err(Failure::not_proposed(Why::ShuttingDown));
+            }
+            confirmed = false;
+        }
+    }
+
+    async fn keep_alive_until_rejected(self, context: &Context, lease: LeaseId) -> Failure {
+        loop {
+            let ttl = Duration::from_millis(self.service.lease().ttl_ms(lease).unwrap_or_default());
+            tokio::time::sleep((ttl / 3).min(RENEW_INTERVAL_MAX)).await;
+            // Other failures mean that there is no leader, and the lease does not expire meanwhile.
+            if let Err(refused @ Failure::Rejected(_)) = self.service.lease().keep_alive(context, lease).await {
+                return refused;
+            }
+        }
+    }
+
+    /// Writes a new value into an entry. Returns false if the entry is gone.
+    pub async fn set_value(self, context: &Context, entry: &QueueEntry, value: Bytes) -> Result<Answer<bool>, Failure> {
+        let lease = if entry.lease == 0 { LeaseChoice::Keep } else { LeaseChoice::Attach(entry.lease) };
+        let success = vec![build_put(&entry.key, value, lease)];
+        self.run_txn(
+            context,
+            Txn { compares: vec![compare_create_revision(&entry.key, entry.token)], success, failure: Vec::new() },
+        )
+        .await
+    }
+
+    /// Deletes an entry if its key still has that token.
+    pub async fn leave(self, context: &Context, entry: &QueueEntry) -> Result<Answer<bool>, Failure> {
+        self.run_txn(context, txns::delete_claims(&[(entry.key.clone(), entry.token)])).await
+    }
+
+    async fn run_txn(self, context: &Context, txn: Txn) -> Result<Answer<bool>, Failure> {
+        let Answer { header, body, replayed } = self.service.kv().run_txn(context, txn, None).await?;
+        let Reply::Txn(reply) = body else { return Err(unexpected_reply_error()) };
+        Ok(Answer { header, body: reply.succeeded, replayed })
+    }
+
+    pub async fn get_first(self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
+        self.core.read_barrier(context).await?;
+        let view = self.core.view();
+        let first = self.read_first(&view, &context.caller, &queue_key_range(&name))?;
+        Ok(Answer::new(self.core.header_at(view.revision()), first))
+    }
+
+    fn read_first(self, view: &View, caller: &Caller, range: &KeyRange) -> Result<Option<KeyValue>, Failure> {
+        let front = |order: &QueueOrder| order.entries().front().cloned();
+        let first = self.service.claim().with_queue_order(view, caller, range, view.revision(), front)?;
+        first.map_or(Ok(None), |first| view.get(caller, &first.key, 0))
+    }
+
+    /// Follows the first entry. One that came and went between two reads may be skipped, but the last state never is.
+    pub fn observe(self, context: &Context, name: Bytes) -> Result<QueueObserver, Failure> {
+        let range = queue_key_range(&name);
+        context.audit_read(&range);
+        self.core.view().require_access(&context.caller, &range)?;
+        let spec = WatchSpec { targets: vec![range.clone()], after: None, kinds: Kinds::ALL };
+        let watcher = self.core.watch_hub()?.watch(spec)?;
+        Ok(QueueObserver {
+            service: self.service.clone(),
+            context: context.clone(),
+            range,
+            watcher,
+            last_reported: None,
+        })
+    }
+}
+
+impl QueueObserver {
+    /// Returns the first entry if it has not been returned yet. Otherwise waits for another entry to be first, or for
+    /// the value to change.
+    ///
+    /// # Errors
+    /// This member is shutting down, or the read fails.
+    pub async fn next(&mut self) -> Result<(Header, KeyValue), Failure> {
+        if self.last_reported.is_none() {
+            self.service.core.ensure_rights_are_current(&self.context).await?;
+        }
+        loop {
+            let view = self.service.core.view();
+            let first = self.service.queue().read_first(&view, &self.context.caller, &self.range)?;
+            let revision = view.revision();
+            drop(view);
+            if let Some(kv) = first {
+                let at = (kv.key.clone(), kv.mod_revision);
+                if self.last_reported.as_ref() != Some(&at) {
+                    self.last_reported = Some(at);
+                    return Ok((self.service.core.header_at(revision), kv));
+                }
+            }
+            ensure_watch_open(&self.watcher.next().await)?;
+        }
+    }
+}
+
+fn entry_gone_error(entry: &QueueEntry) -> Failure {
+    Rejection::KeyNotFound { key: entry.key.clone() }.into()
+}
+
+fn unexpected_reply_error() -> Failure {
+    Failure::Fault("a queue's transaction was answered with something else".to_owned())
+}

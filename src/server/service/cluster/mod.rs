@@ -1,0 +1,8 @@
+//! What all members share: the membership, join tokens, the replicated settings and disk space. It must not know the
+//! keys that the cluster stores.
+
+pub(crate) mod disk_space;
+pub(super) mod join_tokens;
+pub(super) mod membership;
+mod replacement;
+pub mod replicated;

@@ -1,0 +1,282 @@
+//! The history of keys: finds the revision at a given time, lists changes, reverts them, and compacts.
+
+use crate::machine::OWNERS_FEATURE_LEVEL;
+use crate::model::failure::TooMany;
+use crate::model::log::{Command, Reply};
+use crate::model::{
+    Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency, KeyRange,
+    KeyValue, Rejection, Revert, Reverted, Revision, limits,
+};
+use crate::service::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, to_millis};
+use std::time::Duration;
+
+/// A point in history, given as a revision or as a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Point {
+    Revision(Revision),
+    /// A time in ms since 1970.
+    At(u64),
+    Ago(Duration),
+}
+
+struct ResolvedPoint {
+    revision: Revision,
+    /// The time in ms since 1970, if the point was given as a time.
+    at_ms: Option<u64>,
+}
+
+/// A request to revert a range of keys to an earlier revision.
+#[derive(Debug, Clone)]
+pub struct RevertOp {
+    pub range: KeyRange,
+    pub to: Revision,
+    /// The revision that the caller last saw. The revert is refused if the range has changed since. `None` uses the
+    /// current one.
+    pub seen: Option<Revision>,
+    /// Also reverts keys that are attached to leases.
+    pub leased: bool,
+}
+
+/// The changes that a revert would make.
+#[derive(Debug, Clone)]
+pub struct RevertPlan {
+    pub range: KeyRange,
+    pub seen: Revision,
+    pub to: Revision,
+    pub leased: bool,
+    /// The differences from `seen` to `to`, in key order.
+    pub changes: Vec<Difference>,
+    /// The number of keys that also differ, but are skipped because they are attached to leases.
+    pub left: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RevertReply {
+    pub written: u64,
+    pub deleted: u64,
+    /// The revision of the revert, or the store's current one if there was nothing to do.
+    pub revision: Revision,
+}
+
+/// Past revisions never change, so reading them needs no further barrier.
+const STALE_READ: ReadOptions =
+    ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
+
+impl Past<'_> {
+    /// Resolves a point to a revision. A time before the retained history gives the oldest retained revision.
+    pub async fn find_revision(self, context: &Context, read: ReadOptions, point: Point) -> Result<Revision, Failure> {
+        Ok(self.resolve_point(context, read, point).await?.revision)
+    }
+
+    /// Returns the revision that divides history at a point: it and all later ones were written after the point.
+    pub(crate) async fn find_first_revision_after(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        point: Point,
+    ) -> Result<Revision, Failure> {
+        let ResolvedPoint { revision, at_ms } = self.resolve_point(context, read, point).await?;
+        // A time before the retained history resolves to a revision that was written after it.
+        let is_later = at_ms.is_some_and(|at_ms| self.find_time(revision).is_some_and(|written| written > at_ms));
+        Ok(if is_later { revision } else { revision.saturating_add(1) })
+    }
+
+    async fn resolve_point(self, context: &Context, read: ReadOptions, point: Point) -> Result<ResolvedPoint, Failure> {
+        let (at_ms, ago_ms) = match point {
+            Point::Revision(revision) => return Ok(ResolvedPoint { revision, at_ms: None }),
+            Point::At(at_ms) => (Some(at_ms), 0),
+            Point::Ago(ago) => (None, to_millis(ago)),
+        };
+        let (_, view) = self.core.read_view(context, read).await?;
+        // Log time stands still while nothing is written, and never goes back if the wall clock does.
+        let now_ms = view.now_ms().max(self.core.parts().clock.wall_ms());
+        let at_ms = at_ms.unwrap_or_else(|| now_ms.saturating_sub(ago_ms));
+        Ok(ResolvedPoint { revision: view.revision_at(at_ms)?, at_ms: Some(at_ms) })
+    }
+
+    /// Returns when a revision was written, if that is known.
+    #[must_use]
+    pub fn find_time(self, revision: Revision) -> Option<u64> {
+        self.core.view().find_revision_time(revision).ok().flatten()
+    }
+
+    /// Lists the newest changes in a range.
+    pub async fn list_changes(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        op: ChangesOp,
+    ) -> Result<Answer<ChangesPage>, Failure> {
+        context.audit_read(&op.range);
+        self.core.read(context, read, |view| view.changes(&context.caller, &op)).await
+    }
+
+    /// Like `list_changes`, but ends the listing at revision `oldest`.
+    pub(crate) async fn list_changes_back_to(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        op: ChangesOp,
+        oldest: Revision,
+    ) -> Result<Answer<ChangesPage>, Failure> {
+        let is_wanted = |changed: &Changed| match &changed.item {
+            HistoryItem::Put(kv, _) => kv.mod_revision >= oldest,
+            HistoryItem::Delete { revision, .. } => *revision >= oldest,
+        };
+        context.audit_read(&op.range);
+        let (header, view) = self.core.read_view(context, read).await?;
+        let mut page = view.changes(&context.caller, &op)?;
+        page.items.retain(is_wanted);
+        if page.next.is_some() {
+            // Offer another page only if it would not be empty.
+            let following = ChangesOp { before: page.next, limit: 1, keys_only: true, ..op };
+            if !view.changes(&context.caller, &following)?.items.iter().any(is_wanted) {
+                page.next = None;
+            }
+        }
+        Ok(Answer::new(header, page))
+    }
+
+    /// Compares a range at two revisions. Returns one page, which is either full or the last.
+    pub async fn diff(self, context: &Context, read: ReadOptions, op: DiffOp) -> Result<Answer<DiffPage>, Failure> {
+        context.audit_read(&op.range);
+        let (header, mut view) = self.core.read_view(context, read).await?;
+        let mut page = view.diff(&context.caller, &op)?;
+        while page.next.is_some() {
+            let left = op.limit.saturating_sub(len_as_u64(&page.items));
+            let room = op.bytes_max.saturating_sub(page.items.iter().map(difference_bytes).sum());
+            if left == 0 || room == 0 {
+                break;
+            }
+            drop(view);
+            tokio::task::yield_now().await;
+            view = self.core.view();
+            let step = DiffOp { resume: page.next.take(), limit: left, bytes_max: room, ..op.clone() };
+            let step = view.diff(&context.caller, &step)?;
+            page.items.extend(step.items);
+            page.next = step.next;
+        }
+        Ok(Answer::new(header, page))
+    }
+
+    /// Works out what a revert would change.
+    ///
+    /// # Errors
+    /// `TooManyOps` or `TooLarge` if that is more than one revert may change.
+    pub async fn plan_revert(self, context: &Context, op: RevertOp) -> Result<Answer<RevertPlan>, Failure> {
+        let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
+        let seen = op.seen.unwrap_or(view.revision());
+        drop(view);
+        let mut diff = DiffOp {
+            range: op.range.clone(),
+            from: seen,
+            to: op.to,
+            resume: None,
+            limit: limits::LIST_PAGE_DEFAULT,
+            bytes_max: limits::LIST_PAGE_BYTES_MAX,
+        };
+        let (range, to, leased) = (op.range, op.to, op.leased);
+        let mut plan = RevertPlan { range, seen, to, leased, changes: Vec::new(), left: 0 };
+        let (mut keys, mut size) = (0, 0);
+        loop {
+            let page = self.diff(context, STALE_READ, diff.clone()).await?.body;
+            for difference in page.items {
+                if !leased && is_attached_to_lease(&difference) {
+                    plan.left += 1;
+                    continue;
+                }
+                size += difference.key.len() + difference.after.as_ref().map_or(0, |kv| kv.value.len());
+                keys += 1;
+                // Beyond a limit, keep counting so that the error reports the real size.
+                if keys <= limits::REVERT_KEYS_MAX && size <= limits::REVERT_BYTES_MAX {
+                    plan.changes.push(difference);
+                }
+            }
+            diff.resume = page.next;
+            if diff.resume.is_none() {
+                break;
+            }
+        }
+        if keys > limits::REVERT_KEYS_MAX {
+            let (count, limit) = (keys as u64, limits::REVERT_KEYS_MAX as u64);
+            return Err(Rejection::TooManyOps { what: TooMany::Keys, count, limit }.into());
+        }
+        if size > limits::REVERT_BYTES_MAX {
+            return Err(Rejection::TooLarge { bytes: size as u64, limit: limits::REVERT_BYTES_MAX as u64 }.into());
+        }
+        Ok(Answer::new(header, plan))
+    }
+
+    /// Applies a plan atomically, at one revision.
+    ///
+    /// # Errors
+    /// `ChangedMeanwhile` if the range has changed since the plan was made.
+    pub async fn revert(
+        self,
+        context: &Context,
+        plan: RevertPlan,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Answer<RevertReply>, Failure> {
+        let RevertPlan { range, seen, leased, changes, .. } = plan;
+        if changes.iter().any(|change| change.after.is_some()) {
+            self.service.disk().ensure_cluster_has_space()?;
+        }
+        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
+        let reverted = |change: Difference| Reverted {
+            key: change.key,
+            value: change.after.map(|KeyValue { value, content_type, .. }| (value, content_type)),
+        };
+        let changes = changes.into_iter().map(reverted).collect();
+        let command = Command::Revert(Revert { range, seen, leased, changes });
+        let Answer { header, body, replayed } = self.core.propose(context, command, idempotency).await?;
+        match body {
+            Reply::Reverted { written, deleted, revision } => {
+                Ok(Answer { header, body: RevertReply { written, deleted, revision }, replayed })
+            }
+            other => Err(Failure::Fault(format!("a revert was answered with {other:?}"))),
+        }
+    }
+
+    /// Discards the history before `target`. Returns the compacted revision.
+    pub async fn compact(self, context: &Context, target: CompactTarget) -> Result<Answer<Revision>, Failure> {
+        let view = self.core.view();
+        let (current, compacted) = (view.revision(), view.compacted_revision());
+        let revision = match target {
+            CompactTarget::Revision(revision) => revision,
+            CompactTarget::KeepRevisions(keep) => current.saturating_sub(keep),
+            CompactTarget::KeepAge(age) => {
+                view.revision_reached_by(view.now_ms().saturating_sub(to_millis(age))).unwrap_or(compacted)
+            }
+        };
+        // Keeping more history than exists is a no-op. Only an explicit revision can be an error.
+        if revision <= compacted && !matches!(target, CompactTarget::Revision(_)) {
+            view.require_access(&context.caller, &Command::Compact { revision })?;
+            return Ok(Answer::new(self.core.header_at(current), compacted));
+        }
+        let answer = self.core.propose(context, Command::Compact { revision }, None).await?;
+        match answer.body {
+            Reply::Compact { compacted_revision, .. } => Ok(Answer::new(answer.header, compacted_revision)),
+            other => Err(Failure::Fault(format!("a compaction was answered with {other:?}"))),
+        }
+    }
+
+    /// The oldest revision whose state can still be read here.
+    #[must_use]
+    pub fn compacted_revision(self) -> Revision {
+        self.core.view().compacted_revision()
+    }
+}
+
+/// Whether the key is attached to a lease now or, if it has been deleted, was at the target revision.
+fn is_attached_to_lease(difference: &Difference) -> bool {
+    difference.before.as_ref().or(difference.after.as_ref()).is_some_and(|kv| kv.lease != 0)
+}
+
+fn len_as_u64<T>(items: &[T]) -> u64 {
+    u64::try_from(items.len()).unwrap_or(u64::MAX)
+}
+
+fn difference_bytes(difference: &Difference) -> usize {
+    let states = [&difference.before, &difference.after];
+    states.into_iter().flatten().map(|kv| kv.key.len() + kv.value.len()).sum()
+}

@@ -1,0 +1,315 @@
+//! Keys and transactions. A read waits for a barrier unless it may be stale, and then uses one immutable view.
+
+pub mod compactor;
+pub(super) mod dry_run;
+pub(super) mod history;
+pub(super) mod ratelimits;
+mod ttl_renewal;
+
+use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};
+use crate::machine::{self, FEATURE_LEVEL_0_3};
+use crate::model::claim::is_valid_name;
+use crate::model::guard::GUARD_PREFIX;
+use crate::model::log::{Command, Op, Reply, Txn};
+use crate::model::{
+    Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp, ListPage, PutOp,
+    RangeOp, RangeReply, Rejection, Revision, Why,
+};
+
+impl Kv<'_> {
+    /// Runs a transaction. One that writes nothing is answered like a read.
+    pub(crate) async fn run_txn(
+        self,
+        context: &Context,
+        txn: Txn,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Answer<Reply>, Failure> {
+        if can_grow_store(&txn) {
+            self.service.disk().ensure_cluster_has_space()?;
+        }
+        self.validate_new_guards(&txn)?;
+        // Only apply can handle idempotency keys, fences and dry runs.
+        let may_be_read = idempotency.is_none() && context.fences.is_empty() && context.dry_run.is_none();
+        let command = Command::Txn(txn);
+        if may_be_read && let Some(answer) = self.try_txn_as_read(context, &command).await? {
+            return Ok(answer);
+        }
+        self.core.propose(context, command, idempotency).await
+    }
+
+    /// Checks that the newest state would allow `op` with the caller's rights and fences, without running it.
+    pub(crate) async fn check_op(self, context: &Context, op: Op) -> Result<(), Failure> {
+        let txn = Command::Txn(Txn { success: vec![op], ..Txn::default() });
+        let command = Command::Fenced { fences: context.fences.clone(), command: Box::new(txn) };
+        self.core.read_barrier(context).await?;
+        self.core.view().check_write(&context.caller, &command)
+    }
+
+    /// Runs one operation as a transaction without conditions.
+    pub(crate) async fn run_single_op(
+        self,
+        context: &Context,
+        op: Op,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Answer<Reply>, Failure> {
+        self.run_txn(context, Txn { success: vec![op], ..Txn::default() }, idempotency).await
+    }
+
+    /// Reads a range as etcd does, at the newest or an earlier revision.
+    pub async fn range(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        range: RangeOp,
+    ) -> Result<Answer<RangeReply>, Failure> {
+        context.audit_read(&range.range);
+        self.core.read(context, read, |view| view.range(&context.caller, &range)).await
+    }
+
+    /// Reads one page of a listing.
+    pub async fn list(self, context: &Context, read: ReadOptions, list: ListOp) -> Result<Answer<ListPage>, Failure> {
+        context.audit_read(&list.range);
+        self.core.read(context, read, |view| view.list(&context.caller, &list)).await
+    }
+
+    /// Reads one page of the keys that match `pattern`, in key order and without a count. A page examines a limited
+    /// number of keys, so it may be empty although more follow.
+    pub(crate) async fn search(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        list: &ListOp,
+        pattern: &KeyPattern,
+    ) -> Result<Answer<ListPage>, Failure> {
+        context.audit_read(&list.range);
+        self.core.read(context, read, |view| view.search(&context.caller, list, pattern)).await
+    }
+
+    /// Lists a key's versions, newest first, including deletions. `None` if the retained history has none.
+    pub async fn list_versions(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        request: HistoryOp,
+    ) -> Result<Answer<Option<HistoryPage>>, Failure> {
+        context.audit_read(&KeyRange::key(request.key.clone()));
+        self.core.read(context, read, |view| view.history(&context.caller, &request)).await
+    }
+
+    /// Waits while the key's mod revision is `wait.known` (`None`: while it does not exist), at most `wait.wait`.
+    /// Returns the key's state then: changed, unchanged or missing.
+    pub async fn wait_for_change(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        wait: WaitOp,
+    ) -> Result<Answer<RangeReply>, Failure> {
+        // Register before the first read, so that no change is missed.
+        let mut changes = self.core.watch_hub()?.register_key_wait(wait.key.clone())?;
+        let range = RangeOp::at_latest_revision(KeyRange::key(wait.key));
+        context.audit_read(&range.range);
+        let (mut header, mut view) = self.core.read_view(context, read).await?;
+        let over = tokio::time::sleep(wait.wait);
+        tokio::pin!(over);
+        loop {
+            let body = view.range(&context.caller, &range)?;
+            let unchanged = body.kvs.first().map(|kv| kv.mod_revision) == wait.known;
+            if !unchanged || over.is_elapsed() {
+                return Ok(Answer::new(header, body));
+            }
+            drop(view);
+            self.core.ensure_not_diverged()?;
+            tokio::select! {
+                running = changes.changed() => if !running {
+                    return Err(Failure::not_proposed(Why::ShuttingDown));
+                },
+                () = &mut over => {}
+            }
+            view = self.core.view();
+            header = self.core.header_at(view.revision());
+        }
+    }
+
+    /// Returns the logical hash of this member's newest applied state.
+    pub async fn hash_state(self, context: &Context, revision: Option<Revision>) -> Result<Answer<HashReply>, Failure> {
+        let read = ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: revision };
+        // The hash reveals no key and is needed when members are out of step, so it must work without a leader.
+        let (header, view) = self.core.read_view(&Context::system(context.timeout), read).await?;
+        let current = view.revision();
+        if let Some(requested) = revision.filter(|requested| *requested != current) {
+            let compacted = view.compacted_revision();
+            if requested < compacted {
+                return Err(Rejection::Compacted { requested, compacted, current }.into());
+            }
+            let problem = format!("the hash is available only for the current revision, {current}; omit `revision`");
+            return Err(Rejection::Invalid { field: "revision".to_owned(), problem }.into());
+        }
+        let body = HashReply {
+            hash: format!("{:032x}", view.state_hash()),
+            revision: current,
+            compacted_revision: view.compacted_revision(),
+            applied_index: view.applied().map_or(0, |position| position.index),
+        };
+        Ok(Answer::new(header, body))
+    }
+
+    /// Rejects the put of a guard that would protect nothing, or whose claim nobody could hold.
+    fn validate_new_guards(self, txn: &Txn) -> Result<(), Rejection> {
+        for op in txn.success.iter().chain(&txn.failure) {
+            match op {
+                Op::Txn(inner) => self.validate_new_guards(inner)?,
+                Op::Put(put) if !put.ignore_value && put.key.starts_with(GUARD_PREFIX.as_bytes()) => {
+                    self.validate_guard(put)?
+                }
+                Op::Add { key, .. } | Op::MergePatch { key, .. } if key.starts_with(GUARD_PREFIX.as_bytes()) => {
+                    let problem = "this key is a guard: set it with a put".to_owned();
+                    return Err(Rejection::Invalid { field: "key".to_owned(), problem });
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn validate_guard(self, put: &PutOp) -> Result<(), Rejection> {
+        let Some(Guard { prefix, claim }) = Guard::from_entry(&put.key, &put.value) else { return Ok(()) };
+        let is_name = str::from_utf8(&put.value).is_ok() && is_valid_name(&claim.name);
+        let (field, problem) = if self.core.cluster_view().feature_level() < FEATURE_LEVEL_0_3 {
+            ("feature_level", "guards require all members to run release 0.3.0 or later")
+        } else if prefix.starts_with(HIDDEN_PREFIX) {
+            ("key", "keys below _tenure/ cannot be guarded")
+        } else if !is_name {
+            (
+                "value",
+                "a guard's value must be a name such as `deploy`, `sem:builders` or `election:scheduler`, without a \
+                 newline",
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Rejection::Invalid { field: field.to_owned(), problem: problem.to_owned() })
+    }
+
+    /// Answers a transaction that writes nothing like a read, so that losing a race for a key adds nothing to the log.
+    async fn try_txn_as_read(self, context: &Context, command: &Command) -> Result<Option<Answer<Reply>>, Failure> {
+        let Command::Txn(txn) = command else { return Ok(None) };
+        if !self.core.view().would_only_read(&context.caller, txn) {
+            return Ok(None);
+        }
+        machine::validate_command(command)?;
+        context.ensure_command_auditable(command)?;
+        let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
+        let Some(reply) = view.run_read_only_txn(&context.caller, txn)? else { return Ok(None) };
+        let reply = Reply::Txn(reply);
+        if let Some(trail) = &context.trail {
+            trail.record_proposal(command, Some(&reply), Some(header.revision));
+        }
+        Ok(Some(Answer::new(header, reply)))
+    }
+}
+
+/// Whether the transaction could make the store larger. If so, it is refused while the disk is nearly full.
+fn can_grow_store(txn: &Txn) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|op| match op {
+        Op::Put(_) | Op::Add { .. } | Op::MergePatch { .. } | Op::RateTake { .. } | Op::Session { .. } => true,
+        Op::Txn(inner) => can_grow_store(inner),
+        Op::Delete { .. } | Op::Range(_) => false,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::log::{OpReply, TxnReply};
+    use crate::model::{Compare, CompareOp, CompareTarget, LeaseChoice};
+    use crate::raft::tests::{LONG, eventually};
+    use crate::service::Service;
+    use crate::service::tests::{ServiceCluster, anonymous_context};
+    use std::time::Duration;
+
+    const STALE: ReadOptions =
+        ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
+
+    async fn enable_auth_with_root(service: &Service) {
+        let system = Context::system(LONG);
+        service.accounts().add(&system, "root".to_owned(), None).await.unwrap();
+        service.rbac().add(&system, "root".to_owned()).await.unwrap();
+        service.accounts().grant_role(&system, "root".to_owned(), "root".to_owned()).await.unwrap();
+        service.accounts().enable_auth(&system).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn partitioned_member_soon_rejects_stale_reads_when_auth_is_on() {
+        let members = ServiceCluster::start().await;
+        let (first, third) = (&members.services[&1], &members.services[&3]);
+        let cut_off = |cut: bool| {
+            let mut away = members.cluster.net.partitioned.lock();
+            if cut { away.extend([3]) } else { away.clear() }
+        };
+        let short = anonymous_context(Duration::from_millis(50));
+        cut_off(true);
+        assert!(third.core.read_view(&short, STALE).await.is_ok(), "without authentication, anything goes");
+        cut_off(false);
+        enable_auth_with_root(first).await;
+        eventually("authentication is on there", || third.auth().is_enabled()).await;
+        assert!(third.core.read_view(&anonymous_context(LONG), STALE).await.is_ok());
+        cut_off(true);
+        let refused = async {
+            loop {
+                match third.core.read_view(&short, STALE).await {
+                    Ok(_) => tokio::time::sleep(Duration::from_millis(10)).await,
+                    Err(failure) => return failure,
+                }
+            }
+        };
+        let refused = tokio::time::timeout(LONG, refused).await.unwrap();
+        assert!(matches!(refused, Failure::Unavailable { why: Why::TooStale, .. }), "{refused}");
+        assert!(third.kv().hash_state(&short, None).await.is_ok(), "what tells of no key takes none");
+        cut_off(false);
+        assert!(third.core.read_view(&anonymous_context(LONG), STALE).await.is_ok());
+        members.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn txn_that_writes_nothing_is_not_appended_to_the_log() {
+        let members = ServiceCluster::start().await;
+        members.put_key(1, "k", LeaseChoice::Detach).await;
+        eventually("all have it", || (1..=3).all(|id| members.has_key(id, "k"))).await;
+        let log = || members.cluster.nodes[&1].consensus.state().last_log;
+        let key = KeyRange::key("k");
+        let is_new = Compare { range: key.clone(), op: CompareOp::Equal, target: CompareTarget::Version(0) };
+        let (late, look) =
+            (Op::Delete { range: key.clone(), prev_kv: false }, Op::Range(RangeOp::at_latest_revision(key)));
+        let txn = Txn { compares: vec![is_new], success: vec![late], failure: vec![look] };
+        let before = log();
+        for id in 1..=3 {
+            let answer = members.services[&id].kv().run_txn(&anonymous_context(LONG), txn.clone(), None).await.unwrap();
+            let Reply::Txn(TxnReply { succeeded: false, results, .. }) = answer.body else { panic!("{answer:?}") };
+            assert!(matches!(&results[..], [OpReply::Range(found)] if found.kvs.len() == 1), "{results:?}");
+        }
+        assert_eq!(log(), before);
+        let remembered = Idempotency { key: "a".into(), fingerprint: [0; 16] };
+        assert!(members.services[&1].kv().run_txn(&anonymous_context(LONG), txn, Some(remembered)).await.is_ok());
+        assert!(log() > before, "what is remembered is in the log");
+        members.stop().await;
+    }
+
+    #[test]
+    fn deletes_and_reads_do_not_grow_the_store_but_a_nested_put_does() {
+        let delete = Op::Delete { range: KeyRange::all(), prev_kv: false };
+        let read = Op::Range(RangeOp::at_latest_revision(KeyRange::all()));
+        let mut txn = Txn { success: vec![delete, read], ..Txn::default() };
+        assert!(!can_grow_store(&txn));
+        let put = Op::Add {
+            key: "a".into(),
+            by: 1,
+            initial: 0,
+            min: None,
+            max: None,
+            clamp: false,
+            lease: LeaseChoice::Detach,
+        };
+        txn.failure.push(Op::Txn(Box::new(Txn { failure: vec![put], ..Txn::default() })));
+        assert!(can_grow_store(&txn));
+    }
+}

@@ -1,0 +1,272 @@
+//! The lessor tracks lease deadlines while this member leads, and expires leases that run out.
+//!
+//! The state machine knows which leases exist. Their remaining time is known only here, by the leader's monotonic
+//! clock. Invariants: a new leader gives every lease its whole TTL, or the remainder in its checkpoint, never what a
+//! former leader counted; lease changes arrive through `apply_changes` in log order, before any client is answered; a
+//! renewal is stored only here, so the caller must confirm leadership first (`Leases::keep_alive`). On a follower the
+//! lessor sleeps and holds nothing.
+
+mod core;
+mod driver;
+#[cfg(test)]
+mod tests;
+
+pub use driver::run;
+
+pub(in crate::service) use self::core::Renewal;
+use self::core::{Deadlines, DueLease, floor_ms};
+use crate::env::Clock;
+use crate::machine::{LeaseChange, Readers, View};
+use crate::model::{LeaseId, NamespaceId, limits};
+use crate::storage::mutant::{self, Mutant};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+
+/// The number of leases read from a view at once, so that nothing is blocked for long.
+const CHUNK_LEASES: usize = 1024;
+
+#[derive(Default)]
+enum State {
+    #[default]
+    NotLeader,
+    /// A term has begun. Leases are being loaded from a view, and changes applied meanwhile go into the journal.
+    Loading {
+        journal: Vec<(NamespaceId, LeaseChange)>,
+        overflowed: bool,
+    },
+    Leading {
+        term: u64,
+        cores: DeadlinesByNamespace,
+    },
+}
+
+/// The deadlines of every namespace that has leases.
+type DeadlinesByNamespace = BTreeMap<NamespaceId, Deadlines>;
+
+/// The lessor's answer to a query about a lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::service) enum LessorReply<T> {
+    Known(T),
+    /// A term has just begun. Retry when `settled` changes.
+    Loading,
+    /// This member does not lead.
+    NotLeader,
+}
+
+pub struct Lessor {
+    state: Mutex<State>,
+    /// Wakes the driver when there may be an earlier deadline.
+    wake: Notify,
+    /// The earliest deadline that the driver knows. It checks every namespace when it wakes, so it is not woken for a
+    /// later one. Only used while `state` is locked.
+    wakes_at_ms: AtomicU64,
+    /// A counter that wakes renewals waiting for an expiry or a change of leadership to settle.
+    settled: watch::Sender<u64>,
+    clock: Arc<dyn Clock>,
+}
+
+impl fmt::Debug for Lessor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let leases = match &*self.state.lock() {
+            State::Leading { cores, .. } => Some(count_leases(cores)),
+            State::Loading { .. } | State::NotLeader => None,
+        };
+        f.debug_struct("Lessor").field("leases", &leases).finish_non_exhaustive()
+    }
+}
+
+impl Lessor {
+    #[must_use]
+    pub fn new(clock: Arc<dyn Clock>) -> Self {
+        Self {
+            state: Mutex::default(),
+            wake: Notify::new(),
+            wakes_at_ms: AtomicU64::new(u64::MAX),
+            settled: watch::Sender::new(0),
+            clock,
+        }
+    }
+
+    /// Records lease changes. Apply calls this in log order, before the proposers are answered.
+    pub fn apply_changes(&self, namespace: NamespaceId, changes: &[LeaseChange]) {
+        let now = self.clock.monotonic();
+        let mut state = self.state.lock();
+        match &mut *state {
+            State::NotLeader => {}
+            State::Loading { journal, overflowed } => {
+                if journal.len() + changes.len() > limits::LEASE_JOURNAL_MAX {
+                    *overflowed = true;
+                } else {
+                    journal.extend(changes.iter().map(|change| (namespace, *change)));
+                }
+            }
+            State::Leading { .. } if changes.is_empty() => {}
+            State::Leading { cores, .. } => {
+                let core = cores.entry(namespace).or_default();
+                changes.iter().for_each(|change| apply_lease_change(core, *change, now));
+                let earlier =
+                    core.next_deadline_ms(now).is_some_and(|next| next < self.wakes_at_ms.load(Ordering::Relaxed));
+                drop(state);
+                if earlier {
+                    self.wake.notify_one();
+                }
+            }
+        }
+    }
+
+    /// Drops the leases of namespaces that no longer exist.
+    pub fn follow(&self, readers: &Readers) {
+        if let State::Leading { cores, .. } = &mut *self.state.lock() {
+            cores.retain(|namespace, _| readers.get(*namespace).is_some());
+        }
+    }
+
+    fn with_deadlines<T>(
+        &self,
+        namespace: NamespaceId,
+        ask: impl FnOnce(&mut Deadlines, Duration) -> T,
+    ) -> LessorReply<T> {
+        let now = self.clock.monotonic();
+        match &mut *self.state.lock() {
+            State::NotLeader => LessorReply::NotLeader,
+            State::Loading { .. } => LessorReply::Loading,
+            State::Leading { cores, .. } => match cores.get_mut(&namespace) {
+                Some(core) => LessorReply::Known(ask(core, now)),
+                None => LessorReply::Known(ask(&mut Deadlines::default(), now)),
+            },
+        }
+    }
+
+    pub(in crate::service) fn renew(&self, namespace: NamespaceId, id: LeaseId, ttl_ms: u64) -> LessorReply<Renewal> {
+        self.with_deadlines(namespace, |core, now| core.renew(id, ttl_ms, now))
+    }
+
+    /// Returns a lease's remaining time. `Known(None)` means that there is no such lease.
+    pub(in crate::service) fn remaining_ms(&self, namespace: NamespaceId, id: LeaseId) -> LessorReply<Option<u64>> {
+        self.with_deadlines(namespace, |core, now| core.remaining_ms(id, now))
+    }
+
+    /// Returns a receiver that is notified when an expiry attempt has finished, or the lessor has started or stopped
+    /// leading.
+    pub(super) fn subscribe_to_changes(&self) -> watch::Receiver<u64> {
+        self.settled.subscribe()
+    }
+
+    /// Starts journaling applied changes. Any view taken from now on, together with the journal, is complete.
+    fn begin_loading(&self) {
+        *self.state.lock() = State::Loading { journal: Vec::new(), overflowed: false };
+    }
+
+    /// Loads every lease in the view, with its full TTL or the remainder in its checkpoint.
+    fn load_deadlines(&self, view: &View) -> Deadlines {
+        let leases = usize::try_from(view.stats().leases).unwrap_or(0);
+        let mut core = Deadlines::with_capacity(leases);
+        let mut from = 0;
+        loop {
+            // Read the clock again for each chunk, since loading takes time. A later start is safe.
+            let now = self.clock.monotonic();
+            let chunk = view.leases(from, CHUNK_LEASES);
+            for lease in &chunk {
+                let left_ms = lease.checkpoint_ms.map_or(lease.ttl_ms, |left_ms| left_ms.min(lease.ttl_ms));
+                let left_ms = if mutant::is_active(Mutant::NewLeaderCutsLeases) { left_ms / 4 } else { left_ms };
+                core.start_lease(lease.id, left_ms, lease.checkpoint_ms.is_some(), now);
+            }
+            match chunk.last().and_then(|last| last.id.checked_add(1)) {
+                Some(next) => from = next,
+                None => return core,
+            }
+        }
+    }
+
+    /// Replays the journal and starts leading. Returns false if the journal overflowed, and the leases must be loaded
+    /// again.
+    fn finish_loading(&self, term: u64, mut cores: DeadlinesByNamespace) -> bool {
+        let now = self.clock.monotonic();
+        let mut state = self.state.lock();
+        let State::Loading { journal, overflowed } = std::mem::take(&mut *state) else { return false };
+        if overflowed {
+            return false;
+        }
+        for (namespace, change) in journal {
+            apply_lease_change(cores.entry(namespace).or_default(), change, now);
+        }
+        *state = State::Leading { term, cores };
+        drop(state);
+        self.wake_waiting_renewals();
+        true
+    }
+
+    fn step_down(&self) {
+        // Dropping a million entries takes a moment, and need not hold up apply.
+        drop(std::mem::take(&mut *self.state.lock()));
+        self.wake_waiting_renewals();
+    }
+
+    fn wake_waiting_renewals(&self) {
+        self.settled.send_modify(|count| *count += 1);
+    }
+
+    fn next_deadline_ms(&self) -> Option<u64> {
+        let now = self.clock.monotonic();
+        match &mut *self.state.lock() {
+            State::Leading { cores, .. } => {
+                let next = cores.values_mut().filter_map(|core| core.next_deadline_ms(now)).min();
+                self.wakes_at_ms.store(next.unwrap_or(u64::MAX), Ordering::Relaxed);
+                next
+            }
+            State::Loading { .. } | State::NotLeader => None,
+        }
+    }
+
+    fn list_namespaces(&self) -> Vec<NamespaceId> {
+        match &*self.state.lock() {
+            State::Leading { cores, .. } => cores.keys().copied().collect(),
+            State::Loading { .. } | State::NotLeader => Vec::new(),
+        }
+    }
+
+    /// Returns up to `limit` namespaces that have due leases.
+    fn list_namespaces_with_due_leases(&self, limit: usize) -> Vec<NamespaceId> {
+        let now = self.clock.monotonic();
+        let State::Leading { cores, .. } = &mut *self.state.lock() else { return Vec::new() };
+        let is_due = |core: &mut Deadlines| core.next_deadline_ms(now).is_some_and(|next| next <= floor_ms(now));
+        cores.iter_mut().filter_map(|(id, core)| is_due(core).then_some(*id)).take(limit).collect()
+    }
+
+    pub(in crate::service) fn remove_namespace(&self, namespace: NamespaceId) {
+        if let State::Leading { cores, .. } = &mut *self.state.lock() {
+            cores.remove(&namespace);
+        }
+    }
+
+    fn take_due(&self, term: u64, namespace: NamespaceId, limit: usize) -> Vec<DueLease> {
+        let now = self.clock.monotonic();
+        match &mut *self.state.lock() {
+            State::Leading { term: leading, cores } if *leading == term => {
+                cores.get_mut(&namespace).map_or_else(Vec::new, |core| core.take_due(now, limit))
+            }
+            State::Leading { .. } | State::Loading { .. } | State::NotLeader => Vec::new(),
+        }
+    }
+
+    fn finish_expiry(&self, namespace: NamespaceId, due: &[DueLease]) {
+        self.with_deadlines(namespace, |core, _| core.finish_expiry(due));
+        self.wake_waiting_renewals();
+    }
+}
+
+fn count_leases(cores: &DeadlinesByNamespace) -> usize {
+    cores.values().map(Deadlines::len).sum()
+}
+
+fn apply_lease_change(core: &mut Deadlines, change: LeaseChange, now: Duration) {
+    match change {
+        LeaseChange::Started { id, ttl_ms } => core.start_lease(id, ttl_ms, false, now),
+        LeaseChange::Ended { id } => core.remove_lease(id),
+    }
+}

@@ -1,0 +1,424 @@
+//! The table of namespaces: looks them up, and creates, changes, moves and deletes them.
+//!
+//! Invariants: every operation on a handle to a deleted namespace is refused, even if a new one of that name has been
+//! created; there are handles only on the namespaces whose group runs on this member; a change to a namespace of another
+//! group is answered once that group has applied it.
+
+pub(super) mod member_usage;
+pub(super) mod ports;
+mod presence;
+
+use super::core::Namespace;
+use super::{Answer, Context, Header, NamespaceTable, ReadOptions, Service};
+use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, Stats, View};
+use crate::model::group::{GROUP_0, GroupCommand, GroupId, Placement};
+use crate::model::log::{Command, NamespaceCommand, NamespaceLimits, Reply};
+use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use crate::model::{Caller, Failure, NamespaceId, Need, Rejection, Revision, Why};
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A namespace's current usage. It is all zeros if no member of the namespace's group reports it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamespaceUsage {
+    pub keys: u64,
+    pub leases: u64,
+    /// The bytes that count against the quota.
+    pub bytes: u64,
+    pub revision: Revision,
+    pub compacted_revision: Revision,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NamespaceDetails {
+    pub(crate) name: Arc<str>,
+    pub(crate) limits: NamespaceLimits,
+    pub(crate) hosts: Vec<String>,
+    pub(crate) usage: NamespaceUsage,
+    /// The namespace was found damaged and is read-only.
+    pub(crate) is_stopped: bool,
+}
+
+/// A namespace's limits, and the host names by which clients reach it.
+pub(crate) type LimitsAndHosts = (NamespaceLimits, Vec<String>);
+
+/// What only the members that hold a namespace know about it.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct NamespaceReport {
+    usage: NamespaceUsage,
+    is_stopped: bool,
+}
+
+impl NamespaceReport {
+    pub(super) fn new(view: &View) -> Self {
+        let stats = view.stats();
+        let usage = NamespaceUsage {
+            keys: stats.keys,
+            leases: stats.leases,
+            bytes: stats.used_bytes,
+            revision: view.revision(),
+            compacted_revision: view.compacted_revision(),
+        };
+        Self { usage, is_stopped: view.is_stopped() }
+    }
+}
+
+impl NamespaceDetails {
+    fn new(name: Arc<str>, hosts: Vec<String>, view: &View) -> Self {
+        let NamespaceReport { usage, is_stopped } = NamespaceReport::new(view);
+        Self { name, limits: view.namespace_limits(), hosts, usage, is_stopped }
+    }
+
+    /// Whether a member of the namespace's group has reported its usage. Revisions start at 1.
+    pub(crate) fn is_available(&self) -> bool {
+        self.usage.revision != 0
+    }
+}
+
+/// Records the namespace in the audit trail.
+fn audit_namespace(context: &Context, name: &str) {
+    if let Some(trail) = &context.trail {
+        trail.add_namespace_target(name);
+    }
+}
+
+impl NamespaceTable<'_> {
+    /// Looks up a namespace by name. Tries again after barriers, since this member may not know a new one yet.
+    ///
+    /// # Errors
+    /// `NotReady` if the namespace's group does not run on this member.
+    pub(super) async fn find(self, name: &str, context: &Context) -> Result<Option<Service>, Failure> {
+        if name == DEFAULT_NAME {
+            return Ok(Some(self.service.default_namespace_handle()));
+        }
+        match self.find_locally(name) {
+            Some(service) => Ok(Some(service)),
+            None => Box::pin(self.find_after_barriers(name, context)).await,
+        }
+    }
+
+    /// Looks in the namespace's own group before waiting for group 0, so that it works while group 0 has no leader.
+    async fn find_after_barriers(self, name: &str, context: &Context) -> Result<Option<Service>, Failure> {
+        if let Some(service) = self.find_after_group_barrier(name, context).await? {
+            return Ok(Some(service));
+        }
+        self.core.cluster().read_barrier(context.timeout).await?;
+        match self.find_after_group_barrier(name, context).await? {
+            None if self.group_of(name) != GROUP_0 => Err(Failure::not_proposed(Why::NotReady)),
+            found => Ok(found),
+        }
+    }
+
+    async fn find_after_group_barrier(self, name: &str, context: &Context) -> Result<Option<Service>, Failure> {
+        if let Some(group) = self.service.groups().find_running(self.group_of(name)) {
+            group.core.read_barrier(context).await?;
+        }
+        Ok(self.find_locally(name))
+    }
+
+    /// Looks up a namespace's id, wherever the namespace is. Tries again after a barrier.
+    pub(super) async fn find_id(self, name: &str, context: &Context) -> Result<Option<NamespaceId>, Failure> {
+        if let Some(id) = self.find_id_locally(name) {
+            return Ok(Some(id));
+        }
+        self.core.cluster().read_barrier(context.timeout).await?;
+        Ok(self.find_id_locally(name))
+    }
+
+    /// Like `find_id`, but fails with `NamespaceNotFound`.
+    async fn require_id(self, name: &str, context: &Context) -> Result<NamespaceId, Failure> {
+        self.find_id(name, context).await?.ok_or_else(|| self.not_found_error(name, &context.caller))
+    }
+
+    fn find_id_locally(self, name: &str) -> Option<NamespaceId> {
+        if name == DEFAULT_NAME { Some(DEFAULT_ID) } else { self.core.table_view().find_namespace_id(name) }
+    }
+
+    /// Returns a namespace's group, as far as this member knows. An unknown name counts as in group 0.
+    pub(crate) fn group_of(self, name: &str) -> GroupId {
+        self.find_id_locally(name).map_or(GROUP_0, |id| self.core.group_table().group_of_namespace(id))
+    }
+
+    /// The error for an unknown namespace. Callers without the right to administer get that error first, so they cannot
+    /// probe which namespaces exist.
+    pub(super) fn not_found_error(self, name: &str, caller: &Caller) -> Failure {
+        let allowed = self.core.table_view().require_access(caller, &Need::Administer);
+        allowed.err().unwrap_or_else(|| Rejection::NamespaceNotFound(name.to_owned())).into()
+    }
+
+    fn find_locally(self, name: &str) -> Option<Service> {
+        self.make_handle(self.core.table_view().find_namespace_id(name)?, name)
+    }
+
+    fn make_handle(self, id: NamespaceId, name: &str) -> Option<Service> {
+        if id == DEFAULT_ID {
+            return Some(self.service.default_namespace_handle());
+        }
+        self.make_handle_in_own_group(id, name).or_else(|| {
+            let group = match self.core.group_table().group_of_namespace(id) {
+                GROUP_0 => self.service.default_namespace_handle(),
+                group => self.service.groups().find_running(group)?,
+            };
+            group.namespace_table().make_handle_in_own_group(id, name)
+        })
+    }
+
+    fn make_handle_in_own_group(self, id: NamespaceId, name: &str) -> Option<Service> {
+        let readers = self.core.parts().consensus.readers();
+        let reader = readers.get(id)?;
+        let share = self.state.get_or_insert(id, |id| readers.get(id).is_some());
+        let core = Arc::new(self.core.with_namespace(Namespace::new(id, name, reader, share)));
+        Some(Service { core, state: Arc::clone(&self.service.state) })
+    }
+
+    /// Looks up a namespace by id, which is how members refer to it.
+    pub(super) fn find_by_id(self, id: NamespaceId) -> Result<Service, Rejection> {
+        let missing = || Rejection::NamespaceNotFound(id.to_string());
+        if id == DEFAULT_ID {
+            return Ok(self.service.default_namespace_handle());
+        }
+        // A group may have applied a namespace's creation before this member has in group 0.
+        let name = self.core.cluster_view().name_of_namespace(id);
+        let name = name.or_else(|| self.core.table_view().name_of_namespace(id)).ok_or_else(missing)?;
+        self.make_handle(id, &name).ok_or_else(missing)
+    }
+
+    /// Like `find_by_id`, for a request that was sent to this handle's group and must not reach another.
+    ///
+    /// # Errors
+    /// `NotReady` if the namespace is in another group.
+    pub(super) fn find_in_own_group(self, id: NamespaceId) -> Result<Service, Failure> {
+        let name = self.core.cluster_view().name_of_namespace(id);
+        let name = name.or_else(|| self.core.table_view().name_of_namespace(id));
+        let name = name.ok_or_else(|| Rejection::NamespaceNotFound(id.to_string()))?;
+        self.make_handle_in_own_group(id, &name).ok_or(Failure::not_proposed(Why::NotReady))
+    }
+
+    /// Returns a handle on the namespace that has the caller's account.
+    pub(crate) fn find_caller_namespace(self, caller: &Caller) -> Service {
+        match caller.account().map_or(DEFAULT_ID, |account| account.namespace) {
+            id if id == self.core.namespace.id => self.service.clone(),
+            id => self.find_by_id(id).unwrap_or_else(|_| self.service.clone()),
+        }
+    }
+
+    /// Returns a handle on every store of this handle's group, the root store first.
+    pub(super) fn list_handles(self) -> Vec<Service> {
+        let names = self.core.cluster_view().namespaces();
+        let others = names.iter().filter_map(|(name, id)| self.make_handle_in_own_group(*id, name));
+        std::iter::once(self.service.root_handle()).chain(others).collect()
+    }
+
+    /// Whether this member knows a namespace of that name.
+    #[must_use]
+    pub fn contains(self, name: &str) -> bool {
+        self.core.table_view().find_namespace_id(name).is_some()
+    }
+
+    /// Returns the name of the namespace that has this lower-case host name.
+    #[must_use]
+    pub fn find_by_host(self, host: &str) -> Option<Arc<str>> {
+        self.core.table_view().namespace_of_host(host)
+    }
+
+    /// Whether any namespace has host names of its own.
+    #[must_use]
+    pub fn has_hosts(self) -> bool {
+        self.core.table_view().has_namespace_hosts()
+    }
+
+    /// Whether any namespace of this group has become read-only because it was found damaged.
+    pub(super) fn is_any_damaged(self) -> bool {
+        let readers = self.core.parts().consensus.readers();
+        readers.has_multiple_namespaces()
+            && readers.ids().into_iter().filter_map(|id| readers.get(id)).any(|reader| reader.view().is_stopped())
+    }
+
+    /// The limits of this handle's namespace.
+    pub(crate) fn own_limits(self) -> NamespaceLimits {
+        self.core.view().namespace_limits()
+    }
+
+    /// The usage of this handle's namespace.
+    pub(crate) fn own_stats(self) -> Stats {
+        self.core.view().stats()
+    }
+
+    /// Lists all namespaces, `default` first. Requires the right to administer.
+    pub(crate) async fn list_details(
+        self,
+        context: &Context,
+        read: ReadOptions,
+    ) -> Result<Answer<Vec<NamespaceDetails>>, Failure> {
+        let (header, view) = self.core.read_view(context, read).await?;
+        view.require_access(&context.caller, &Need::Administer)?;
+        let (default, namespaces) = (NamespaceDetails::new(DEFAULT_NAME.into(), Vec::new(), &view), view.namespaces());
+        drop(view);
+        let others = self.describe_from_table(namespaces).await;
+        Ok(Answer::new(header, std::iter::once(default).chain(others).collect()))
+    }
+
+    /// Describes namespaces of any group, and skips those that have been deleted. This must be a handle on `default`.
+    async fn describe_from_table(self, namespaces: Vec<(Arc<str>, NamespaceId)>) -> Vec<NamespaceDetails> {
+        let table = self.core.group_table();
+        let ids = || namespaces.iter().map(|(_, id)| *id);
+        let groups: BTreeSet<GroupId> = ids().filter_map(|id| Some(table.placements.get(&id)?.group)).collect();
+        let asked = groups.into_iter().map(|group| {
+            let in_group = ids().filter(|id| table.group_of_namespace(*id) == group).collect();
+            self.service.groups().fetch_namespace_reports(group, in_group)
+        });
+        let reports: BTreeMap<NamespaceId, NamespaceReport> = join_all(asked).await.into_iter().flatten().collect();
+        let (view, readers) = (self.core.view(), self.core.parts().consensus.readers());
+        let describe = |(name, id)| {
+            let hosts = view.hosts_of_namespace(id);
+            let Some(Placement { limits, .. }) = table.placements.get(&id).copied() else {
+                return Some(NamespaceDetails::new(name, hosts, &readers.get(id)?.view()));
+            };
+            let NamespaceReport { usage, is_stopped } = reports.get(&id).copied().unwrap_or_default();
+            Some(NamespaceDetails { name, limits, hosts, usage, is_stopped })
+        };
+        namespaces.into_iter().filter_map(describe).collect()
+    }
+
+    async fn describe_one_from_table(self, id: NamespaceId, name: &str) -> Result<NamespaceDetails, Rejection> {
+        let found = self.describe_from_table(vec![(name.into(), id)]).await.pop();
+        found.ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()))
+    }
+
+    /// Describes a namespace to any of its users. `default` requires the right to administer.
+    ///
+    /// # Errors
+    /// `NamespaceNotFound`, or a missing right.
+    pub(crate) async fn get_details(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        name: &str,
+    ) -> Result<Answer<NamespaceDetails>, Failure> {
+        let id = self.require_id(name, context).await?;
+        if !self.core.is_default() && self.core.namespace.id != id {
+            return Err(Rejection::PermissionDenied(Need::Namespace(id)).into());
+        }
+        if self.core.is_default() && self.core.group_table().group_of_namespace(id) != self.core.group_id() {
+            let check = |view: &View| view.require_access(&context.caller, &Need::Administer);
+            let header = self.core.read(context, read, check).await?.header;
+            return Ok(Answer::new(header, self.describe_one_from_table(id, name).await?));
+        }
+        let service = self.find(name, context).await?.ok_or_else(|| self.not_found_error(name, &context.caller))?;
+        let (header, view) = service.core.read_view(context, read).await?;
+        let need = if service.core.is_default() { Need::Administer } else { Need::Grant };
+        view.require_access(&context.caller, &need)?;
+        // The host names are only in group 0.
+        if service.groups().is_ahead_of_table() {
+            service.groups().try_catch_up().await;
+        }
+        Ok(Answer::new(
+            header,
+            NamespaceDetails::new(name.into(), self.core.table_view().hosts_of_namespace(id), &view),
+        ))
+    }
+
+    /// Creates a namespace, and also returns its group. Without `group`, the name decides. `settings` gets the defaults:
+    /// the byte quota of `default`, and no other limits.
+    pub(crate) async fn add(
+        self,
+        context: &Context,
+        name: &str,
+        group: Option<GroupId>,
+        settings: impl FnOnce(LimitsAndHosts) -> LimitsAndHosts,
+    ) -> Result<(Answer<NamespaceDetails>, GroupId), Failure> {
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
+        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
+        let limits = NamespaceLimits { bytes: self.core.view().namespace_limits().bytes, ..NamespaceLimits::default() };
+        let (limits, hosts) = settings((limits, Vec::new()));
+        self.service.groups().ensure_name_is_free(name)?;
+        let group = group.unwrap_or_else(|| self.service.groups().choose_for_namespace(name));
+        let create = if group == GROUP_0 {
+            Command::Namespace(NamespaceCommand::Create { name: name.to_owned(), limits, hosts: hosts.clone() })
+        } else {
+            let placement = Placement { group, limits };
+            Command::Group(GroupCommand::CreateNamespace { name: name.to_owned(), hosts: hosts.clone(), placement })
+        };
+        audit_namespace(context, name);
+        let header = self.propose_change(context, create, group).await?;
+        let usage = NamespaceUsage { revision: 1, ..NamespaceUsage::default() };
+        Ok((
+            Answer::new(header, NamespaceDetails { name: name.into(), limits, hosts, usage, is_stopped: false }),
+            group,
+        ))
+    }
+
+    /// Changes a namespace's limits and host names. `settings` gets the current ones.
+    pub(crate) async fn change_settings(
+        self,
+        context: &Context,
+        name: &str,
+        settings: impl FnOnce(LimitsAndHosts) -> LimitsAndHosts,
+    ) -> Result<Answer<NamespaceDetails>, Failure> {
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
+        let id = self.require_changeable(name, context).await?;
+        // Settings that stay the same must start from their current values.
+        self.core.read_barrier(context).await?;
+        let current = self.describe_one_from_table(id, name).await?;
+        let (limits, hosts) = settings((current.limits, current.hosts));
+        audit_namespace(context, name);
+        let set = Command::Namespace(NamespaceCommand::Set { id, limits, hosts: hosts.clone() });
+        let header = self.propose_change(context, set, self.core.group_table().group_of_namespace(id)).await?;
+        Ok(Answer::new(header, NamespaceDetails { limits, hosts, ..current }))
+    }
+
+    /// Deletes a namespace and everything in it.
+    pub async fn delete(self, context: &Context, name: &str) -> Result<Answer<()>, Failure> {
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
+        let id = self.require_changeable(name, context).await?;
+        audit_namespace(context, name);
+        let (delete, group) = (NamespaceCommand::Delete { id }, self.core.group_table().group_of_namespace(id));
+        Ok(Answer::new(self.propose_change(context, Command::Namespace(delete), group).await?, ()))
+    }
+
+    /// Moves a namespace to another group, and returns once that group serves it. The move is undone if the namespace's
+    /// requests have to wait for longer than `max_pause`.
+    pub(crate) async fn relocate(
+        self,
+        context: &Context,
+        name: &str,
+        group: GroupId,
+        max_pause: Duration,
+    ) -> Result<Answer<NamespaceDetails>, Failure> {
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
+        if name == DEFAULT_NAME {
+            let problem = "the default namespace is always in group 0".to_owned();
+            return Err(Rejection::Invalid { field: "name".to_owned(), problem }.into());
+        }
+        let id = self.require_id(name, context).await?;
+        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
+        audit_namespace(context, name);
+        self.service.groups().move_namespace(context, id, group, max_pause).await?;
+        Ok(Answer::new(self.core.header(), self.describe_one_from_table(id, name).await?))
+    }
+
+    /// Like `require_id`, but refuses `default`, which cannot be changed or deleted.
+    async fn require_changeable(self, name: &str, context: &Context) -> Result<NamespaceId, Failure> {
+        if name != DEFAULT_NAME {
+            return self.require_id(name, context).await;
+        }
+        let problem =
+            "the default namespace cannot be deleted or changed; its limits come from the members' settings".to_owned();
+        Err(Rejection::Invalid { field: "name".to_owned(), problem }.into())
+    }
+
+    /// Changes the table, and waits until the namespace's group has followed.
+    async fn propose_change(self, context: &Context, command: Command, group: GroupId) -> Result<Header, Failure> {
+        let answer = self.core.propose(context, command, None).await?;
+        if !matches!(answer.body, Reply::TableChanged { .. }) {
+            return Err(Failure::Fault(format!("a change of namespaces was answered with {:?}", answer.body)));
+        }
+        if group != GROUP_0 {
+            self.service.groups().wait_until_applied(context, group).await?;
+        }
+        Ok(answer.header)
+    }
+}

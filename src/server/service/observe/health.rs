@@ -1,0 +1,263 @@
+//! A member's status, alarms and readiness checks.
+//!
+//! It only collects what other modules have found. It must not measure or repair anything.
+
+use super::certificates;
+use super::certificates::CERTIFICATE;
+use crate::model::group::{GROUP_0, GroupId};
+use crate::raft::DivergenceStatus;
+use crate::service::{Certificates, Check, Context, Health, Service, Status, to_millis};
+use futures_util::future::OptionFuture;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// The member serves, but its log grows because it cannot write a snapshot.
+pub const SNAPSHOT_FAILED: &str = "snapshot-failed";
+/// The disk that holds the member's log is not responding.
+pub const SLOW_DISK: &str = "slow-disk";
+/// The cluster's backups have fallen behind.
+pub const BACKUP: &str = "backup-behind";
+/// A namespace was found damaged and is read-only.
+pub const NAMESPACE_STOPPED: &str = "namespace-stopped";
+/// The cluster has found a second cluster that was made from the same restore.
+pub(crate) const SPLIT_RESTORE: &str = "split-restore";
+/// The member's disk is nearly full, but enough others have room.
+pub(crate) const DISK_LOW: &str = "disk-low";
+/// This store runs where another cluster expects one of its members.
+pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
+
+#[derive(Debug, Default)]
+pub(in crate::service) struct HealthState {
+    started: Duration,
+    /// Another cluster expects one of its members at this address.
+    is_in_wrong_cluster: AtomicBool,
+    has_split_restore: AtomicBool,
+    /// Why this member no longer serves data.
+    out_of_service: OnceLock<String>,
+    /// What is wrong with the backups of the groups that this member leads.
+    backup_problems: Mutex<BTreeMap<GroupId, String>>,
+    missing_voters: Mutex<Vec<String>>,
+    /// The loaded certificates, by port.
+    certificates: Mutex<BTreeMap<&'static str, Certificates>>,
+}
+
+impl HealthState {
+    pub(in crate::service) fn new(started: Duration) -> Self {
+        Self { started, ..Self::default() }
+    }
+}
+
+impl<'a> Health<'a> {
+    /// Reports this member's state. Does not wait for a barrier.
+    #[must_use]
+    pub fn status(self) -> Status {
+        let parts = self.core.parts();
+        let (state, view) = (parts.consensus.state(), self.core.view());
+        let stats = view.stats();
+        Status {
+            name: Arc::clone(&self.core.member().name),
+            id: self.core.member().id,
+            cluster_id: self.core.member().cluster_id,
+            leader: state.leader.and(self.core.header().leader_name),
+            is_leader: state.is_confirmed_leader(),
+            learner: state.is_learner,
+            term: state.term,
+            raft_index: state.last_log.unwrap_or_default(),
+            applied_index: state.applied.unwrap_or_default(),
+            revision: view.revision(),
+            compacted_revision: view.compacted_revision(),
+            disk_space: self.service.disk().space(),
+            db_bytes: self.service.disk().used_bytes(),
+            db_bytes_in_use: stats.used_bytes,
+            quota_bytes: stats.quota_bytes,
+            feature_level: view.feature_level(),
+            keys: stats.keys,
+            leases: stats.leases,
+            watchers: u64::try_from(self.service.watches().count_open()).unwrap_or(u64::MAX),
+            uptime_ms: to_millis(parts.clock.monotonic().saturating_sub(self.state.started)),
+            alarms: self.list_alarms(),
+            snapshot_failure: self.find_snapshot_failure(),
+            missing: self.missing_voters(),
+            certificates: self.certificates(),
+        }
+    }
+
+    /// Runs the checks behind `/readyz` and `/health`, in a fixed order.
+    pub async fn check_readiness(self, timeout: Duration) -> Vec<Check> {
+        let state = self.core.parts().consensus.state();
+        let leader = state.leader.map(|_| ()).ok_or_else(|| "no leader is known".to_owned());
+        // A probe does not wait for a restarted member to find its leader.
+        let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
+        let uptime = self.core.parts().clock.monotonic().saturating_sub(self.state.started);
+        let groups = self.core.is_default().then(|| self.service.groups().check_replicas(timeout, uptime));
+        let (barrier, groups) = tokio::join!(self.core.read_barrier(&context), OptionFuture::from(groups));
+        let barrier = barrier.map_err(|failure| failure.to_string());
+        let disk = match self.core.parts().consensus.storage().stalled_for() {
+            Some(stalled) => Err(format!("a write to the log has been outstanding for {} ms", to_millis(stalled))),
+            None => Ok(()),
+        };
+        let running = if self.core.shutdown_token().is_cancelled() { Err("shutting down".to_owned()) } else { Ok(()) };
+        let vital = |name, result| Check { name, result, vital: true };
+        let minor = |name, trouble: Option<String>| Check { name, result: trouble.map_or(Ok(()), Err), vital: false };
+        let mut checks = vec![
+            vital("running", running),
+            vital("leader", leader),
+            vital("linearizable-read", barrier),
+            vital("disk", disk),
+            vital(
+                "no-corrupt-alarm",
+                check_state_integrity(self.core.parts().consensus.integrity().divergence_status()),
+            ),
+            // The member still serves, and its log is complete.
+            minor("snapshot", self.find_snapshot_failure()),
+            minor("certificate", self.find_certificate_problem()),
+            minor("backup", self.backup_alarm()),
+        ];
+        checks.extend(groups.flatten());
+        checks
+    }
+
+    /// Returns this handle, and for `default` also those of this member's other replicas.
+    fn list_replicas(self) -> Vec<Service> {
+        let others = if self.core.is_default() { self.service.groups().list_running() } else { Vec::new() };
+        std::iter::once(self.service.clone()).chain(others).collect()
+    }
+
+    fn find_snapshot_failure(self) -> Option<String> {
+        self.list_replicas().iter().find_map(|replica| {
+            let failure = replica.core.parts().consensus.storage().snapshot_failure()?;
+            Some(prefix_with_group(replica.core.group_id(), &failure))
+        })
+    }
+
+    /// Updates the metrics about the store's contents. Call this before each scrape.
+    pub fn update_size_metrics(self) {
+        let (view, metrics) = (self.core.view(), &self.core.parts().metrics);
+        let stats = view.stats();
+        let gauge = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
+        metrics.revision.set(view.revision());
+        metrics.compacted_revision.set(view.compacted_revision());
+        metrics.keys.set(gauge(stats.keys));
+        metrics.logical_bytes.set(gauge(stats.used_bytes));
+    }
+
+    fn list_alarms(self) -> Vec<&'static str> {
+        let mut alarms = Vec::new();
+        if self.state.is_in_wrong_cluster.load(Ordering::Relaxed) || self.out_of_service_reason().is_some() {
+            alarms.push(WRONG_CLUSTER);
+        }
+        if self.state.has_split_restore.load(Ordering::Relaxed) {
+            alarms.push(SPLIT_RESTORE);
+        }
+        let replicas = self.list_replicas();
+        let lacks_space = |replica: &Service| replica.disk().ensure_cluster_has_space().is_err();
+        if self.core.view().stats().is_full || replicas.iter().any(lacks_space) {
+            alarms.push("storage-full");
+        } else if self.service.disk().is_low() {
+            alarms.push(DISK_LOW);
+        }
+        let mut logs = replicas.iter().map(|replica| &replica.core.parts().consensus);
+        if logs.clone().any(|consensus| consensus.integrity().divergence_status() != DivergenceStatus::Sound) {
+            alarms.push("corrupt");
+        }
+        if logs.any(|consensus| consensus.storage().stalled_for().is_some()) {
+            alarms.push(SLOW_DISK);
+        }
+        if self.find_snapshot_failure().is_some() {
+            alarms.push(SNAPSHOT_FAILED);
+        }
+        if self.find_certificate_problem().is_some() {
+            alarms.push(CERTIFICATE);
+        }
+        if self.backup_alarm().is_some() {
+            alarms.push(BACKUP);
+        }
+        let is_any_damaged = || replicas.iter().any(|replica| replica.namespace_table().is_any_damaged());
+        let is_stopped = if self.core.is_default() { is_any_damaged() } else { self.core.view().is_stopped() };
+        if is_stopped {
+            alarms.push(NAMESPACE_STOPPED);
+        }
+        alarms
+    }
+
+    /// Records the missing voters while there is no quorum. Call it with an empty list when quorum is back.
+    pub fn set_missing_voters(self, names: Vec<String>) {
+        *self.state.missing_voters.lock() = names;
+    }
+
+    /// Returns the voters whose absence costs the quorum. Empty if there is a quorum, or if that is not known, as
+    /// in any group other than 0.
+    #[must_use]
+    pub fn missing_voters(self) -> Vec<String> {
+        if self.core.group_id() == GROUP_0 { self.state.missing_voters.lock().clone() } else { Vec::new() }
+    }
+
+    pub(crate) fn set_wrong_cluster_alarm(self, is_on: bool) {
+        self.state.is_in_wrong_cluster.store(is_on, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_split_restore_alarm(self, is_split: bool) {
+        self.state.has_split_restore.store(is_split, Ordering::Relaxed);
+    }
+
+    /// Makes the APIs refuse all requests for data until this process ends.
+    pub(crate) fn take_out_of_service(self, why: String) {
+        self.state.out_of_service.get_or_init(|| why);
+    }
+
+    pub(crate) fn out_of_service_reason(self) -> Option<&'a str> {
+        self.state.out_of_service.get().map(String::as_str)
+    }
+
+    /// Returns what is wrong with the backups. Only a group's leader knows.
+    pub(in crate::service) fn backup_alarm(self) -> Option<String> {
+        self.state.backup_problems.lock().first_key_value().map(|(group, text)| prefix_with_group(*group, text))
+    }
+
+    /// Records what is wrong with the backups of this handle's group. `None` clears the alarm.
+    pub fn set_backup_trouble(self, trouble: Option<String>) {
+        let (group, mut known) = (self.core.group_id(), self.state.backup_problems.lock());
+        if let Some(trouble) = trouble {
+            known.insert(group, trouble);
+        } else if known.remove(&group).is_some() {
+            tracing::info!("{}", prefix_with_group(group, "the backup is up to date again"));
+        }
+    }
+
+    /// Records the certificates that a port has loaded.
+    pub fn set_certificates(self, port: &'static str, certificates: Certificates) {
+        self.state.certificates.lock().insert(port, certificates);
+    }
+
+    /// Returns the certificates of all ports.
+    #[must_use]
+    pub fn certificates(self) -> Certificates {
+        let ports = self.state.certificates.lock();
+        let ends = ports.values().rev().flat_map(|port| port.ends.iter().cloned()).collect();
+        Certificates { ends, failure: ports.values().find_map(|port| port.failure.clone()) }
+    }
+
+    /// Describes a certificate that needs an operator's attention.
+    fn find_certificate_problem(self) -> Option<String> {
+        let now = i64::try_from(self.core.parts().clock.wall_ms() / 1_000).unwrap_or(i64::MAX);
+        let certificates = self.certificates();
+        certificates.failure.or_else(|| certificates::describe_expiry_problem(&certificates.ends, now))
+    }
+}
+
+fn prefix_with_group(group: GroupId, text: &str) -> String {
+    if group == GROUP_0 { text.to_owned() } else { format!("group {group}: {text}") }
+}
+
+fn check_state_integrity(standing: DivergenceStatus) -> Result<(), String> {
+    let why = match standing {
+        DivergenceStatus::Sound => return Ok(()),
+        DivergenceStatus::Undecided => "members have different states, and none has a majority: writes are refused",
+        DivergenceStatus::Outvoted => "this member's state is not the majority's: it is being rebuilt from a peer's",
+        DivergenceStatus::Rebuilt => "this member's state was rebuilt and is not confirmed yet",
+    };
+    Err(why.to_owned())
+}

@@ -1,0 +1,7 @@
+//! What operators see of a member: its status, alarms, reports and live activity. Nothing here changes the stored data.
+
+pub(super) mod certificates;
+pub(super) mod health;
+pub(crate) mod reports;
+pub(crate) mod samples;
+pub mod top;

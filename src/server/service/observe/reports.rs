@@ -1,0 +1,180 @@
+//! Collects what each member reports about itself: its status, samples, recent audit lines and the doctor's facts.
+//!
+//! Invariants: members are asked over the peer channel, all at the same time, and one that does not answer fails only
+//! its own entry. The API layer has checked the caller's rights. It must not know what the `Reporter`'s documents say.
+
+use super::samples::{Sample, SampleHistory};
+use crate::model::{Failure, Fault, Why, codec};
+use crate::service::questions::{Question, ReportRequest};
+use crate::service::{Context, Reports, Service};
+use crate::telemetry::process::resident_bytes;
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::fmt::Debug;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long collected samples are reused. Anybody may ask for them, and they share a connection with snapshots, so the
+/// number of clients must not affect the traffic between members.
+const SAMPLES_TTL: Duration = Duration::from_secs(1);
+
+/// A document that the API serves about its own member.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Document {
+    Status,
+    Settings,
+    Metrics,
+}
+
+/// The parts of a report that only higher layers can provide.
+pub(crate) trait Reporter: Debug + Send + Sync {
+    /// Returns `None` once the API has shut down.
+    fn render(&self, document: Document) -> Option<String>;
+
+    /// Runs the doctor's checks on the cluster, and returns their report.
+    fn examine_cluster<'a>(&self, service: &'a Service, context: &'a Context) -> BoxFuture<'a, String>;
+}
+
+#[derive(Debug, Default)]
+pub(in crate::service) struct ReportState {
+    reporter: OnceLock<Box<dyn Reporter>>,
+    samples: Mutex<SampleHistory>,
+    /// The lock is held while the members are asked, so that concurrent requests share the answers.
+    collected: tokio::sync::Mutex<Option<CollectedSamples>>,
+}
+
+#[derive(Debug)]
+struct CollectedSamples {
+    expires: Duration,
+    members: Arc<[MemberAnswer<Vec<Sample>>]>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StatusReport {
+    pub(crate) status: String,
+    pub(crate) memory_bytes: Option<u64>,
+}
+
+/// What the doctor needs to know about a member.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Checkup {
+    pub(crate) status: String,
+    pub(crate) settings: String,
+    pub(crate) metrics: String,
+    pub(crate) backup_warning: Option<String>,
+}
+
+/// Why a member gave no report. It has no details such as addresses, because anybody may ask for samples.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NoReport {
+    Unreachable,
+    TimedOut,
+    Unsupported,
+}
+
+impl NoReport {
+    /// Returns a sentence for the user, with `member` as its subject.
+    pub(crate) fn describe(self, member: &str) -> String {
+        match self {
+            Self::Unreachable => format!("{member} cannot be reached on its peer port"),
+            Self::TimedOut => format!("{member} did not answer within {} s", ANSWER_TIMEOUT.as_secs()),
+            Self::Unsupported => format!("{member} runs a release that cannot report this, or is still starting"),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct MemberAnswer<T> {
+    pub(crate) name: String,
+    pub(crate) report: Result<T, NoReport>,
+}
+
+impl Reports<'_> {
+    /// Only the first call counts.
+    pub(crate) fn set_reporter(self, reporter: Box<dyn Reporter>) {
+        self.state.reporter.get_or_init(|| reporter);
+    }
+
+    pub(crate) fn record_sample(self, sample: Sample) {
+        self.state.samples.lock().push(sample);
+    }
+
+    pub(crate) async fn collect_statuses(self) -> Vec<MemberAnswer<StatusReport>> {
+        self.ask_all(ReportRequest::Status).await
+    }
+
+    /// Returns each member's samples, oldest first.
+    pub(crate) async fn collect_samples(self) -> Arc<[MemberAnswer<Vec<Sample>>]> {
+        let clock = &self.core.parts().clock;
+        let mut collected = self.state.collected.lock().await;
+        if let Some(fresh) = collected.as_ref().filter(|collected| clock.monotonic() < collected.expires) {
+            return Arc::clone(&fresh.members);
+        }
+        let members: Arc<[_]> = self.ask_all(ReportRequest::Samples).await.into();
+        *collected = Some(CollectedSamples { expires: clock.monotonic() + SAMPLES_TTL, members: Arc::clone(&members) });
+        members
+    }
+
+    /// Returns each member's newest audit lines, newest first, or `None` for a member without an audit log. In `default`
+    /// these are all lines, and in another namespace only its own.
+    pub(crate) async fn collect_audit_lines(self, limit: usize) -> Vec<MemberAnswer<Option<Vec<Bytes>>>> {
+        let namespace = (!self.core.is_default()).then_some(self.core.namespace.id);
+        self.ask_all(ReportRequest::AuditLines { namespace, limit }).await
+    }
+
+    pub(crate) async fn fetch_checkup(self, member: u64) -> Result<Checkup, NoReport> {
+        self.ask(member, ReportRequest::Checkup).await
+    }
+
+    /// Returns the doctor's report.
+    pub(crate) async fn examine_cluster(self, context: &Context) -> Result<String, Failure> {
+        let reporter = self.state.reporter.get().ok_or(Failure::not_proposed(Why::NotReady))?;
+        Ok(reporter.examine_cluster(self.service, context).await)
+    }
+
+    /// Returns the answers in the order of the members' names.
+    async fn ask_all<T: DeserializeOwned>(self, request: ReportRequest) -> Vec<MemberAnswer<T>> {
+        let mut members = self.service.membership().list();
+        members.sort_by(|a, b| a.name.cmp(&b.name));
+        let asked = members.into_iter().map(|member| async move {
+            MemberAnswer { report: self.ask(member.id, request).await, name: member.name }
+        });
+        join_all(asked).await
+    }
+
+    async fn ask<T: DeserializeOwned>(self, member: u64, request: ReportRequest) -> Result<T, NoReport> {
+        let question = codec::encode(&Question::Report(request)).map_err(|_| NoReport::Unsupported)?;
+        // The transport gets more time, because its errors do not tell a timeout from a broken connection.
+        let asked = self.core.cluster().questions().ask_member(member, question.into(), ANSWER_TIMEOUT * 2);
+        let answer = tokio::time::timeout(ANSWER_TIMEOUT, asked).await.map_err(|_| NoReport::TimedOut)?;
+        let answer = answer.map_err(|_| NoReport::Unreachable)?.ok_or(NoReport::Unsupported)?;
+        codec::decode("a member's report", &answer).map_err(|_| NoReport::Unsupported)
+    }
+
+    pub(in crate::service) fn build_own_report(self, request: ReportRequest) -> Result<Bytes, Fault> {
+        let render = |document| {
+            let text = self.state.reporter.get().and_then(|reporter| reporter.render(document));
+            text.ok_or_else(|| Fault::Invariant("this member serves no API".to_owned()))
+        };
+        let report = match request {
+            ReportRequest::Status => {
+                codec::encode(&StatusReport { status: render(Document::Status)?, memory_bytes: resident_bytes() })
+            }
+            ReportRequest::Checkup => codec::encode(&Checkup {
+                status: render(Document::Status)?,
+                settings: render(Document::Settings)?,
+                metrics: render(Document::Metrics)?,
+                backup_warning: self.service.health().backup_alarm(),
+            }),
+            ReportRequest::Samples => codec::encode(&self.state.samples.lock().list()),
+            ReportRequest::AuditLines { namespace, limit } => {
+                codec::encode(&self.service.audit().list_recent_lines(namespace, limit))
+            }
+        };
+        Ok(report?.into())
+    }
+}

@@ -1,0 +1,37 @@
+//! Passes applied changes to the watch hubs and to the lessor.
+
+use crate::machine::{Changes, Readers};
+use crate::model::NamespaceId;
+use crate::model::group::GROUP_0;
+use crate::raft::Publisher;
+use crate::service::Lessor;
+use crate::watch::Hubs;
+use std::sync::Arc;
+
+/// The hub and the lessor as the apply path sees them.
+#[derive(Debug, Clone)]
+pub struct Watchers {
+    pub hubs: Hubs,
+    pub lessor: Arc<Lessor>,
+}
+
+impl Publisher for Watchers {
+    fn notify(&self, changes: &Changes) {
+        if !changes.leases.is_empty() {
+            self.lessor.apply_changes(changes.namespace, &changes.leases);
+        }
+        self.hubs.publish(changes);
+    }
+
+    fn remove_namespace(&self, namespace: NamespaceId, readers: &Readers) {
+        // Only group 0 can tell a deletion from a move. Clients of another group learn which it was when they reconnect.
+        let view = readers.default_reader().view();
+        if view.group_table().own_group != GROUP_0 || view.name_of_namespace(namespace).is_some() {
+            self.hubs.announce_departure(namespace);
+        }
+        self.lessor.remove_namespace(namespace);
+        self.hubs.remove_namespace(namespace);
+    }
+
+    crate::compat::released_watchers_methods!();
+}

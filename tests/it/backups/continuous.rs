@@ -1,0 +1,294 @@
+//! Continuous backups, and restoring from them.
+
+use crate::support::members::{Client, Cluster, Outcome};
+use crate::support::run::run_tenure;
+use crate::support::{Node, TempDataDir, eventually};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+use tempfile::TempDir;
+use tenure_test_support::settings::short_or_long;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+type KeyValues = BTreeMap<String, String>;
+
+/// Returns all keys with their values, either now or as of the time `at`.
+fn export_keys(node: &Node, at: Option<&str>) -> KeyValues {
+    let at = at.map_or_else(Vec::new, |at| vec!["--at", at]);
+    let entries = run_tenure(&node.url(), &[&["export"], &at[..]].concat()).assert_exit_code(0).stdout;
+    let entries = entries.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let text = |entry: &Value, name| entry[name].as_str().map(str::to_owned);
+    entries.filter_map(|entry| Some((text(&entry, "key")?, text(&entry, "value")?))).collect()
+}
+
+/// Returns a log time that is later than all writes so far, and earlier than all that follow.
+///
+/// Backups and history use log time. It only approaches the wall clock, so the test's own clock cannot stand in for it.
+pub(crate) async fn mark_log_time(client: &Client) -> String {
+    eventually("history has times, which a new cluster turns on by itself", TIMEOUT, async || {
+        let status: Value = client.request("GET", "/v1/status", "").await.json().await.unwrap();
+        status["feature_level"].as_u64() >= Some(3)
+    })
+    .await;
+    let next_millisecond = || tokio::time::sleep(Duration::from_millis(3));
+    assert_eq!(client.put("moment", "").await, Outcome::Done);
+    next_millisecond().await;
+    assert!(client.request("DELETE", "/v1/kv/moment", "").await.status().is_success());
+    next_millisecond().await;
+    let history: Value = client.request("GET", "/v1/history/moment?limit=1", "").await.json().await.unwrap();
+    history["items"][0]["at"].as_str().expect("the time of the deletion").to_owned()
+}
+
+/// Restores a backup into a fresh directory, starts a member on it, and returns its keys.
+async fn restore_and_export_keys(from: &str, more: &[&str]) -> KeyValues {
+    let data = TempDataDir::new();
+    let dir = data.path().display().to_string();
+    run_tenure("", &[&["restore", "--from", from, "--data-dir", &dir], more].concat()).assert_exit_code(0);
+    let node = Node::start_with(&data, &[]).await;
+    export_keys(&node, None)
+}
+
+/// Waits until an image has been verified and the backup holds everything written before `since`.
+async fn wait_until_backed_up(from: &str, since: &str) {
+    wait_for_verified_image(from, "until", since).await;
+}
+
+/// Waits for a verified image whose `end` field (`from` or `until`) is at or after `since`.
+async fn wait_for_verified_image(from: &str, end: &str, since: &str) {
+    eventually("the backup is up to date", TIMEOUT, async || {
+        let lines = run_tenure("", &["backup", "status", "--from", from, "-o", "ndjson"]).stdout;
+        let mut lines = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        lines.any(|line| line["proved"] == true && line[end].as_str().is_some_and(|at| at >= since))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn point_in_time_restore_matches_the_history() {
+    let backups = TempDir::new().unwrap();
+    let from = backups.path().join("made").display().to_string();
+    let mut node = Node::start_with(&TempDataDir::new(), &["--backup-to", &format!("file://{from}")]).await;
+    let client = Client::new(&node.url());
+    // No moment before the first image can be restored.
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    let mut moments = Vec::new();
+    for round in 0..12 {
+        for key in 0..5 {
+            client.put(&format!("app/{}", (round + key) % 9), &format!("{round}.{key}")).await;
+        }
+        let gone = client.request("DELETE", &format!("/v1/kv/app/{}", round % 9), "").await;
+        assert!(gone.status().is_success());
+        moments.push(mark_log_time(&client).await);
+        tokio::time::sleep(Duration::from_millis(60)).await;
+    }
+    let mut told = Vec::new();
+    for at in &moments {
+        told.push(export_keys(&node, Some(at)));
+    }
+    client.put("last", "one").await;
+    let last = mark_log_time(&client).await;
+    wait_until_backed_up(&from, &last).await;
+    node.kill();
+    for (at, told) in moments.iter().zip(&told).step_by(4) {
+        assert_eq!(&restore_and_export_keys(&from, &["--at", at]).await, told, "as of {at}");
+    }
+    let newest = restore_and_export_keys(&from, &[]).await;
+    assert_eq!(newest.get("last").map(String::as_str), Some("one"));
+    let unused = backups.path().join("unused").display().to_string();
+    let early =
+        run_tenure("", &["restore", "--from", &from, "--at", "2020-01-01", "--data-dir", &unused]).assert_exit_code(1);
+    assert!(early.stderr.contains("the backups begin at"), "{}", early.stderr);
+    let mistyped = backups.path().join("mode");
+    let nowhere = run_tenure("", &["backup", "status", "--from", &mistyped.display().to_string()]).assert_exit_code(1);
+    assert!(nowhere.stderr.contains("no such directory") && !mistyped.exists(), "{}", nowhere.stderr);
+}
+
+/// The leader dies while clients write, and a few seconds later all disks are lost. At most one second of acknowledged
+/// writes may be missing.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+async fn losing_all_disks_loses_at_most_one_second_of_writes() {
+    let backups = TempDir::new().unwrap();
+    let from = backups.path().display().to_string();
+    let mut cluster = Cluster::start(3, &["--backup-to", &from]).await;
+    let leader = cluster.wait_for_leader().await;
+    let client = cluster.client((leader + 1) % 3);
+    client.put("first", "1").await;
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    let (mut answered, begun) = (Vec::new(), SystemTime::now());
+    let mut is_led = true;
+    while begun.elapsed().unwrap() < Duration::from_secs(8) {
+        if is_led && begun.elapsed().unwrap() > Duration::from_secs(2) {
+            cluster.kill(leader);
+            is_led = false;
+        }
+        let key = format!("k{}", answered.len());
+        if client.put(&key, "v").await == Outcome::Done {
+            answered.push((key, SystemTime::now()));
+        }
+    }
+    let lost = SystemTime::now();
+    (0..3).filter(|member| *member != leader).for_each(|member| cluster.kill(member));
+    (0..3).for_each(|member| cluster.delete_data_dir(member));
+    let found = restore_and_export_keys(&from, &[]).await;
+    let is_due = |at: &SystemTime| lost.duration_since(*at).unwrap() > Duration::from_secs(1);
+    let missing = answered.iter().filter(|(key, at)| is_due(at) && !found.contains_key(key)).count();
+    assert_eq!(missing, 0, "of {} answered, {} are in the backup", answered.len(), found.len());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_cluster_namespace_or_prefix_is_restored_to_a_past_time() {
+    let backups = TempDir::new().unwrap();
+    let (from, key) = (backups.path().join("b").display().to_string(), backups.path().join("passphrase"));
+    std::fs::write(&key, "correct horse battery staple\n").unwrap();
+    let key = key.display().to_string();
+    let node = Node::start_with(&TempDataDir::new(), &["--backup-to", &from, "--backup-key-file", &key]).await;
+    let client = Client::new(&node.url());
+    let run = |arguments: &[&str]| run_tenure(&node.url(), arguments).assert_exit_code(0);
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    run(&["namespace", "create", "team"]);
+    run(&["--ns", "team", "put", "color", "blue"]);
+    run(&["put", "color", "red"]);
+    run(&["put", "other", "1"]);
+    let then = mark_log_time(&client).await;
+    run(&["--ns", "team", "put", "color", "green"]);
+    run(&["put", "color", "yellow"]);
+    run(&["put", "other", "2"]);
+    wait_until_backed_up(&from, &then).await;
+    let unused = backups.path().join("unused").display().to_string();
+    let sealed = run_tenure("", &["restore", "--from", &from, "--data-dir", &unused]).assert_exit_code(1);
+    assert!(sealed.stderr.contains("--backup-key-file"), "{}", sealed.stderr);
+    let back = ["restore", "--from", &from, "--backup-key-file", &key, "--at", &then, "--confirm"];
+    run(&[&["--ns", "team"], &back[..], &["team"]].concat());
+    assert_eq!(run(&["--ns", "team", "get", "color"]).stdout.trim(), "blue");
+    assert_eq!(client.get("color").await.as_deref(), Some("yellow"), "only the namespace went back");
+    run(&["put", "colors/new", "pink"]);
+    run(&[&back[..], &["tenure", "--prefix", "color"]].concat());
+    let held = |other: &str| {
+        KeyValues::from([("color", "red"), ("other", other)].map(|(key, value)| (key.to_owned(), value.to_owned())))
+    };
+    assert_eq!(export_keys(&node, None), held("2"));
+    run(&["put", "color", "yellow"]);
+    let replaced = mark_log_time(&client).await;
+    run(&[&back[..], &["tenure"]].concat());
+    assert_eq!(export_keys(&node, None), held("1"));
+    // Later writes are backed up too, once there is an image of the restored state.
+    wait_for_verified_image(&from, "from", &replaced).await;
+    run(&["put", "color", "white"]);
+    run(&["put", "color", "black"]);
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    let data = TempDataDir::new();
+    let dir = data.path().display().to_string();
+    run_tenure("", &["restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir]).assert_exit_code(0);
+    let again = Node::start_with(&data, &[]).await;
+    assert_eq!(Client::new(&again.url()).get("color").await.as_deref(), Some("black"));
+    let data = TempDataDir::new();
+    let dir = data.path().display().to_string();
+    run_tenure("", &["--ns", "team", "restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir])
+        .assert_exit_code(0);
+    let alone = Node::start_with(&data, &[]).await;
+    assert_eq!(
+        export_keys(&alone, None),
+        KeyValues::from([("color".to_owned(), "blue".to_owned())]),
+        "a store of its own"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn namespace_is_not_restored_from_before_it_existed() {
+    let dir = TempDir::new().unwrap();
+    let [from, file, unused] =
+        ["backups", "before.snap", "unused"].map(|name| dir.path().join(name).display().to_string());
+    let node = Node::start_with(&TempDataDir::new(), &["--backup-to", &from]).await;
+    let client = Client::new(&node.url());
+    let in_team = |node: &Node, arguments: &[&str]| run_tenure(&node.url(), &[&["--ns", "team"], arguments].concat());
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    client.put("secret", "of default").await;
+    let before = mark_log_time(&client).await;
+    run_tenure(&node.url(), &["snapshot", "save", &file]).assert_exit_code(0);
+    run_tenure(&node.url(), &["ns", "create", "team"]).assert_exit_code(0);
+    in_team(&node, &["put", "mine", "1"]).assert_exit_code(0);
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+
+    for target in [&["--confirm", "team"][..], &["--confirm", "team", "--prefix", "s"], &["--data-dir", &unused]] {
+        let refused = in_team(&node, &[&["restore", "--from", &from, "--at", &before], target].concat());
+        assert!(refused.assert_exit_code(1).stderr.contains("the namespace team did not exist"));
+    }
+    let from_file = ["snapshot", "restore", &file, "--confirm", "team"];
+    let refused = in_team(&node, &from_file).stderr;
+    assert!(refused.contains("has no namespace team"), "{refused}");
+    assert_eq!(in_team(&node, &["ls"]).assert_exit_code(0).stdout.trim(), "mine");
+
+    // Another cluster may take the file in as one of its namespaces.
+    let other = Node::start().await;
+    run_tenure(&other.url(), &["ns", "create", "team"]).assert_exit_code(0);
+    in_team(&other, &from_file).assert_exit_code(0);
+    assert_eq!(in_team(&other, &["get", "secret"]).stdout.trim(), "of default");
+}
+
+/// The location is left as it is when a leader ships a restore's log entry, and stops before it adds the image.
+#[tokio::test(flavor = "multi_thread")]
+async fn next_leader_adds_the_image_that_a_restore_needs() {
+    let dir = TempDir::new().unwrap();
+    let [from, file] = ["backups", "saved.snap"].map(|name| dir.path().join(name).display().to_string());
+    let data = TempDataDir::new();
+    let mut node = Node::start_with(&data, &["--backup-to", &from]).await;
+    let client = Client::new(&node.url());
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    let cluster = std::fs::read_dir(&from).unwrap().next().unwrap().unwrap().path();
+    let list_images = || std::fs::read_dir(cluster.join("0/image")).unwrap().map(|entry| entry.unwrap().path());
+    let earlier: Vec<_> = list_images().collect();
+    run_tenure(&node.url(), &["snapshot", "save", &file]).assert_exit_code(0);
+    let replaced = mark_log_time(&client).await;
+    run_tenure(&node.url(), &["snapshot", "restore", &file, "--confirm", "tenure"]).assert_exit_code(0);
+    wait_for_verified_image(&from, "from", &replaced).await;
+    node.kill();
+    list_images().filter(|path| !earlier.contains(path)).for_each(|path| std::fs::remove_file(path).unwrap());
+
+    let node = Node::start_with(&data, &["--backup-to", &from]).await;
+    let client = Client::new(&node.url());
+    client.put("after", "1").await;
+    wait_for_verified_image(&from, "from", &replaced).await;
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    assert_eq!(restore_and_export_keys(&from, &[]).await, KeyValues::from([("after".to_owned(), "1".to_owned())]));
+}
+
+/// Backups resume after a kill, whichever step it interrupted.
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_stay_complete_across_repeated_kills() {
+    let backups = TempDir::new().unwrap();
+    let from = backups.path().display().to_string();
+    let settings = ["--backup-to", &from, "--snapshot-bytes", "8KiB", "--backup-every", "60s"];
+    let data = TempDataDir::new();
+    let mut written = KeyValues::new();
+    for round in (0..12_u64).step_by(short_or_long(3, 1)) {
+        let mut node = Node::start_with(&data, &settings).await;
+        let client = Client::new(&node.url());
+        let ends = SystemTime::now() + Duration::from_millis(30 + 67 * round);
+        while SystemTime::now() < ends {
+            let (key, value) = (format!("k{}", written.len()), "v".repeat(500));
+            assert_eq!(client.put(&key, &value).await, Outcome::Done);
+            written.insert(key, value);
+        }
+        node.kill();
+    }
+    let node = Node::start_with(&data, &settings).await;
+    let client = Client::new(&node.url());
+    client.put("last", "1").await;
+    let last = mark_log_time(&client).await;
+    wait_until_backed_up(&from, &last).await;
+    let found = restore_and_export_keys(&from, &[]).await;
+    let missing = written.iter().filter(|(key, value)| found.get(*key) != Some(value)).count();
+    assert_eq!(missing, 0, "of {}", written.len());
+}
+
+/// The fixture was written by the first release that had continuous backups.
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_in_the_first_released_format_can_be_restored() {
+    let from = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/backups/format-1");
+    let expected = [("app/color", "red"), ("app/size", "7")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+    assert_eq!(restore_and_export_keys(from, &[]).await, KeyValues::from(expected.clone()));
+    let early = restore_and_export_keys(from, &["--at", "2026-12-23T20:25:03.012Z"]).await;
+    assert_eq!(early, KeyValues::from([("app/color".to_owned(), "blue".to_owned())]));
+}

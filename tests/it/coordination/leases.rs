@@ -1,0 +1,254 @@
+//! Leases on a real member never expire early by the client's clock, and only slightly late. This also holds across
+//! kill -9, a pause and a shutdown.
+
+use crate::support::{Node, eventually, http_client};
+use futures_util::StreamExt;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use tenure_test_support::settings::size_for_run;
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A minimal HTTP client for one node.
+struct Client {
+    http: reqwest::Client,
+    url: String,
+}
+
+impl Client {
+    fn new(node: &Node) -> Self {
+        Self { http: http_client(), url: node.url() }
+    }
+
+    async fn send_request(&self, method: &str, target: &str) -> (u16, Value) {
+        let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
+        let answer = self.http.request(method, format!("{}{target}", self.url)).send().await.expect("an answer");
+        let status = answer.status().as_u16();
+        (status, serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap_or(Value::Null))
+    }
+
+    async fn key_exists(&self, key: &str) -> bool {
+        self.send_request("HEAD", &format!("/v1/kv/{key}")).await.0 == 200
+    }
+
+    async fn put(&self, target: &str) -> Value {
+        let (status, body) = self.send_request("PUT", target).await;
+        assert!(matches!(status, 200 | 201), "{target}: {status} {body}");
+        body
+    }
+
+    async fn grant_lease(&self, id: &str, ttl: &str) {
+        let (status, body) = self.send_request("POST", &format!("/v1/leases?id={id}&ttl={ttl}")).await;
+        assert_eq!(status, 201, "{body}");
+    }
+
+    /// Waits until the key is gone, and returns when the first response that showed this arrived.
+    async fn wait_until_deleted(&self, key: &str) -> Instant {
+        let mut at = Instant::now();
+        eventually("the key is gone", TIMEOUT, async || {
+            let exists = self.key_exists(key).await;
+            at = Instant::now();
+            !exists
+        })
+        .await;
+        at
+    }
+
+    async fn read_metric(&self, name: &str) -> f64 {
+        let text = self.http.get(format!("{}/metrics", self.url)).send().await.unwrap().text().await.unwrap();
+        let line = text.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("no {name} in {text}"));
+        line.rsplit(' ').next().unwrap().parse().unwrap()
+    }
+}
+
+/// `TENURE_EXPIRIES` raises the number of keys, up to the 10,000 that fit on one page.
+#[tokio::test(flavor = "multi_thread")]
+async fn many_keys_expire_never_early_and_with_little_delay() {
+    let keys: usize = size_for_run("TENURE_EXPIRIES", 200, 1000);
+    // Long enough for all puts to finish first. Otherwise expiries would queue behind them.
+    const TTL: Duration = Duration::from_secs(5);
+    let node = Node::start().await;
+    let client = Client::new(&node);
+    let watch = client.http.get(format!("{}/v1/watch?prefix=brief/&types=delete", client.url));
+    let mut deletes = watch.timeout(TTL + 3 * TIMEOUT).send().await.unwrap();
+    let puts = futures_util::stream::iter(0..keys).map(|at| {
+        let client = &client;
+        async move {
+            let key = format!("brief/{at:05}");
+            let sent = Instant::now();
+            client.put(&format!("/v1/kv/{key}?ttl={}s", TTL.as_secs())).await;
+            (key, (sent, Instant::now()))
+        }
+    });
+    let mut left: BTreeMap<String, (Instant, Instant)> = puts.buffer_unordered(16).collect().await;
+    let (mut late, mut unread) = (Vec::new(), Vec::new());
+    while !left.is_empty() {
+        unread.extend(deletes.chunk().await.expect("all keys expire").expect("the watch goes on"));
+        let now = Instant::now();
+        while let Some(end) = unread.iter().position(|byte| *byte == b'\n') {
+            let event: Value = serde_json::from_slice(unread.drain(..=end).as_slice()).unwrap();
+            let Some(key) = event["key"].as_str() else { continue };
+            let (sent, answered) = left.remove(key).expect("each key expires once");
+            assert!(now >= sent + TTL, "{key} was gone {:?} after its put was sent", now - sent);
+            late.push(now.saturating_duration_since(answered + TTL));
+        }
+    }
+    late.sort();
+    // This includes a flush on a disk that other tests share. The lessor's own tests have the exact bound.
+    assert!(late[keys / 2] < Duration::from_secs(1), "half of the keys expired {:?} late or more", late[keys / 2]);
+    let count = f64::from(u32::try_from(keys).unwrap());
+    for name in ["tenure_lease_expiry_lateness_seconds_count", "tenure_leases_expired_total"] {
+        eventually(name, TIMEOUT, async || client.read_metric(name).await == count).await;
+    }
+    let (_, history) = client.send_request("GET", "/v1/history/brief/00007").await;
+    assert_eq!(history["items"][0]["reason"], json!("expired"), "{history}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lease_lives_while_renewed_and_deletes_its_keys_on_expiry() {
+    let node = Node::start().await;
+    let client = Client::new(&node);
+    client.grant_lease("a1", "1s").await;
+    client.put("/v1/kv/one?lease=a1").await;
+    client.put("/v1/kv/two?lease=a1").await;
+    client.put("/v1/kv/two").await;
+    let begun = Instant::now();
+    let mut sent = begun;
+    while begun.elapsed() < Duration::from_secs(3) {
+        sent = Instant::now();
+        let (status, body) = client.send_request("POST", "/v1/leases/a1/keepalive").await;
+        assert_eq!((status, &body["ttl_ms"]), (200, &json!(1000)));
+        assert!(client.key_exists("one").await);
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    let gone = client.wait_until_deleted("one").await;
+    assert!(gone >= sent + Duration::from_secs(1), "gone {:?} after the last renewal was sent", gone - sent);
+    // The put without a lease detached `two` from the lease.
+    assert!(client.key_exists("two").await);
+    let (status, body) = client.send_request("POST", "/v1/leases/a1/keepalive").await;
+    assert_eq!((status, body["code"].as_str()), (404, Some("lease-not-found")));
+    assert!(client.read_metric("tenure_lease_keepalives_total").await >= 5.0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refreshing_a_key_ttl_creates_no_new_version() {
+    let node = Node::start().await;
+    let client = Client::new(&node);
+    let put = client.put("/v1/kv/presence/ann?ttl=1s").await;
+    let begun = Instant::now();
+    let mut sent = begun;
+    while begun.elapsed() < Duration::from_millis(2500) {
+        sent = Instant::now();
+        assert_eq!(client.send_request("PUT", "/v1/ttl/presence/ann?ttl=1s").await.0, 200);
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    let (status, entry) = client.send_request("GET", "/v1/kv/presence/ann?format=json").await;
+    assert_eq!((status, &entry["mod_revision"]), (200, &put["revision"]));
+    let gone = client.wait_until_deleted("presence/ann").await;
+    assert!(gone >= sent + Duration::from_secs(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leases_get_their_full_ttl_after_kill_and_restart() {
+    const TTL: Duration = Duration::from_secs(3);
+    let mut node = Node::start().await;
+    let client = Client::new(&node);
+    client.grant_lease("a1", "3s").await;
+    client.put("/v1/kv/shared?lease=a1").await;
+    client.put("/v1/kv/own?ttl=3s").await;
+    client.grant_lease("a2", "1h").await;
+    client.put("/v1/kv/long?lease=a2").await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    node.kill();
+    let begun = Instant::now();
+    let node = node.restart().await;
+    let ready = Instant::now();
+    let client = Client::new(&node);
+    assert!(client.key_exists("shared").await && client.key_exists("own").await);
+    let (_, lease) = client.send_request("GET", "/v1/leases/a1").await;
+    assert!(lease["remaining_ms"].as_u64() > Some(1000), "{lease}");
+    for key in ["shared", "own"] {
+        let gone = client.wait_until_deleted(key).await;
+        assert!(gone >= begun + TTL, "{key} was gone {:?} after the restart", gone - begun);
+        assert!(gone < ready + TTL + Duration::from_secs(3), "{key} was gone {:?} after it was ready", gone - ready);
+    }
+    assert!(client.key_exists("long").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn renewal_response_matches_lease_state_after_a_member_pause() {
+    let node = Node::start().await;
+    let client = Client::new(&node);
+    for id in ["a1", "a2"] {
+        client.grant_lease(id, "2s").await;
+        client.put(&format!("/v1/kv/{id}?lease={id}")).await;
+    }
+    client.put("/v1/kv/later?ttl=10s").await;
+    node.pause();
+    let renewal = async { client.send_request("POST", "/v1/leases/a1/keepalive").await };
+    let resumed = async {
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        node.resume();
+    };
+    // The renewal is sent while the member is paused, and answered after both TTLs have passed.
+    let ((status, _), ()) = tokio::join!(renewal, resumed);
+    match status {
+        // The lease was renewed after the pause.
+        200 => assert!(client.key_exists("a1").await),
+        404 => assert!(!client.key_exists("a1").await),
+        other => panic!("status {other}"),
+    }
+    client.wait_until_deleted("a2").await;
+    assert!(client.key_exists("later").await);
+    assert_eq!(client.send_request("POST", "/v1/leases/a2/keepalive").await.0, 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hold_renews_while_connected_and_revokes_on_disconnect() {
+    let node = Node::start().await;
+    let client = Client::new(&node);
+    for id in ["a1", "a2"] {
+        client.grant_lease(id, "1s").await;
+        client.put(&format!("/v1/kv/{id}?lease={id}")).await;
+    }
+    // Each hold uses its own client, so that dropping the response closes the connection.
+    let hold = async |target: &str| {
+        let http = http_client();
+        http.post(format!("{}{target}", node.url())).send().await.expect("an answer")
+    };
+    let mut first = hold("/v1/leases/a1/hold").await;
+    let mut second = hold("/v1/leases/a2/hold?revoke_on_disconnect=false&every=200ms").await;
+    let begun = Instant::now();
+    let mut lines = String::new();
+    while begun.elapsed() < Duration::from_millis(2500) {
+        lines += std::str::from_utf8(&first.chunk().await.unwrap().expect("a line")).unwrap();
+        second.chunk().await.unwrap().expect("a line");
+    }
+    assert!(lines.lines().filter(|line| line.contains(r#""type":"renewed""#)).count() >= 4, "{lines}");
+    assert!(client.key_exists("a1").await && client.key_exists("a2").await);
+    let let_go = Instant::now();
+    drop((first, second));
+    client.wait_until_deleted("a1").await;
+    let (_, history) = client.send_request("GET", "/v1/history/a1").await;
+    assert_eq!(history["items"][0]["reason"], json!("lease_revoked"), "{history}");
+    // The other lease is not revoked, and expires by itself.
+    client.wait_until_deleted("a2").await;
+    let (_, history) = client.send_request("GET", "/v1/history/a2").await;
+    assert_eq!(history["items"][0]["reason"], json!("expired"), "{history}");
+    assert!(let_go.elapsed() < Duration::from_secs(10));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shutdown_ends_the_hold_stream_without_revoking_the_lease() {
+    let mut node = Node::start().await;
+    let client = Client::new(&node);
+    client.grant_lease("a1", "5s").await;
+    client.put("/v1/kv/a1?lease=a1").await;
+    let held = client.http.post(format!("{}/v1/leases/a1/hold", node.url())).send().await.unwrap();
+    let (status, text) = tokio::join!(node.stop(), held.text());
+    assert!(status.success());
+    assert!(text.unwrap().ends_with("{\"type\":\"ended\",\"code\":\"shutting-down\"}\n"));
+    let node = node.restart().await;
+    assert!(Client::new(&node).key_exists("a1").await);
+}

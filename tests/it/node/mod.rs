@@ -1,0 +1,6 @@
+//! A member as a process on a machine: its signals, its files, its supervisor, and the files in `deploy/`.
+
+mod deploy;
+mod private_files;
+mod reload;
+mod systemd;

@@ -1,0 +1,85 @@
+//! A member's files are accessible only to their owner, whatever the umask and their earlier permissions.
+
+#![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
+
+use crate::support::raw_http::put;
+use crate::support::{Node, TempDataDir};
+use std::fs::Permissions;
+use std::os::unix::fs::{PermissionsExt, chown};
+use std::path::{Path, PathBuf};
+use tenure_test_support::skip::{is_skipped_without, report_skipped};
+
+/// An arbitrary user and group id.
+const UNPRIVILEGED_ID: u32 = 65_532;
+
+/// Returns every path below `dir` on which the group or others have any permission.
+fn find_non_private_paths(dir: &Path) -> Vec<(PathBuf, u32)> {
+    let mut open = Vec::new();
+    for entry in std::fs::read_dir(dir).unwrap().flatten() {
+        // The engine's files come and go.
+        let Ok(metadata) = entry.metadata() else { continue };
+        let mode = metadata.permissions().mode();
+        if mode & 0o077 != 0 {
+            open.push((entry.path(), mode & 0o777));
+        }
+        if metadata.is_dir() {
+            open.extend(find_non_private_paths(&entry.path()));
+        }
+    }
+    open
+}
+
+fn loosen_permissions(dir: &Path) {
+    for entry in std::fs::read_dir(dir).unwrap().flatten() {
+        let is_dir = entry.file_type().unwrap().is_dir();
+        std::fs::set_permissions(entry.path(), Permissions::from_mode(if is_dir { 0o775 } else { 0o664 })).unwrap();
+        if is_dir {
+            loosen_permissions(&entry.path());
+        }
+    }
+}
+
+fn permission_bits(path: &Path) -> u32 {
+    std::fs::metadata(path).unwrap().permissions().mode() & 0o777
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_files_are_private_regardless_of_umask_and_earlier_mode() {
+    let data = TempDataDir::new();
+    let mut node = Node::start_in_shell(&data, "umask 000; exec").await;
+    assert_eq!(put(&node, "/v1/kv/secret", b"x").await.status, 201);
+    assert_eq!((permission_bits(&data.path()), find_non_private_paths(&data.path())), (0o700, vec![]));
+    assert!(node.stop().await.success());
+    loosen_permissions(data.path().parent().unwrap());
+    assert!(find_non_private_paths(&data.path()).len() > 5);
+    let _node = Node::start_with(&data, &[]).await;
+    assert_eq!((permission_bits(&data.path()), find_non_private_paths(&data.path())), (0o700, vec![]));
+}
+
+/// A Kubernetes volume with `fsGroup` is set up this way.
+#[tokio::test(flavor = "multi_thread")]
+async fn data_dir_owned_by_another_user_works_and_its_files_are_private() {
+    let data = TempDataDir::new();
+    std::fs::create_dir(data.path()).unwrap();
+    if chown(data.path(), Some(0), Some(UNPRIVILEGED_ID)).is_err() {
+        return report_skipped("a directory of another user", "changing its owner takes root");
+    }
+    if is_skipped_without("setpriv", "a directory of another user") {
+        return;
+    }
+    std::fs::set_permissions(data.path(), Permissions::from_mode(0o2770)).unwrap();
+    std::fs::set_permissions(data.path().parent().unwrap(), Permissions::from_mode(0o755)).unwrap();
+    let become_somebody = format!("exec setpriv --reuid {UNPRIVILEGED_ID} --regid {UNPRIVILEGED_ID} --clear-groups");
+    for start in 0..2 {
+        let mut node = Node::start_in_shell(&data, &become_somebody).await;
+        assert!(put(&node, "/v1/kv/secret", b"x").await.status < 300);
+        assert_eq!(
+            (permission_bits(&data.path()), find_non_private_paths(&data.path())),
+            (0o770, vec![]),
+            "start {start}"
+        );
+        let log = node.log().join("\n");
+        assert_eq!(log.matches("stays open to others").count(), 1, "it is said once: {log}");
+        assert!(node.stop().await.success());
+    }
+}

@@ -1,0 +1,329 @@
+//! Data written by released versions must stay readable. Every data directory under `tests/released` must open and hold
+//! what its version reported, down to the revisions. The same must be true after a snapshot by this version, and after
+//! restoring its backup into a new directory or onto a running node. `record` creates these directories.
+
+use crate::support::{Node, TempDataDir, binary_path, http_client};
+use reqwest::{RequestBuilder, Response, StatusCode};
+use serde_json::{Map, Value, json};
+use sha2::{Digest, Sha256};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use tenure::machine::{Machines, Options};
+use tenure::model::Fault;
+use tenure::storage::blocks::{BlockOptions, BlockStore};
+use tenure::storage::memory::MemoryEngine;
+use tenure::storage::realdisk::RealDisk;
+use tenure::storage::wal::{Wal, WalOptions};
+use tenure_test_support::zeros::len_without_trailing_zeros;
+
+/// The size of a log segment on disk. The repository stores segments without their trailing zeros.
+const SEGMENT_BYTES: u64 = 64 << 20;
+/// The same for the groups other than 0.
+const GROUP_SEGMENT_BYTES: u64 = 16 << 20;
+/// Longer texts are compared by digest, to keep `contents.json` readable.
+const TEXT_BYTES_MAX: usize = 1_000;
+/// Server flags. Automatic compaction is off, so that history does not expire during the test.
+pub(crate) const SERVER_FLAGS: &[&str] = &["--name", "d1", "--auto-compact", "off"];
+
+/// A released version's directory in `tests/released`.
+#[derive(Debug)]
+pub(crate) struct Release(PathBuf);
+
+/// One section of `contents.json`: requests and their recorded responses.
+pub(crate) type RecordedResponses = Map<String, Value>;
+
+/// Returns the file's size on disk if it is a log segment.
+fn find_segment_bytes(path: &Path) -> Option<u64> {
+    let is_segment = path.extension().is_some_and(|extension| extension == "wal" || extension == "spare");
+    let is_in_group = path.ancestors().nth(3).is_some_and(|dir| dir.ends_with("group"));
+    is_segment.then_some(if is_in_group { GROUP_SEGMENT_BYTES } else { SEGMENT_BYTES })
+}
+
+/// Copies a data directory, calling `copy` for each file. Skips the files that every start recreates.
+fn copy_data_dir(from: &Path, to: &Path, copy: fn(&Path, &Path)) {
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap() {
+        let (path, name) = entry.map(|entry| (entry.path(), entry.file_name())).unwrap();
+        match name.to_str() {
+            Some("state" | "LOCK" | "root.sock") => {}
+            _ if path.is_dir() => copy_data_dir(&path, &to.join(name), copy),
+            _ => copy(&path, &to.join(name)),
+        }
+    }
+}
+
+impl Release {
+    pub(crate) fn new(version: &str) -> Self {
+        Self(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(version))
+    }
+
+    pub(crate) fn list_all() -> Vec<Self> {
+        let entries = std::fs::read_dir(Self::new("").0).unwrap().map(|entry| entry.unwrap().path());
+        let all: Vec<Self> = entries.filter(|path| path.is_dir()).map(Self).collect();
+        assert!(!all.is_empty(), "no release is there");
+        all
+    }
+
+    pub(crate) fn file_path(&self, name: &str) -> PathBuf {
+        self.0.join(name)
+    }
+
+    pub(crate) fn read_file(&self, name: &str) -> String {
+        std::fs::read_to_string(self.file_path(name))
+            .unwrap_or_else(|error| panic!("{}/{name}: {error}", self.0.display()))
+    }
+
+    /// Recreates the release's data directory in a temporary location.
+    pub(crate) fn unpack_data_dir(&self) -> TempDataDir {
+        let data = TempDataDir::new();
+        copy_data_dir(&self.file_path("data"), &data.path(), |from, to| {
+            std::fs::copy(from, to).unwrap();
+            if let Some(length) = find_segment_bytes(from) {
+                std::fs::File::options().write(true).open(to).unwrap().set_len(length).unwrap();
+            }
+        });
+        data
+    }
+
+    pub(crate) fn pack_data_dir(&self, data: &TempDataDir) {
+        copy_data_dir(&data.path(), &self.file_path("data"), |from, to| {
+            let mut bytes = std::fs::read(from).unwrap();
+            if let Some(length) = find_segment_bytes(from) {
+                assert_eq!(bytes.len() as u64, length, "{}", from.display());
+                bytes.truncate(len_without_trailing_zeros(&bytes));
+            }
+            std::fs::write(to, bytes).unwrap();
+        });
+    }
+
+    /// Returns the release's backup. Before there were groups, the snapshot in the data directory served as one.
+    pub(crate) fn backup_path(&self) -> PathBuf {
+        if self.file_path("backup.snap").exists() {
+            return self.file_path("backup.snap");
+        }
+        let files: Vec<_> = std::fs::read_dir(self.file_path("data/snapshot")).unwrap().collect();
+        assert_eq!(files.len(), 1, "{files:?}");
+        files.into_iter().next().unwrap().unwrap().path()
+    }
+
+    fn load_recorded_section(&self, section: &str) -> Value {
+        serde_json::from_str::<Value>(&self.read_file("contents.json")).unwrap()[section].take()
+    }
+
+    fn load_recorded_responses(&self, section: &str) -> RecordedResponses {
+        let Value::Object(contents) = self.load_recorded_section(section) else { panic!("no {section}") };
+        assert!(contents.len() > 10, "too little is compared: {contents:?}");
+        contents
+    }
+}
+
+/// Restores a backup into a fresh data directory with the command line.
+pub(crate) fn restore_into_new_dir(backup: &Path) -> TempDataDir {
+    let data = TempDataDir::new();
+    let restore = ["snapshot", "restore", "--name", "d1", "--data-dir"];
+    let output = Command::new(binary_path()).args(restore).arg(data.path()).arg(backup).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    data
+}
+
+/// Builds a request that is authenticated as root.
+pub(crate) fn build_root_request(node: &Node, method: &str, target: &str) -> RequestBuilder {
+    let request = http_client().request(method.parse().unwrap(), format!("{}{target}", node.url()));
+    request.basic_auth("root", Some("rootpw"))
+}
+
+/// Sends a request as root and returns the JSON response. The request has the form `POST /v3/auth/user/get
+/// {"name":"ann"}`.
+pub(crate) async fn send_as_root(node: &Node, request: &str) -> Value {
+    let mut parts = request.splitn(3, ' ').map(str::to_owned);
+    let (method, target, body) = (parts.next().unwrap(), parts.next().unwrap(), parts.next().unwrap_or_default());
+    let mut call = build_root_request(node, &method, &target);
+    if body.starts_with('{') {
+        let kind = if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
+        call = call.header("content-type", kind);
+    }
+    let answer = call.body(body).send().await.unwrap();
+    let (status, text) = (answer.status(), answer.text().await.unwrap());
+    assert!(status.is_success(), "{request}: {status} {text}");
+    serde_json::from_str(&text).unwrap()
+}
+
+pub(crate) async fn download_backup(node: &Node) -> bytes::Bytes {
+    let backup = build_root_request(node, "GET", "/v1/snapshot").send().await.unwrap().bytes().await.unwrap();
+    assert!(backup.len() > 1_000, "a snapshot of {} bytes", backup.len());
+    backup
+}
+
+/// Increments the counter `once` with a fixed idempotency key, so that only the first call has an effect.
+pub(crate) async fn increment_with_idempotency_key(node: &Node) -> Response {
+    build_root_request(node, "POST", "/v1/counters/once").header("idempotency-key", "once").send().await.unwrap()
+}
+
+pub(crate) fn replace_long_strings_with_digests(value: &mut Value) {
+    match value {
+        Value::String(text) if text.len() > TEXT_BYTES_MAX => {
+            let digest: String = Sha256::digest(&text).iter().map(|byte| format!("{byte:02x}")).collect();
+            *text = format!("{} bytes, SHA-256 {digest}", text.len());
+        }
+        Value::Array(items) => items.iter_mut().for_each(replace_long_strings_with_digests),
+        Value::Object(members) => members.values_mut().for_each(replace_long_strings_with_digests),
+        _ => {}
+    }
+}
+
+/// Adds a complaint wherever `found` differs from `recorded`. Extra fields are allowed, since a later version may add
+/// them.
+fn collect_json_differences(recorded: &Value, found: &Value, place: &str, complaints: &mut Vec<String>) {
+    match (recorded, found) {
+        (Value::Object(recorded), Value::Object(found)) => {
+            for (name, value) in recorded {
+                collect_json_differences(
+                    value,
+                    found.get(name).unwrap_or(&Value::Null),
+                    &format!("{place}.{name}"),
+                    complaints,
+                );
+            }
+        }
+        (Value::Array(recorded), Value::Array(found)) if recorded.len() == found.len() => {
+            for (at, (recorded, found)) in recorded.iter().zip(found).enumerate() {
+                collect_json_differences(recorded, found, &format!("{place}[{at}]"), complaints);
+            }
+        }
+        _ if recorded == found => {}
+        _ => complaints.push(format!("{place}: {recorded} became {found}")),
+    }
+}
+
+/// Replaces the recorded revision `then` with the store's current revision `now`, wherever it occurs.
+fn replace_revision(recorded: &mut Value, then: &Value, now: &Value) {
+    match recorded {
+        Value::Array(items) => items.iter_mut().for_each(|item| replace_revision(item, then, now)),
+        Value::Object(members) => members.values_mut().for_each(|member| replace_revision(member, then, now)),
+        _ if recorded == then => *recorded = now.clone(),
+        _ => {}
+    }
+}
+
+#[track_caller]
+fn assert_no_differences(release: &Release, when: &str, complaints: &[String]) {
+    assert!(complaints.is_empty(), "{} {when}:\n{}", release.0.display(), complaints.join("\n"));
+}
+
+/// A later version may add built-in roles, as 0.3.0 adds `on-call`. They are not part of the stored data.
+fn drop_newer_builtin_roles(recorded: &Value, found: &mut Value) {
+    if let (Value::Array(recorded), Some(Value::Array(found))) = (&recorded["roles"], found.get_mut("roles")) {
+        found.retain(|role| role["builtin"] != true || recorded.iter().any(|known| known["name"] == role["name"]));
+    }
+}
+
+async fn diff_against_recorded(node: &Node, contents: &RecordedResponses) -> Vec<String> {
+    let mut complaints = Vec::new();
+    for (request, recorded) in contents {
+        let mut found = send_as_root(node, request).await;
+        replace_long_strings_with_digests(&mut found);
+        drop_newer_builtin_roles(recorded, &mut found);
+        collect_json_differences(recorded, &found, request, &mut complaints);
+    }
+    complaints
+}
+
+/// Checks that the stored passwords and permissions still apply, and that authentication is still on.
+async fn assert_auth_still_enforced(node: &Node) {
+    let http = http_client();
+    for (password, key, status) in [
+        ("annpw", "app/k1", StatusCode::OK),
+        ("annpw", "svc/web", StatusCode::FORBIDDEN),
+        ("rootpw", "app/k1", StatusCode::UNAUTHORIZED),
+    ] {
+        let request = http.get(format!("{}/v1/kv/{key}", node.url())).basic_auth("ann", Some(password));
+        assert_eq!(request.send().await.unwrap().status(), status, "ann:{password} {key}");
+    }
+    let nobody = http.get(format!("{}/v1/kv/app/k1", node.url())).send().await.unwrap();
+    assert_eq!(nobody.status(), StatusCode::UNAUTHORIZED, "authentication is off");
+}
+
+async fn assert_idempotency_key_replayed(node: &Node) {
+    let again = increment_with_idempotency_key(node).await;
+    assert_eq!(again.headers().get("idempotency-replayed").map(|value| value.as_bytes()), Some(&b"true"[..]));
+    assert_eq!(again.json::<Value>().await.unwrap()["value"], 1, "it was done twice");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_dirs_of_released_versions_open_with_their_recorded_contents() {
+    for release in Release::list_all() {
+        let contents = release.load_recorded_responses("data");
+        let data = release.unpack_data_dir();
+        for start in ["first", "second"] {
+            let mut node = Node::start_with(&data, SERVER_FLAGS).await;
+            assert_no_differences(
+                &release,
+                &format!("at the {start} start"),
+                &diff_against_recorded(&node, &contents).await,
+            );
+            assert_auth_still_enforced(&node).await;
+            assert_idempotency_key_replayed(&node).await;
+            // Make this version write a snapshot, which the second start then loads.
+            download_backup(&node).await;
+            assert!(node.stop().await.success());
+        }
+        let node = Node::start_with(&data, SERVER_FLAGS).await;
+        let before = send_as_root(&node, "GET /v1/hash").await["revision"].as_i64().unwrap();
+        let written = send_as_root(&node, "POST /v1/counters/hits").await;
+        assert_eq!((&written["value"], written["revision"].as_i64()), (&43.into(), Some(before + 1)), "{written}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_of_released_versions_restore_with_their_recorded_contents() {
+    for release in Release::list_all() {
+        let mut contents = release.load_recorded_responses("restored");
+        let node = Node::start_with(&restore_into_new_dir(&release.backup_path()), SERVER_FLAGS).await;
+        assert_no_differences(&release, "in a new directory", &diff_against_recorded(&node, &contents).await);
+        assert_auth_still_enforced(&node).await;
+        // A running store continues above its own revisions, so the recorded ones need adjusting.
+        let node = Node::start_with(&TempDataDir::new(), SERVER_FLAGS).await;
+        let backup = std::fs::read(release.backup_path()).unwrap();
+        let answer = build_root_request(&node, "POST", "/v1/restore?confirm=tenure").body(backup).send().await.unwrap();
+        assert_eq!(answer.status(), StatusCode::OK, "{}", answer.text().await.unwrap());
+        let stores = contents.keys().filter(|request| *request == "GET /v1/hash" || request.contains("/namespaces/"));
+        for store in stores.cloned().collect::<Vec<_>>() {
+            let (then, now) = (contents[&store]["revision"].clone(), send_as_root(&node, &store).await);
+            contents.values_mut().for_each(|answer| replace_revision(answer, &then, &now["revision"]));
+        }
+        assert_no_differences(&release, "on a running node", &diff_against_recorded(&node, &contents).await);
+        assert_auth_still_enforced(&node).await;
+    }
+}
+
+/// Every version must apply a log the same way, because old and new members share one log during an upgrade.
+#[test]
+fn logs_of_released_versions_replay_to_the_same_state_hash() {
+    for release in Release::list_all() {
+        let data = release.unpack_data_dir();
+        let told = Arc::new(|fault: &Fault| panic!("{fault}"));
+        let options = WalOptions::new(data.path().join("wal"), told.clone());
+        let (wal, _) = Wal::open(Arc::new(RealDisk), options).unwrap();
+        let store = BlockStore::new(Arc::new(MemoryEngine::new()), BlockOptions::new(told)).unwrap();
+        let mut machine = Machines::new(Arc::new(store), &Options::default());
+        tenure::raft::replay(&wal, &mut machine).unwrap();
+        wal.close();
+        let hash = format!("{:032x}", machine.reader().view().state_hash());
+        assert_eq!(release.load_recorded_section("hash"), hash, "{}", release.0.display());
+    }
+}
+
+#[test]
+fn json_comparison_reports_changed_or_missing_but_not_added_fields() {
+    let recorded = json!({"items": [{"key": "a", "version": 2}], "more": false});
+    let complaints = |found: Value| {
+        let mut complaints = Vec::new();
+        collect_json_differences(&recorded, &found, "", &mut complaints);
+        complaints.len()
+    };
+    assert_eq!(complaints(json!({"items": [{"key": "a", "version": 2, "new": 1}], "more": false, "new": 1})), 0);
+    assert_eq!(complaints(json!({"items": [{"key": "a", "version": 1}], "more": true})), 2);
+    assert_eq!(complaints(json!({"items": [], "more": false})), 1);
+    assert_eq!(complaints(json!({"items": [{"key": "a"}, {"key": "b"}]})), 2);
+}

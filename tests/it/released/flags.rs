@@ -1,0 +1,99 @@
+//! Every command and flag of a released version must still be accepted in the same form, with or without a value. They
+//! are read from the `--help` output.
+
+use crate::released::data::Release;
+use crate::support::binary_path;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::process::Command;
+
+/// Maps each command to its flags, written as the help shows them: `-w, --wait <DURATION>`.
+pub(crate) type FlagsByCommand = BTreeMap<String, BTreeSet<String>>;
+
+fn read_help_text(binary: &Path, command: &str) -> String {
+    let output = Command::new(binary).args(command.split_whitespace()).arg("--help").output().unwrap();
+    assert!(output.status.success(), "tenure {command} --help: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Returns the first word of each entry below `Commands:`.
+fn parse_subcommands(help: &str) -> impl Iterator<Item = &str> {
+    let lines = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    // A long description wraps onto lines that are indented further.
+    let lines = lines.filter(|line| !line.starts_with("   "));
+    lines.filter_map(|line| line.strip_prefix("  ")?.split_whitespace().next()).filter(|name| *name != "help")
+}
+
+/// Returns the flag lines of a help text. They are indented less than their descriptions.
+fn parse_flags(help: &str) -> BTreeSet<String> {
+    let lines = help.lines().filter(|line| !line.starts_with("        ")).map(str::trim);
+    lines.filter(|line| parse_flag_names(line).next().is_some()).map(str::to_owned).collect()
+}
+
+/// Returns `-w` and `--wait` for `-w, --wait <DURATION>`, and nothing for a line of prose.
+fn parse_flag_names(flag: &str) -> impl Iterator<Item = &str> {
+    let is_name = |word: &&str| word.len() > 1 && word.starts_with('-') && !word.starts_with("---");
+    flag.split([',', ' ', '[', '=']).filter(|word| !word.is_empty()).take_while(is_name)
+}
+
+/// Returns `<` if the flag requires a value, and `[` if its value is optional.
+fn parse_value_marker(flag: &str) -> Option<char> {
+    flag.chars().find(|letter| matches!(letter, '<' | '['))
+}
+
+/// Returns the flags of all commands. The program itself has the empty name.
+pub(crate) fn collect_all_flags(binary: &Path) -> FlagsByCommand {
+    let (mut all, mut pending) = (FlagsByCommand::new(), vec![String::new()]);
+    while let Some(command) = pending.pop() {
+        let help = read_help_text(binary, &command);
+        pending.extend(parse_subcommands(&help).map(|name| format!("{command} {name}").trim().to_owned()));
+        all.insert(command, parse_flags(&help));
+    }
+    all
+}
+
+fn find_removed_flags(released: &FlagsByCommand, current: &FlagsByCommand) -> Vec<String> {
+    let mut lost = Vec::new();
+    for (command, flags) in released {
+        let Some(known) = current.get(command) else {
+            lost.push(format!("`tenure {command}` is gone"));
+            continue;
+        };
+        for flag in flags {
+            let same = |other: &&String| {
+                parse_value_marker(other) == parse_value_marker(flag)
+                    && parse_flag_names(flag).all(|name| parse_flag_names(other).any(|word| word == name))
+            };
+            if !known.iter().any(|other| same(&other)) {
+                lost.push(format!("`tenure {command}` no longer takes {flag}"));
+            }
+        }
+    }
+    lost
+}
+
+#[test]
+fn every_released_flag_is_still_accepted() {
+    let current = collect_all_flags(&binary_path());
+    for release in Release::list_all() {
+        let released: FlagsByCommand = serde_json::from_str(&release.read_file("cli-flags.json")).unwrap();
+        assert!(released.len() > 50, "{released:?}");
+        let lost = find_removed_flags(&released, &current);
+        assert!(lost.is_empty(), "{release:?}\n{}", lost.join("\n"));
+    }
+}
+
+#[test]
+fn flag_comparison_reports_removed_or_changed_flags() {
+    let help = "Commands:\n  ls  List\n      all\n  help  Print\n\nOptions:\n  -w, --wait <DURATION>\n          --not a flag\n      --all\n  -";
+    assert_eq!(parse_subcommands(help).collect::<Vec<_>>(), ["ls"]);
+    let released = FlagsByCommand::from([("get".to_owned(), parse_flags(help))]);
+    assert_eq!(released["get"].len(), 2);
+    let with = |flags: &[&str]| {
+        FlagsByCommand::from([("get".to_owned(), flags.iter().map(|&flag| flag.to_owned()).collect())])
+    };
+    let asked = with(&["-w, --wait <DURATION>", "--all"]);
+    assert!(find_removed_flags(&asked, &with(&["-w, --wait <TIME>", "--all", "--new"])).is_empty());
+    assert_eq!(find_removed_flags(&asked, &with(&["--wait <TIME>", "--all [<KIND>]"])).len(), 2);
+    assert_eq!(find_removed_flags(&asked, &FlagsByCommand::new()).len(), 1);
+}
