@@ -11771,7 +11771,7 @@ components:
           type: boolean
       additionalProperties: false
     AuditLine:
-      description: A line as the member writes it to its audit log. The manual's page on security lists its further fields.
+      description: A line as the member writes it to its audit log. The manual's page on access control lists its further fields.
       type: object
       required: [time, member, by, api, operation, result]
       properties:
