@@ -6,6 +6,7 @@
 
 mod surface;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -161,6 +162,8 @@ const TOP_LEVEL: &[&str] = &[
 ];
 
 const GENERATED: &[&str] = &["Cargo.lock", "src/support/generated"];
+
+const FOLDER_ENTRIES_MAX: usize = 22;
 
 const BANNED_NAMES: &[&str] = &["util", "utils", "helper", "helpers", "common", "misc", "stuff"];
 
@@ -457,6 +460,34 @@ fn check_submodule_order(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
+/// Returns the accessor and the handle of each row of `topics!`, in order.
+fn list_service_topics(sources: &[Source]) -> Vec<(&str, &str)> {
+    let table = sources.iter().filter(|source| source.path == "src/server/service/mod.rs");
+    let table = table.filter_map(|source| source.code.split_once("\ntopics! {")?.1.split("\n}").next());
+    let rows = table.flat_map(str::lines).filter_map(|line| line.split_once(" => "));
+    rows.filter_map(|(before, after)| Some((before.rsplit(' ').next()?, after.split(['(', ' ', ';']).next()?)))
+        .collect()
+}
+
+fn check_topic_order(sources: &[Source]) -> Vec<String> {
+    let (topics, mut complaints) = (list_service_topics(sources), Vec::new());
+    for source in sources.iter().filter(|source| source.top_level_module() == Some("service")) {
+        let code = &source.non_test_code;
+        for at in find_whole_words(code, "impl") {
+            let block: String = code[at..item_end(code.as_bytes(), at)].split_whitespace().collect();
+            let header = block.trim_start_matches("impl").trim_start_matches("<'a>");
+            let Some(own) = topics.iter().position(|(_, handle)| header.starts_with(&format!("{handle}<"))) else {
+                continue;
+            };
+            for (later, _) in topics[own + 1..].iter().filter(|(name, _)| block.contains(&format!("service.{name}()")))
+            {
+                complaints.push(format!("{}: `{}` must not call `{later}`", source.path, topics[own].0));
+            }
+        }
+    }
+    complaints
+}
+
 fn check_modules_are_ranked(sources: &[Source]) -> Vec<String> {
     let modules = sources
         .iter()
@@ -545,6 +576,37 @@ fn check_banned_file_names(sources: &[Source]) -> Vec<String> {
         .iter()
         .filter(|(_, stems)| banned(stems))
         .map(|(path, _)| format!("{path}: says nothing by its name"))
+        .collect()
+}
+
+/// Returns the names in each folder.
+fn list_folder_entries(sources: &[Source]) -> BTreeMap<&Path, BTreeSet<&str>> {
+    let mut folders: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for path in sources.iter().flat_map(|source| Path::new(&source.path).ancestors()) {
+        if let (Some(folder), Some(name)) = (path.parent(), path.file_name()) {
+            folders.entry(folder).or_default().extend(name.to_str());
+        }
+    }
+    folders
+}
+
+fn check_folder_sizes(sources: &[Source]) -> Vec<String> {
+    let has_code = |folder: &Path| folder.starts_with("src") || folder.starts_with("tests/it");
+    let folders = list_folder_entries(sources).into_iter();
+    folders
+        .filter(|(folder, names)| has_code(folder) && names.len() > FOLDER_ENTRIES_MAX)
+        .map(|(folder, names)| format!("{}: has {} entries: group them by topic", folder.display(), names.len()))
+        .collect()
+}
+
+/// On macOS and Windows, such names are the same file.
+fn check_names_differ_beyond_case(sources: &[Source]) -> Vec<String> {
+    let count_distinct =
+        |names: &BTreeSet<&str>| names.iter().map(|name| name.to_lowercase()).collect::<BTreeSet<_>>().len();
+    let folders = list_folder_entries(sources).into_iter();
+    folders
+        .filter(|(_, names)| count_distinct(names) < names.len())
+        .map(|(folder, _)| format!("{}: two names differ only in case", folder.display()))
         .collect()
 }
 
@@ -809,12 +871,15 @@ fn sources_follow_all_structure_rules() {
     let rules: &[(&str, Rule)] = &[
         ("imports point down the ranks", check_import_direction),
         ("parts depend one way", check_submodule_order),
+        ("topics call one way", check_topic_order),
         ("every module has a rank", check_modules_are_ranked),
         ("each foreign library has one home", check_library_locations),
         ("clocks and spawning live in env", check_clocks_and_spawns_are_in_env),
         ("the core is deterministic", check_core_is_deterministic),
         ("every file says what it is", check_module_docs),
         ("names have meaning", check_banned_file_names),
+        ("folders are small", check_folder_sizes),
+        ("names work on every file system", check_names_differ_beyond_case),
         ("nothing is left unfinished", check_unfinished_markers),
         ("no paths of one machine", check_local_paths),
         ("links lead somewhere", check_markdown_links),
@@ -912,6 +977,25 @@ mod self_tests {
                 ("src/server/watch/hub.rs", "use super::ring::Ring;"),
             ],
         );
+    }
+
+    #[test]
+    fn calls_to_later_topics_are_detected() {
+        let with_table = |code| format!("\ntopics! {{\n pub low => Low(service);\n pub high => High;\n}}\n{code}");
+        let path = "src/server/service/mod.rs";
+        assert_rule_flags_only_bad_input(
+            check_topic_order,
+            &[(path, &with_table("impl<'a> Low<'a> { fn f(self) { self.service\n.high().list() } }"))],
+            &[(path, &with_table("impl High<'_> { fn f(self) { self.service.low().list() } }"))],
+        );
+    }
+
+    #[test]
+    fn crowded_folders_and_clashing_names_are_detected() {
+        let files: Vec<_> = (0..=FOLDER_ENTRIES_MAX).map(|n| Source::new(&format!("src/a/{n}/b.rs"), "")).collect();
+        assert_eq!([&files[..], &files[1..]].map(|files| check_folder_sizes(files).len()), [1, 0]);
+        let count = |paths: [&str; 2]| check_names_differ_beyond_case(&paths.map(|path| Source::new(path, ""))).len();
+        assert_eq!([["docs/A.md", "docs/a.md"], ["docs/A.md", "docs/b/a.md"]].map(count), [1, 0]);
     }
 
     #[test]

@@ -6,6 +6,7 @@ pub(crate) mod backups;
 pub(crate) mod cluster;
 pub(crate) mod coordination;
 pub(super) mod dev;
+mod folder_hints;
 pub(crate) mod history;
 pub(crate) mod keys;
 mod listing;

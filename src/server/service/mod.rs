@@ -137,7 +137,7 @@ macro_rules! topics {
     };
 }
 
-// A topic calls only those above it.
+// A topic calls only those above it, which `tests/tidy` checks.
 topics! {
     /// Admits requests by the bytes that they hold in flight.
     pub admission => Admitter { admission: Arc<Budget> };
@@ -145,6 +145,8 @@ topics! {
     pub disk => Disk { disk: Arc<DiskState> };
     /// Changes the replicated settings and the feature level.
     pub settings => ClusterSettings(service);
+    /// Lists the members and reports their status.
+    pub(crate) roster => Roster;
     /// Finds the Raft groups and their replicas, and changes the table of groups.
     #[doc(hidden)]
     pub groups => Groups(service) { groups: Arc<LocalGroups> };

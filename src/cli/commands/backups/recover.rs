@@ -1,8 +1,8 @@
 //! `recover`: creates a new cluster, offline, from a surviving member of one that lost its quorum. With `--group`,
 //! it saves the survivor's replica of a lost group instead.
 
-use super::restore::TempDirGuard;
-use super::snapshot::print_restore_outcome;
+use super::outcome::print_restore_outcome;
+use super::temp_dir::TempDirGuard;
 use crate::args::Recover;
 use crate::client::quote;
 use crate::commands::transfer::export::AtomicFile;

@@ -1,7 +1,9 @@
 //! `restore` and `backup`: showing and restoring the backups that members write to `--backup-to`.
 
+use super::outcome::{print_restore_outcome, restore_error_to_cli};
 use super::restore_keys::{self, RestoreCounts};
-use super::snapshot::{build_restore_plan, print_restore_outcome, restore_error_to_cli, restore_running_cluster};
+use super::snapshot::{build_restore_plan, restore_running_cluster};
+use super::temp_dir::TempDirGuard;
 use crate::args::{Backups, Global, Restore, parse_cluster_id};
 use crate::client::{Method, Request};
 use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
@@ -14,7 +16,6 @@ use crate::node::restore::Outcome;
 use crate::output::{Mode, Printer};
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
 
 /// One row of `backup status`: what can be restored from one image.
 struct BackupRow {
@@ -210,23 +211,4 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     let (file, restored) = restore_to_file(&wanted, dir, &tasks).await.map_err(restore_error_to_cli)?;
     print_note(&format!("loaded the backup as of {}: {} keys", format_timestamp(restored.moment.at_ms), restored.keys));
     restore_running_cluster(session, &file, &args.backups.from, &args.target).await
-}
-
-/// The path of a temporary directory, which is deleted when this is dropped.
-pub(super) struct TempDirGuard(PathBuf);
-
-impl TempDirGuard {
-    pub(in crate::commands) fn new(purpose: &str) -> Self {
-        Self(std::env::temp_dir().join(format!("tenure-{purpose}-{}", std::process::id())))
-    }
-
-    pub(in crate::commands) fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for TempDirGuard {
-    fn drop(&mut self) {
-        drop(std::fs::remove_dir_all(&self.0));
-    }
 }

@@ -4,8 +4,9 @@
 //! users and may end this command's login; the confirmation and authentication are checked before the first step. This
 //! module must not know the format of the file.
 
-use super::restore::TempDirGuard;
-use super::snapshot::{build_restore_request, restore_error_to_cli, upload_backup};
+use super::outcome::{restore_error_to_cli, warn_about_missing_namespaces};
+use super::temp_dir::TempDirGuard;
+use super::upload::{build_restore_request, upload_backup};
 use crate::args::RestoreTarget;
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::fetch_or_null;
@@ -77,16 +78,6 @@ pub(super) async fn restore_other_groups(
 async fn is_confirmed(session: &Session, target: &RestoreTarget) -> bool {
     let cluster = fetch_or_null(session, &get("/v1/cluster")).await;
     target.confirm.as_deref().is_some_and(|confirmed| cluster["name"] == confirmed || cluster["id"] == confirmed)
-}
-
-pub(super) fn warn_about_missing_namespaces(names: &[String]) {
-    if !names.is_empty() {
-        print_note(&format!(
-            "warning: the data of these namespaces is missing, and not restored: {}. Restore each with --ns from another \
-             backup, or from a member of its group with `tenure recover --group`",
-            names.join(", ")
-        ));
-    }
 }
 
 /// Restores the namespaces of a lost group into group 0.

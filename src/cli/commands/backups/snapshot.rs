@@ -1,18 +1,19 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
-use super::restore::TempDirGuard;
-use super::restore_groups::{restore_lost_group, restore_other_groups, warn_about_missing_namespaces};
+use super::outcome::{note_time_and_omissions, print_restore_outcome, restore_error_to_cli};
+use super::restore_groups::{restore_lost_group, restore_other_groups};
+use super::temp_dir::TempDirGuard;
+use super::upload::{build_restore_request, upload_backup};
 use crate::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
-use crate::client::{Answer, Body, Method, Request};
-use crate::commands::transfer::export::{AtomicFile, open_upload};
-use crate::env::format_timestamp;
+use crate::client::{Body, Method, Request};
+use crate::commands::transfer::export::AtomicFile;
 use crate::exit::CliError;
 use crate::node::config::parse;
-use crate::node::restore::{LeftOut, Outcome, Plan, RestoreError, inspect as inspect_file, restore_file};
+use crate::node::restore::{LeftOut, Outcome, Plan, inspect as inspect_file, restore_file};
 use crate::output::progress::Progress;
 use crate::output::{Mode, Printer};
 use crate::session::{Session, print_note};
-use serde_json::{Value, json};
+use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::path::Path;
 
@@ -167,27 +168,6 @@ pub(crate) async fn restore_running_cluster(
     Ok(())
 }
 
-pub(super) fn build_restore_request(confirm: Option<&str>, without_auth: bool, keep_leases: bool) -> Request {
-    Request::new(Method::Post, "/v1/restore")
-        .header("Content-Type", "application/octet-stream")
-        .with_optional_param("confirm", confirm)
-        .flag("without_auth", without_auth)
-        .flag("keep_leases", keep_leases)
-        .streaming()
-}
-
-pub(super) async fn upload_backup(session: &mut Session, request: &Request, file: &Path) -> Result<Answer, CliError> {
-    let upload = open_upload(file).await?;
-    // The upload stream can be sent only once, so first find a member that responds.
-    session.send(&Request::new(Method::Get, "/v1/status")).await?;
-    session.client.upload(request, upload).await.map_err(|error| {
-        let opens =
-            error.problem().is_some_and(|problem| problem.more.get("parameter") == Some(&json!("without_auth")));
-        let failed = CliError::from(error);
-        if opens { failed.with_hint("add --without-auth to restore it anyway".to_owned()) } else { failed }
-    })
-}
-
 pub(crate) fn restore_to_data_dir(
     file: &Path,
     data_dir: &Path,
@@ -204,50 +184,6 @@ pub(crate) fn restore_to_data_dir(
     );
     let fields = json!({ "data_dir": dir, "keys": keys, "bytes": source.file_bytes, "revision": revision, "snapshot_revision": before });
     print_restore_outcome(&outcome, text, fields, mode, out)
-}
-
-/// Prints a command's text or JSON about a fresh data directory, and adds the backup's time and what was left out.
-pub(super) fn print_restore_outcome(
-    outcome: &Outcome,
-    text: String,
-    mut fields: Value,
-    mode: Mode,
-    out: &mut Printer,
-) -> Result<(), CliError> {
-    let (time, missing) = (format_timestamp(outcome.source.moment.at_ms), &outcome.source.missing_namespaces);
-    warn_about_missing_namespaces(missing);
-    if mode != Mode::Human {
-        if !missing.is_empty() {
-            fields["missing_namespaces"] = json!(missing);
-        }
-        (fields["backup_time"], fields["left_out"]) = (json!(time), json!(outcome.left_out));
-        out.print_json(&fields)?;
-        return out.flush();
-    }
-    out.print_line(text)?;
-    out.flush()?;
-    note_time_and_omissions(&time, outcome.left_out);
-    Ok(())
-}
-
-fn note_time_and_omissions(time: &str, LeftOut { leases, keys, claims, .. }: LeftOut) {
-    print_note(&format!("the last write in the restored state is from {time}"));
-    if leases > 0 {
-        print_note(&format!(
-            "skipped {keys} keys with a lease or TTL, and {leases} leases; use --keep-leases to restore them"
-        ));
-    }
-    if claims > 0 {
-        print_note(&format!("skipped {claims} claims on locks, semaphores and elections; claims are never restored"));
-    }
-}
-
-pub(super) fn restore_error_to_cli(error: RestoreError) -> CliError {
-    let hint = match error {
-        RestoreError::NotEmpty { .. } => Some("name a directory that does not exist yet".to_owned()),
-        RestoreError::BadSnapshot(_) | RestoreError::Identity(_) | RestoreError::Io(_) => None,
-    };
-    CliError::Failed { message: error.to_string(), hint, code: crate::exit::OTHER }
 }
 
 /// Builds the plan for a fresh data directory, and checks that its flags are consistent.

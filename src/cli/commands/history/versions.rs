@@ -2,7 +2,7 @@
 
 use crate::args::History;
 use crate::client::{Method, Request, TextOrBase64};
-use crate::commands::keys::read::folder_hint;
+use crate::commands::folder_hints::folder_hint;
 use crate::exit::{CliError, NOT_FOUND};
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::{Session, print_note};

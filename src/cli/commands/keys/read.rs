@@ -6,6 +6,7 @@ use crate::args::{Get, Ls, ReadFrom};
 use crate::client::{
     Answer, Client, Entry, Error, Kind, Method, ReconnectingWatch, Request, WatchUpdate, format_api_duration, quote,
 };
+use crate::commands::folder_hints::folder_hint;
 use crate::commands::listing::is_unknown_parameter;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::env::host_time;
@@ -81,19 +82,6 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
             let entry: Entry = answer.json()?;
             print_in_config_format(session, &[(entry.key_bytes(), entry.value_bytes())], b"")
         }
-    }
-}
-
-/// If a key ends in a slash, the user may have meant the keys below it. Returns a hint that names the command for that.
-pub(in crate::commands) fn folder_hint(key: &[u8], command: &str, effect: &str) -> Option<String> {
-    let hint = || format!("`tenure {command} {}` {effect} everything below it", quote(key));
-    key.ends_with(b"/").then(hint)
-}
-
-/// Prints `folder_hint` for a command that has not failed.
-pub(in crate::commands) fn note_folder_hint(key: &[u8], command: &str, effect: &str) {
-    if let Some(hint) = folder_hint(key, command, effect) {
-        print_note(&format!("hint: {} matches only the key with that exact name; {hint}", escape_bytes(key)));
     }
 }
 

@@ -1,8 +1,8 @@
 //! `put`, `del` and `incr`.
 
-use super::read::note_folder_hint;
 use crate::args::{Del, Incr, Put};
 use crate::client::{self, Answer, Body, Method, Request, TextOrBase64, format_api_duration};
+use crate::commands::folder_hints::note_folder_hint;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::exit::{self, CliError};
 use crate::output::{Mode, escape_bytes};

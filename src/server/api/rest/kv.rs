@@ -275,7 +275,7 @@ impl ConditionalWrite {
                 "`renew` writes unconditionally and cannot be used with `cas`, `prev`, If-Match or If-None-Match";
             return Err(Problem::invalid_parameter("renew", problem));
         }
-        let Some(Answer { header, body: kv, .. }) = call.service.kv().renew_if_unchanged(&self.context, put).await?
+        let Some(Answer { header, body: kv, .. }) = call.service.lease().renew_if_unchanged(&self.context, put).await?
         else {
             return Ok(None);
         };

@@ -6,3 +6,4 @@ pub(super) mod join_tokens;
 pub(super) mod membership;
 mod replacement;
 pub mod replicated;
+pub(super) mod roster;

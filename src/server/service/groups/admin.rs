@@ -75,7 +75,7 @@ impl Groups<'_> {
         let mut members = BTreeSet::new();
         for name in names {
             context.audit_member_change(name)?;
-            let (member, _) = self.service.membership().find(name)?;
+            let (member, _) = self.service.roster().find(name)?;
             if !members.insert(member) {
                 return Err(invalid("members", format!("{name} is listed twice: name each member once")));
             }
@@ -120,7 +120,7 @@ impl Groups<'_> {
         self.try_catch_up().await;
         let group = self.core.group_table().require_group(id)?.clone();
         let find_voter = |name: &str| -> Result<u64, Failure> {
-            let (member, _) = self.service.membership().find(name)?;
+            let (member, _) = self.service.roster().find(name)?;
             let replica = group.replicas.get(&member).filter(|replica| group.voters.contains(replica));
             replica.copied().ok_or_else(|| Rejection::NotAVoter(name.to_owned()).into())
         };

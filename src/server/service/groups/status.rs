@@ -7,7 +7,7 @@
 use crate::model::group::moves::{Move, MoveStage};
 use crate::model::group::{GROUP_0, Group, GroupId, ReplicaId, Stage};
 use crate::model::{Failure, NamespaceId, codec};
-use crate::service::cluster::membership::DESCRIBE_TIMEOUT;
+use crate::service::cluster::roster::DESCRIBE_TIMEOUT;
 use crate::service::namespaces::NamespaceReport;
 use crate::service::questions::Question;
 use crate::service::{Answer, Groups, KnownMember, MemberRole, MemberStanding};
@@ -123,7 +123,7 @@ impl Groups<'_> {
     }
 
     async fn describe_group_0(self) -> GroupInfo {
-        let members = self.service.membership().describe_cluster().await.body.members;
+        let members = self.service.roster().describe_cluster().await.body.members;
         let names = members.iter().map(|member| member.name.clone()).collect();
         let replicas = members.into_iter().map(|member| ReplicaInfo {
             id: member.id,
@@ -182,7 +182,7 @@ impl Groups<'_> {
 
     /// Returns the members that answer for a group without relaying, ordered by name.
     pub(crate) fn list_holders(self, id: GroupId) -> Vec<KnownMember> {
-        let (table, mut members) = (self.core.group_table(), self.service.membership().list());
+        let (table, mut members) = (self.core.group_table(), self.service.roster().list());
         if let Some(group) = table.groups.get(&id) {
             members.retain(|member| group.list_holders().any(|holder| holder == member.id));
         }

@@ -4,7 +4,6 @@ pub mod compactor;
 pub(super) mod dry_run;
 pub(super) mod history;
 pub(super) mod ratelimits;
-mod ttl_renewal;
 
 use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};
 use crate::machine::{self, FEATURE_LEVEL_0_3};

@@ -5,6 +5,7 @@
 //! answer is true when it is given; only the leader knows a lease's remaining time.
 
 pub mod lessor;
+mod renew_on_put;
 pub(super) mod renewals;
 
 use super::questions::{Question, Renewed};

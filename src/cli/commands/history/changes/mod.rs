@@ -5,7 +5,7 @@ mod namespaces;
 use super::versions::print_diff as line_diff;
 use crate::args::{Below, Diff, Log, Revert, Undelete};
 use crate::client::{Method, Request, TextOrBase64};
-use crate::commands::keys::read::{folder_hint, note_folder_hint};
+use crate::commands::folder_hints::{folder_hint, note_folder_hint};
 use crate::commands::keys::write::{Summary, ask_confirmation, can_prompt, print_response};
 use crate::commands::listing::is_unknown_parameter;
 use crate::exit::{self, CliError};

@@ -5,9 +5,9 @@ mod child;
 mod run;
 mod show;
 
-use super::read::note_folder_hint;
 use crate::args::{RawBytes, Watch};
 use crate::client::{Method, ReconnectingWatch, Request};
+use crate::commands::folder_hints::note_folder_hint;
 use crate::exit::CliError;
 use crate::output::Mode;
 use crate::parse_time::RevisionOrTime;

@@ -6,9 +6,9 @@
 use crate::machine::View;
 use crate::model::log::{Op, Txn};
 use crate::model::{Failure, KeyValue, LeaseChoice, PutOp, Rejection};
-use crate::service::{Answer, Context, Kv, ReadOptions, mark_outcome_unknown};
+use crate::service::{Answer, Context, Leases, ReadOptions, mark_outcome_unknown};
 
-impl Kv<'_> {
+impl Leases<'_> {
     /// Gives the key the TTL of `put` without a new revision, if it has the value and content type of `put` already.
     /// Returns the key then, and otherwise `None`.
     pub(crate) async fn renew_if_unchanged(
@@ -26,12 +26,11 @@ impl Kv<'_> {
             || context.dry_run.is_some()
             || view.is_guarded(&put.key)?;
         drop(view);
-        let leases = self.service.lease();
         let renewed = match needs_log {
             true => {
-                leases.set_key_ttl(context, put.key.clone(), ttl_ms, None).await.map(|set| (set.header, set.body.lease))
+                self.set_key_ttl(context, put.key.clone(), ttl_ms, None).await.map(|set| (set.header, set.body.lease))
             }
-            false => leases.keep_alive(context, found.lease).await.map(|kept| (kept.header, found.lease)),
+            false => self.keep_alive(context, found.lease).await.map(|kept| (kept.header, found.lease)),
         };
         let (header, lease) = match renewed {
             Err(Failure::Rejected(

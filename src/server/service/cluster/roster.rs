@@ -1,0 +1,97 @@
+//! Lists the members, finds one by name or id, and reports their status. It changes nothing, and must not know the groups.
+
+use crate::model::{Failure, Rejection};
+use crate::raft::{About, Member, MemberState};
+use crate::service::{Answer, ClusterMember, ClusterReply, KnownMember, MemberRole, MemberStanding, Roster};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long a member may take to report its status.
+pub(in crate::service) const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl Roster<'_> {
+    /// Describes the cluster and its members. Works even if no other member answers.
+    pub(in crate::service) async fn describe_cluster(self) -> Answer<ClusterReply> {
+        let members = self.describe_all().await;
+        let voters = members.iter().filter(|member| member.role == MemberRole::Voter);
+        let (count, up) = voters.fold((0u64, 0u64), |(count, up), member| {
+            (count + 1, up + u64::from(member.standing != MemberStanding::Unreachable))
+        });
+        let quorum = count / 2 + 1;
+        let leads = members.iter().any(|member| member.standing == MemberStanding::Leader);
+        let all_up = members.iter().all(|member| member.standing != MemberStanding::Unreachable);
+        let body = ClusterReply {
+            id: self.core.member().cluster_id,
+            members,
+            quorum,
+            tolerates: up.saturating_sub(quorum),
+            healthy: leads && all_up,
+        };
+        Answer::new(self.core.header(), body)
+    }
+
+    /// The members that this one knows, ordered by id. Asks no other member.
+    pub(in crate::service) fn list(self) -> Vec<KnownMember> {
+        let voters = self.core.cluster().roster().voters();
+        let known = |(id, member): (u64, Member)| KnownMember {
+            id,
+            name: member.name,
+            role: if voters.contains(&id) { MemberRole::Voter } else { MemberRole::Learner },
+            peer_url: member.peer_url,
+            client_url: member.client_url,
+        };
+        self.core.cluster().roster().list().into_iter().map(known).collect()
+    }
+
+    pub(in crate::service) async fn describe_all(self) -> Vec<ClusterMember> {
+        let consensus = self.core.cluster();
+        let (states, about) = tokio::join!(
+            consensus.roster().fetch_states(DESCRIBE_TIMEOUT),
+            consensus.roster().describe_all(DESCRIBE_TIMEOUT)
+        );
+        let states: BTreeMap<u64, MemberState> =
+            states.unwrap_or_default().into_iter().map(|state| (state.id, state)).collect();
+        let leader = consensus.state().leader;
+        let voters = consensus.roster().voters();
+        let one = |(id, member): (u64, Member)| {
+            let (state, about) = (states.get(&id), about.get(&id));
+            build_cluster_member(id, member, voters.contains(&id), leader, state, about)
+        };
+        consensus.roster().list().into_iter().map(one).collect()
+    }
+
+    pub(in crate::service) fn find(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
+        let found = self.core.cluster().roster().find(id_or_name);
+        found.ok_or_else(|| Rejection::MemberNotFound(id_or_name.to_owned()).into())
+    }
+}
+
+fn build_cluster_member(
+    id: u64,
+    member: Member,
+    voter: bool,
+    leader: Option<u64>,
+    state: Option<&MemberState>,
+    about: Option<&About>,
+) -> ClusterMember {
+    let standing = match about {
+        None => MemberStanding::Unreachable,
+        Some(about) if about.leads => MemberStanding::Leader,
+        Some(_) if leader.is_some() => MemberStanding::Follower,
+        Some(_) => MemberStanding::Candidate,
+    };
+    ClusterMember {
+        id,
+        name: member.name,
+        role: if voter { MemberRole::Voter } else { MemberRole::Learner },
+        standing,
+        peer_url: member.peer_url,
+        client_url: member.client_url,
+        version: about.map(|about| about.version.clone()),
+        applied_index: about.and_then(|about| about.applied),
+        match_index: state.and_then(|state| state.matched),
+        lag_entries: state.map(|state| state.lag),
+        last_contact_ms: state.and_then(|state| state.last_contact_ms),
+        db_bytes: about.map(|about| about.db_bytes),
+    }
+}
