@@ -93,7 +93,15 @@ impl Backend {
 
     async fn write_and_detect_method(&self, client: &Client, path: &Path, bytes: &Bytes) -> Result<(), Error> {
         let mut writer = Writer { store: client.objects.clone(), is_conditional: true };
-        match writer.write_if_absent(path, bytes).await {
+        let mut result = writer.write_if_absent(path, bytes).await;
+        // A failed fetch of credentials looks like a refusal too. So try again after a read has shown that they work.
+        if result.as_ref().is_err_and(failure::may_be_unsupported) {
+            match client.objects.head(path).await {
+                Ok(_) | Err(Error::NotFound { .. }) => result = writer.write_if_absent(path, bytes).await,
+                Err(error) => return Err(error),
+            }
+        }
+        match result {
             Err(error) if failure::may_be_unsupported(&error) => {
                 writer.is_conditional = false;
                 writer.write_if_absent(path, bytes).await?;

@@ -36,6 +36,10 @@ pub(super) fn may_be_unsupported(error: &Error) -> bool {
         && matches!(parse_http_status(error), None | Some(400 | 405 | 501))
 }
 
+pub(super) fn is_denied(error: &Error) -> bool {
+    parse_http_status(error) == Some(403)
+}
+
 pub(super) fn is_bucket_missing(error: &Error) -> bool {
     ["NoSuchBucket", "ContainerNotFound"].iter().any(|code| error.to_string().contains(code))
 }

@@ -10,11 +10,13 @@ mod credentials;
 mod failure;
 mod google;
 mod http;
+mod root;
 mod transfer;
 
 pub(super) use transfer::{MARKER_SUFFIX, PartSplitter};
 
 use self::backend::{Backend, Client};
+use self::root::Root;
 use super::error::BackupError;
 use crate::net::tls;
 use bytes::Bytes;
@@ -54,7 +56,7 @@ fn strip_credentials(url: &str) -> String {
 #[derive(Clone)]
 pub struct Place {
     backend: Arc<Backend>,
-    root: Path,
+    root: Arc<Root>,
     display_name: Arc<str>,
     on_warning: fn(&str),
 }
@@ -116,7 +118,7 @@ impl Place {
     fn from_backend(backend: Backend, path: &str, shown: &str) -> Self {
         Self {
             backend: Arc::new(backend),
-            root: Path::from(path),
+            root: Arc::new(Root::new(path)),
             display_name: shown.into(),
             on_warning: |text| tracing::warn!("{text}"),
         }
@@ -156,8 +158,10 @@ impl Place {
         message.replace(name, &strip_credentials(name))
     }
 
-    fn object_path(&self, name: &str) -> Path {
-        Path::from_iter(self.root.parts().chain(Path::from(name).parts()))
+    /// An empty name stands for the root.
+    async fn object_path(&self, name: &str) -> Result<Path, BackupError> {
+        let root = self.root.resolve(self.object_store()).await.map_err(|error| self.to_backup_error("", &error))?;
+        Ok(Path::from_iter(root.parts().chain(Path::from(name).parts())))
     }
 
     fn to_backup_error(&self, name: &str, error: &Error) -> BackupError {
@@ -176,7 +180,7 @@ impl Place {
     pub(super) async fn put_if_absent(&self, name: &str, bytes: Bytes) -> Result<Option<Bytes>, BackupError> {
         let mut tries = 0;
         loop {
-            let conflict = match self.backend.write_if_absent(&self.object_path(name), &bytes).await {
+            let conflict = match self.backend.write_if_absent(&self.object_path(name).await?, &bytes).await {
                 Ok(()) => return Ok(None),
                 Err(conflict @ Error::AlreadyExists { .. }) => conflict,
                 Err(error) => return Err(self.to_backup_error(name, &error)),
@@ -194,7 +198,7 @@ impl Place {
     }
 
     pub(super) async fn get(&self, name: &str) -> Result<Option<Bytes>, BackupError> {
-        match self.object_store().get(&self.object_path(name)).await {
+        match self.object_store().get(&self.object_path(name).await?).await {
             Ok(found) => found.bytes().await.map(Some).map_err(|error| self.to_backup_error(name, &error)),
             Err(error @ Error::NotFound { .. }) if !failure::is_bucket_missing(&error) => Ok(None),
             Err(error) => Err(self.to_backup_error(name, &error)),
@@ -209,10 +213,10 @@ impl Place {
         after: Option<&str>,
         mut visit: impl FnMut(&str, u64),
     ) -> Result<(), BackupError> {
-        let top = self.object_path(folder);
+        let top = self.object_path(folder).await?;
         let mut objects = match after {
             Some(after) => {
-                self.object_store().list_with_offset(Some(&top), &self.object_path(&format!("{folder}/{after}")))
+                self.object_store().list_with_offset(Some(&top), &self.object_path(&format!("{folder}/{after}")).await?)
             }
             None => self.object_store().list(Some(&top)),
         };
@@ -227,14 +231,14 @@ impl Place {
 
     /// Returns the names of the folders directly below a folder, or below the root.
     pub(super) async fn list_folders(&self, parent: Option<&str>) -> Result<Vec<String>, BackupError> {
-        let top = parent.map_or_else(|| self.root.clone(), |parent| self.object_path(parent));
+        let top = self.object_path(parent.unwrap_or_default()).await?;
         let found = self.object_store().list_with_delimiter(Some(&top)).await;
         let found = found.map_err(|error| self.to_backup_error(parent.unwrap_or_default(), &error))?;
         Ok(found.common_prefixes.iter().filter_map(|path| path.filename().map(str::to_owned)).collect())
     }
 
     pub(super) async fn delete(&self, name: &str) -> Result<(), BackupError> {
-        match self.object_store().delete(&self.object_path(name)).await {
+        match self.object_store().delete(&self.object_path(name).await?).await {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(self.to_backup_error(name, &error)),
         }

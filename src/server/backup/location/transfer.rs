@@ -90,7 +90,7 @@ impl Place {
     /// Writes the parts to a file in a directory. If this fails, the library removes the unfinished file.
     async fn write_file(&self, name: &str, parts: &mut PartSplitter) -> Result<(), BackupError> {
         let failed = |error| self.to_backup_error(name, &error);
-        let mut upload = self.object_store().put_multipart(&self.object_path(name)).await.map_err(failed)?;
+        let mut upload = self.object_store().put_multipart(&self.object_path(name).await?).await.map_err(failed)?;
         while let Some(part) = parts.next_part().await? {
             upload.put_part(part).await.map_err(failed)?;
         }
@@ -102,7 +102,8 @@ impl Place {
         let name = marker.strip_suffix(MARKER_SUFFIX).and_then(|name| name.rsplit_once('.'));
         let (Some(uploads), Some((name, _))) = (&self.backend.client.uploads, name) else { return Ok(()) };
         let Some(id) = self.get(marker).await? else { return Ok(()) };
-        match uploads.abort_multipart(&self.object_path(name), &String::from_utf8_lossy(&id).into_owned()).await {
+        match uploads.abort_multipart(&self.object_path(name).await?, &String::from_utf8_lossy(&id).into_owned()).await
+        {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(self.to_backup_error(name, &error)),
         }
@@ -129,7 +130,7 @@ impl Place {
     /// Fetches an object into a new file.
     pub(in crate::backup) async fn download(&self, name: &str, file: &std::path::Path) -> Result<(), BackupError> {
         let local = |error: std::io::Error| BackupError::store(&file.display().to_string(), error);
-        let path = &self.object_path(name);
+        let path = &self.object_path(name).await?;
         let length = self.object_store().head(path).await.map_err(|error| self.to_backup_error(name, &error))?.size;
         let parts = (0..length.div_ceil(PART_BYTES_MIN)).map(|part| {
             let range = part * PART_BYTES_MIN..length.min((part + 1) * PART_BYTES_MIN);
@@ -171,7 +172,7 @@ struct Upload<'a> {
 
 impl Upload<'_> {
     async fn run(&self, parts: &mut PartSplitter) -> Result<(), BackupError> {
-        let path = self.place.object_path(self.name);
+        let path = self.place.object_path(self.name).await?;
         let id = self.send_with_retries(|| self.uploads.create_multipart(&path)).await?;
         let marker = format!("{}.{:08x}{MARKER_SUFFIX}", self.name, crc32c::crc32c(id.as_bytes()));
         let sent = self.send_parts(&id, &marker, parts).await;
@@ -184,7 +185,7 @@ impl Upload<'_> {
 
     async fn send_parts(&self, id: &MultipartId, marker: &str, parts: &mut PartSplitter) -> Result<(), BackupError> {
         self.place.put_if_absent(marker, id.clone().into()).await?;
-        let (path, mut sent) = (self.place.object_path(self.name), Vec::new());
+        let (path, mut sent) = (self.place.object_path(self.name).await?, Vec::new());
         while let Some(part) = parts.next_part().await? {
             let number = sent.len();
             sent.push(self.send_with_retries(|| self.uploads.put_part(&path, id, number, part.clone())).await?);

@@ -3,6 +3,7 @@
 //!
 //! A failure here loses nothing, so it raises no alarm. Deleting objects under retention is retried on each pass.
 
+use super::delete_order::DeleteOrder;
 use super::{GroupShipper, TermState};
 use crate::backup::catalog::{Catalog, Segment};
 use crate::backup::encryption::Seal;
@@ -16,7 +17,6 @@ use std::time::Duration;
 
 /// The time limit for each kind of work in one pass, so that a backlog does not delay the next image.
 const TIME_BUDGET: Duration = Duration::from_secs(30);
-const DELETES_AT_ONCE: usize = 16;
 
 impl GroupShipper {
     /// Aborts abandoned uploads. It must not run during this member's own upload.
@@ -25,7 +25,7 @@ impl GroupShipper {
         drop(self.place.remove_unfinished_files(&self.full_object_name("image", false)).await);
         for marker in catalog.upload_markers.iter().map(|name| self.full_object_name(name, false)) {
             match self.place.abort_upload(&marker).await {
-                Ok(()) => self.delete_objects(work, [marker].into_iter()).await,
+                Ok(()) => self.delete_objects(work, &[marker], String::clone).await,
                 Err(error) => tracing::warn!("cannot abort an unfinished upload; its parts remain: {error}"),
             }
         }
@@ -35,13 +35,10 @@ impl GroupShipper {
         let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
         let merged = self.merge_small_segments(work, seal, catalog).await;
         let superfluous = catalog.list_expired_objects(now_ms, self.retention.age, self.retention.images);
-        self.delete_objects(work, superfluous.into_iter().map(|name| self.full_object_name(&name, false))).await;
-        self.delete_objects(work, self.segment_object_names(&catalog.redundant_segments)).await;
-        self.delete_objects(work, self.segment_object_names(&merged)).await;
-    }
-
-    fn segment_object_names<'a>(&'a self, segments: &'a [Segment]) -> Box<dyn Iterator<Item = String> + Send + 'a> {
-        Box::new(segments.iter().map(|segment| self.full_object_name(&segment.object_name(), segment.is_sealed)))
+        self.delete_objects(work, &superfluous, |name| self.full_object_name(name, false)).await;
+        let to_name = |segment: &Segment| self.full_object_name(&segment.object_name(), segment.is_sealed);
+        self.delete_objects(work, &catalog.redundant_segments, to_name).await;
+        self.delete_objects(work, &merged, to_name).await;
     }
 
     fn has_time_left(&self, work: &TermState, begun: Duration) -> bool {
@@ -82,21 +79,18 @@ impl GroupShipper {
             .await
     }
 
-    /// Deletes objects, which must come oldest first. Stops if a whole batch is refused, because the rest is then under
-    /// retention too.
-    async fn delete_objects(&self, work: &TermState, mut names: impl Iterator<Item = String>) {
-        let begun = self.clock.monotonic();
-        while self.has_time_left(work, begun) {
-            let batch: Vec<String> = names.by_ref().take(DELETES_AT_ONCE).collect();
-            let results = join_all(batch.iter().map(|name| self.place.delete(name))).await;
+    /// Deletes objects, which must come oldest first. `to_name` returns an object's full name.
+    async fn delete_objects<T: Sync>(&self, work: &TermState, objects: &[T], to_name: impl Fn(&T) -> String + Sync) {
+        let (begun, mut order) = (self.clock.monotonic(), DeleteOrder::new(objects.len()));
+        while let Some(batch) = order.next_batch().filter(|_| self.has_time_left(work, begun)) {
+            let names: Vec<String> = objects[batch.clone()].iter().map(&to_name).collect();
+            let results = join_all(names.iter().map(|name| self.place.delete(name))).await;
             if let Some(Err(error)) = results.iter().find(|result| result.is_err())
                 && !work.has_logged_retention.swap(true, Ordering::Relaxed)
             {
                 tracing::info!("cannot delete old backup objects yet; will retry: {error}");
             }
-            if results.iter().all(Result::is_err) {
-                return;
-            }
+            order.record_result(batch, results.iter().any(Result::is_ok));
         }
     }
 }

@@ -7,6 +7,7 @@
 
 mod alarm;
 mod cleanup;
+mod delete_order;
 mod images;
 
 use self::alarm::{AlarmState, FailureStreak};

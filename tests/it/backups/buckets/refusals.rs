@@ -234,3 +234,38 @@ async fn small_log_parts_are_merged_even_if_deletes_are_rejected() {
     rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
     assert!(count("GET") < 50, "a restore reads the merged part");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_refused_write_does_not_turn_conditional_writes_off() {
+    let rig = Fixture::new().await;
+    let mut seen = BTreeSet::new();
+    // A token service that fails answers like this too.
+    rig.server.set_rule(move |call, _| {
+        (call.is_put_to("") && seen.insert(call.key.clone()) && seen.len() <= 2)
+            .then(|| build_error_response(400, "IDPCommunicationError"))
+    });
+    rig.write_and_verify_backup(&rig.start_node().await, BACKUP_DEADLINE).await;
+    let is_unconditional = |call: &S3Request| call.is_put_to("/log/") && !call.has_header_or_param("if-none-match");
+    assert_eq!(rig.server.count_requests(is_unconditional), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn path_is_stored_as_written_unless_an_earlier_release_encoded_it() {
+    let mut rig = Fixture::new().await;
+    rig.set_env(&[("TENURE_BACKUP_TO", "s3://bucket/büro/~a")]);
+    let assert_all_below = |rig: &Fixture, root: &str| {
+        let keys = rig.server.find_keys("");
+        assert!(!keys.is_empty() && keys.iter().all(|key| key.starts_with(root)), "{keys:?}");
+    };
+    let mut node = rig.start_node().await;
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
+    node.kill();
+    assert_all_below(&rig, "büro/~a/");
+
+    let objects = std::mem::take(&mut rig.server.lock_state().objects);
+    let encoded = objects.into_iter().map(|(key, bytes)| (key.replace("büro/~a", "b%C3%BCro/%7Ea"), bytes));
+    rig.server.lock_state().objects = encoded.collect();
+    rig.run_restore().await.assert_exit_code(0);
+    rig.write_and_verify_backup(&rig.start_node().await, BACKUP_DEADLINE).await;
+    assert_all_below(&rig, "b%C3%BCro/%7Ea/");
+}
