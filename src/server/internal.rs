@@ -4,6 +4,7 @@
 
 pub use crate::node::config::settings::Settings;
 
+use crate::backup::{Catalog, Image};
 use crate::node::config::ConfigError;
 use crate::node::{self, NodeError};
 
@@ -16,4 +17,10 @@ pub fn run_member(
     reread: impl Fn() -> Result<Settings, ConfigError> + Send + Sync + 'static,
 ) -> Result<(), NodeError> {
     node::run_with_settings(settings, Box::new(reread))
+}
+
+/// Returns the first log time that can be restored from this image, if there is one yet.
+#[must_use]
+pub fn first_restorable_ms(catalog: &Catalog, image: &Image) -> Option<u64> {
+    catalog.first_restorable_ms(image)
 }

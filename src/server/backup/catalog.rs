@@ -276,6 +276,13 @@ impl Catalog {
         chain
     }
 
+    /// Returns the first log time that can be restored from this image, if there is one yet. Up to 0.3.0, an image from
+    /// before the first write was dated 1970. Its period begins with the earliest time in the backup.
+    pub(crate) fn first_restorable_ms(&self, image: &Image) -> Option<u64> {
+        let times = self.images.iter().map(|image| image.at_ms).chain(self.segments.iter().map(|part| part.at_ms));
+        if image.at_ms > 0 { Some(image.at_ms) } else { times.filter(|at_ms| *at_ms > 0).min() }
+    }
+
     /// Returns the index and log time of the last entry that can be restored from this image and the log after it.
     #[must_use]
     pub fn last_restorable_entry(&self, image: &Image) -> (u64, u64) {
@@ -290,7 +297,9 @@ impl Catalog {
     pub fn find_image_for_time(&self, at_ms: Option<u64>) -> Option<&Image> {
         let proved = self.images.iter().rev().filter(|image| image.is_proved);
         let all = self.images.iter().rev();
-        let fits = |image: &&Image| at_ms.is_none_or(|at_ms| image.at_ms <= at_ms);
+        let fits = |image: &&Image| {
+            at_ms.is_none_or(|at_ms| self.first_restorable_ms(image).is_some_and(|first_ms| first_ms <= at_ms))
+        };
         // A time after the end of the backup is fine if this image reaches that end.
         let reaches = |image: &&Image| {
             let (_, reached_ms) = self.last_restorable_entry(image);
@@ -429,6 +438,16 @@ mod tests {
         assert_eq!(at(None), Some(50), "the newest that was proved");
         assert_eq!([Some(999), Some(1_000), Some(4_999), Some(5_000)].map(at), [None, Some(10), Some(10), Some(50)]);
         assert_eq!([Some(6_001), Some(9_000), Some(9_501)].map(at), [None, Some(90), Some(90)]);
+    }
+
+    #[test]
+    fn image_from_before_the_first_write_does_not_cover_the_time_since_1970() {
+        let mut catalog = Catalog { images: vec![make_image(1, 0, true)], ..Catalog::default() };
+        let covers =
+            |catalog: &Catalog| [None, Some(4_999), Some(5_000)].map(|at| catalog.find_image_for_time(at).is_some());
+        assert_eq!(covers(&catalog), [true, false, false]);
+        catalog.segments = vec![make_segment(0, 1, 0), make_segment(2, 3, 5_000)];
+        assert_eq!(covers(&catalog), [true, false, true]);
     }
 
     #[test]

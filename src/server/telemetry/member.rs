@@ -1,7 +1,7 @@
 //! Metrics about this member and its peers, sampled at each scrape.
 
 use super::peers::PeerMetrics;
-use super::sampled::{encode_gauge, encode_labelled_series, register_scrape_callback, to_const_gauge};
+use super::sampled::{encode_gauge, encode_labelled_series, register_gauges, register_scrape_callback, to_const_gauge};
 #[doc(hidden)]
 pub use crate::compat::renamed::telemetry_member::*;
 use prometheus_client::registry::Registry;
@@ -106,4 +106,10 @@ mod tests {
         let text = scrape(MemberSample::default(), &PeerMetrics::default());
         assert!(text.contains("tenure_leases 0") && !text.contains("tenure_raft_member"), "{text}");
     }
+}
+
+/// Registers the gauge of how far log time is ahead of the wall clock. `sample` is called at each scrape.
+pub(crate) fn register_log_time_lead(registry: &mut Registry, sample: impl Fn() -> u64 + Send + Sync + 'static) {
+    let help = "How far the time of the newest write is ahead of this member's clock";
+    register_gauges(registry, move || [("tenure_log_time_ahead_seconds", help, sample())]);
 }

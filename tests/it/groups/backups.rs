@@ -245,3 +245,20 @@ async fn probes_and_metrics_show_a_group_until_it_is_removed() {
     assert!(!read(holder, "/metrics").await.contains("tenure_group_"));
     assert!(!read(holder, "/readyz?verbose").await.contains("groups"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_names_the_namespaces_whose_backup_ends_early() {
+    let mut fixture = Fixture::start().await;
+    fixture.paint_all("blue").await;
+    fixture.wait_for_backups("").await;
+    fixture.pair.cluster.kill(HOLDER);
+    eventually("the restore warns", 3 * TIMEOUT, async || {
+        send_with_retries(&fixture.pair.relay, "PUT /v1/kv/color", "red").await;
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        let data = tempfile::tempdir().unwrap();
+        let line = format!("restore --from DIR/backups --data-dir {}/new", data.path().display());
+        let warnings = fixture.run(&line).assert_exit_code(0).stderr;
+        warnings.lines().any(|line| line.contains("the backup of group 1 ends at") && line.ends_with("missing: team"))
+    })
+    .await;
+}

@@ -8,6 +8,7 @@ use crate::args::{Backups, Global, Restore, parse_cluster_id};
 use crate::client::{Method, Request};
 use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
 use crate::exit::{CliError, OTHER};
+use crate::internal::first_restorable_ms;
 use crate::node::backups::{
     Catalog, Image, ImageDetails, Place, RebuildRequest, catalogs, fetch_group_catalogs, inspect_group_images,
     list_cluster_ids, read_backup_keys, restore_backup, restore_to_file,
@@ -22,6 +23,7 @@ struct BackupRow {
     cluster: u64,
     group: u64,
     image: Image,
+    from_ms: u64,
     until_ms: u64,
     log_bytes: u64,
     covered_revision: Option<i64>,
@@ -51,6 +53,7 @@ pub(crate) async fn show_backup_status(backups: &Backups, mode: Mode, out: &mut 
                     cluster,
                     group,
                     image: image.clone(),
+                    from_ms: first_restorable_ms(&catalog, image).unwrap_or(image.at_ms),
                     until_ms: catalog.last_restorable_entry(image).1,
                     log_bytes: log_bytes_after_image(&catalog, image),
                     covered_revision,
@@ -92,7 +95,7 @@ impl BackupRow {
         json!({
             "cluster": format!("{:016x}", self.cluster),
             "group": self.group,
-            "from": format_timestamp(self.image.at_ms),
+            "from": format_timestamp(self.from_ms),
             "until": format_timestamp(self.until_ms),
             "revision": self.image.revision,
             "covered_revision": self.covered_revision,
@@ -115,7 +118,7 @@ impl BackupRow {
         let format_revision = |revision: i64| if self.group == 0 { revision.to_string() } else { "-".to_owned() };
         vec![
             format!("{:016x}", self.cluster),
-            format_timestamp(self.image.at_ms),
+            format_timestamp(self.from_ms),
             format_timestamp(self.until_ms),
             format_revision(self.image.revision),
             format_mebibytes(self.image.bytes),

@@ -7,8 +7,15 @@
 use super::{GroupState, Rebuilder};
 use crate::backup::catalog::{self, Catalog};
 use crate::backup::error::BackupError;
+use crate::env::format_timestamp;
 use crate::model::NamespaceId;
 use crate::model::group::{GROUP_0, GroupId, Stage};
+use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use std::collections::BTreeMap;
+
+/// How much earlier than the others a group's backup may end without a warning. The newest writes are always on their
+/// way, and the groups' clocks differ.
+const END_TOLERANCE_MS: u64 = 10_000;
 
 impl Rebuilder<'_> {
     /// With `only`, it reads no more groups than it needs for that namespace. A namespace that no backup has at that
@@ -51,6 +58,29 @@ impl Rebuilder<'_> {
         Ok(())
     }
 
+    /// Names the namespaces that are older than the moment that the restore reports. The objects do not tell whether
+    /// their group was idle or its backup had stalled.
+    pub(super) fn warn_about_early_ends(&self, state: &GroupState, only: Option<&str>) {
+        let view = state.machines.reader().view();
+        let mut namespaces = BTreeMap::from_iter(view.namespaces());
+        namespaces.insert(DEFAULT_NAME.into(), DEFAULT_ID);
+        namespaces.retain(|name, id| only.is_none_or(|only| only == &**name) && state.machines.has_open_store(*id));
+        for (&group, &end_ms) in &state.ends {
+            let in_group = namespaces.iter().filter(|(_, id)| view.group_table().group_of_namespace(**id) == group);
+            let names: Vec<&str> = in_group.map(|(name, _)| &**name).collect();
+            let early_ms = state.moment.at_ms.saturating_sub(end_ms);
+            if !names.is_empty() && early_ms > END_TOLERANCE_MS {
+                self.wanted.place.warn(&format!(
+                    "the backup of group {group} ends at {}, {} s before the newest restored write. If these namespaces \
+                     were written after that, those writes are missing: {}",
+                    format_timestamp(end_ms),
+                    early_ms / 1_000,
+                    names.join(", ")
+                ));
+            }
+        }
+    }
+
     /// Returns the time at which the group's replay had to stop, if any.
     async fn add_group(
         &self,
@@ -65,6 +95,7 @@ impl Rebuilder<'_> {
         let other = Box::pin(self.rebuild_group(group, &catalog, at_ms, &dir)).await?;
         state.moment.at_ms = state.moment.at_ms.max(other.moment.at_ms);
         state.moment.entries += other.moment.entries;
+        state.ends.extend(other.ends);
         state.machines.add_stores_of_group(other.machines);
         Ok(other.stopped_at_ms)
     }

@@ -18,6 +18,7 @@ use crate::storage::sled::SledEngine;
 use crate::storage::wal::WalEntry;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
+use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -146,6 +147,7 @@ async fn try_to_rebuild(
     let rebuilder = Rebuilder { wanted, cluster, dir, tasks };
     let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, wanted.at_ms, dir).await?;
     rebuilder.add_other_groups(&mut state, only).await?;
+    rebuilder.warn_about_early_ends(&state, only);
     Ok(Rebuilt { machines: state.machines, cluster, moment: state.moment })
 }
 
@@ -161,6 +163,8 @@ struct GroupState {
     moment: RestorePoint,
     /// The log time at which the replay had to stop, because a namespace moved in.
     stopped_at_ms: Option<u64>,
+    /// The groups in this state whose backups were replayed to their end, each with the log time of that end.
+    ends: BTreeMap<GroupId, u64>,
 }
 
 impl Rebuilder<'_> {
@@ -186,7 +190,7 @@ impl Rebuilder<'_> {
         let engine = SledEngine::wipe_and_open(&dir.join("history"))?;
         let loaded = tasks.run_blocking(move || verify::load_image(&file, Arc::new(engine))).await;
         let mut machines = loaded.unwrap_or_else(panic_fault)?;
-        let (mut entries, mut stopped_at_ms) = (0, None);
+        let (mut entries, mut stopped_at_ms, mut is_at_end) = (0, None, true);
 
         let chain: Vec<Segment> = catalog.contiguous_segments_after(image.index).into_iter().cloned().collect();
         let mut fetched = fetch_segments(place, &seal, &group, &chain);
@@ -204,12 +208,14 @@ impl Rebuilder<'_> {
                 stopped_at_ms = Some(at_ms.saturating_sub(1));
             }
             if applied.end.is_some() {
+                is_at_end = false;
                 break;
             }
         }
         let view = machines.reader().view();
         let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries };
-        Ok(GroupState { machines, moment, stopped_at_ms })
+        let ends = is_at_end.then_some((id, moment.at_ms)).into_iter().collect();
+        Ok(GroupState { machines, moment, stopped_at_ms, ends })
     }
 }
 
@@ -218,11 +224,12 @@ pub(super) fn panic_fault<T>() -> Result<T, Fault> {
 }
 
 pub(crate) fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> BackupError {
-    let (Some(at_ms), Some(oldest)) = (at_ms, catalog.images.first()) else {
+    let first_ms = catalog.images.first().and_then(|oldest| catalog.first_restorable_ms(oldest));
+    let (Some(at_ms), Some(first_ms)) = (at_ms, first_ms) else {
         return BackupError::Wanted("there is no full image yet".to_owned());
     };
-    if at_ms < oldest.at_ms {
-        return BackupError::Wanted(format!("the backups begin at {}", format_timestamp(oldest.at_ms)));
+    if at_ms < first_ms {
+        return BackupError::Wanted(format!("the backups begin at {}", format_timestamp(first_ms)));
     }
     let before = catalog
         .images

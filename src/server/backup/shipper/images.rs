@@ -30,6 +30,10 @@ const CHUNKS_AHEAD: usize = 8;
 
 impl GroupShipper {
     pub(super) async fn run_image_loop(&self, work: &TermState) {
+        // Log time is 0 until the first command, and an image of that state would be dated 1970.
+        if self.consensus.reads().watch_applied().wait_for(|applied| applied.now_ms > 0).await.is_err() {
+            return;
+        }
         let mut backoff = RETRY_PAUSE_FIRST;
         loop {
             let looked = self.add_image_if_due(work).await;

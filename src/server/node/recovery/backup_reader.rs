@@ -154,16 +154,13 @@ impl BackupReader for PlaceReader {
     }
 }
 
-/// An image from before the cluster's first write has the log time 0, and would seem to cover every moment since 1970.
-/// This gives it the earliest time in the backup, or leaves it out while there is none.
-fn date_untimed_images(mut catalog: Catalog) -> Catalog {
-    let segment_times = catalog.segments.iter().map(|segment| segment.at_ms);
-    let times = catalog.images.iter().map(|image| image.at_ms).chain(segment_times);
-    match times.filter(|at_ms| *at_ms > 0).min() {
-        Some(first_ms) => catalog.images.iter_mut().for_each(|image| image.at_ms = image.at_ms.max(first_ms)),
-        None => catalog.images.clear(),
-    }
-    catalog
+/// Gives each image the time at which its period begins, or leaves it out while it has none.
+fn date_untimed_images(catalog: Catalog) -> Catalog {
+    let date = |image: &Image| Some(Image { at_ms: catalog.first_restorable_ms(image)?, ..image.clone() });
+    let images = catalog.images.iter().filter_map(date).collect();
+    let mut dated = catalog;
+    dated.images = images;
+    dated
 }
 
 fn find_coverage(catalog: &Catalog) -> Option<BackupCoverage> {

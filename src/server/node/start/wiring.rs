@@ -268,6 +268,8 @@ pub(in crate::node) fn build_api_state(
 fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Service, consensus: &Consensus) {
     let Node { config, metrics, .. } = node;
     telemetry::process::register(registry);
+    let timed = service.clone();
+    telemetry::member::register_log_time_lead(registry, move || timed.health().log_time_lead().as_secs());
     let serving = service.clone();
     telemetry::certificates::register(registry, move || {
         let ends = serving.health().certificates().ends;

@@ -126,6 +126,12 @@ impl<'a> Health<'a> {
         std::iter::once(self.service.clone()).chain(others).collect()
     }
 
+    /// Returns how far log time is ahead of this member's clock, in the group where it is furthest ahead.
+    pub(crate) fn log_time_lead(self) -> Duration {
+        let newest_ms = self.list_replicas().iter().map(|replica| replica.core.view().now_ms()).max().unwrap_or(0);
+        Duration::from_millis(newest_ms.saturating_sub(self.core.parts().clock.wall_ms()))
+    }
+
     fn find_snapshot_failure(self) -> Option<String> {
         self.list_replicas().iter().find_map(|replica| {
             let failure = replica.core.parts().consensus.storage().snapshot_failure()?;

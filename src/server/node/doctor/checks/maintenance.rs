@@ -17,6 +17,9 @@ const BACKUP_GRACE_PERIOD: Duration = DAY;
 /// Time allowed to take a backup image, upload it and read it back.
 const IMAGE_TIME_ALLOWED: Duration = Duration::from_secs(3_600);
 
+/// Log time may be this far ahead of a clock without a finding.
+const LOG_TIME_LEAD_MAX: Duration = Duration::from_secs(60);
+
 /// Settings that are expected to differ between members.
 const PER_MEMBER_SETTINGS: &[&str] = &[
     "name",
@@ -166,6 +169,28 @@ fn is_externally_reachable(address: &str) -> bool {
         Ok(address) => !address.ip().is_loopback(),
         Err(_) => !address.is_empty() && !address.starts_with("localhost:"),
     }
+}
+
+/// Reports log time that is ahead of the clocks. It never goes back, so it stays ahead long after a clock was corrected.
+pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
+    let lead =
+        |own: &MemberReport| Duration::try_from_secs_f64(own.metrics_after.value("tenure_log_time_ahead_seconds"));
+    let leads = examined.member_reports().filter_map(|(name, own)| Some((lead(own).ok()?, name)));
+    let leads: Vec<_> = leads.filter(|(lead, _)| *lead > LOG_TIME_LEAD_MAX).collect();
+    let Some((lead_ms, _)) = leads.iter().max().map(|(lead, name)| (to_millis(*lead), name)) else { return Vec::new() };
+    let problem = format!(
+        "the cluster's own time is {} ahead of these members' clocks, so `--at` in a restore, a read or a revert selects an \
+         earlier moment than you mean",
+        format_rough_duration(lead_ms)
+    );
+    // Log time runs at least 90 % as fast as the leader's clock.
+    let advice = format!(
+        "check the clocks. If they are right now, one was ahead earlier, and the difference disappears in about {}. Until \
+         then, take times from `tenure log`",
+        format_rough_duration(lead_ms.saturating_mul(10))
+    );
+    let members = leads.into_iter().map(|(_, name)| name);
+    vec![Finding::new(Level::Soon, "log-time", problem).with_members(members).with_advice(advice)]
 }
 
 pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {

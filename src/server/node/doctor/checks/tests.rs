@@ -482,3 +482,16 @@ fn a_member_that_cannot_report_counts_as_running() {
     (status.leader, status.is_leader) = (None, false);
     assert_eq!(run_checks(&examined)[0].check, "no-leader");
 }
+
+#[test]
+fn log_time_far_ahead_of_the_clocks_is_reported() {
+    let examine = |seconds: u64| {
+        let mut cluster = healthy_cluster(3);
+        let page = format!("tenure_log_time_ahead_seconds {seconds}\n");
+        cluster.members[1].report.as_mut().unwrap().metrics_after = Metrics::parse(&page);
+        format!("{:?}", super::maintenance::check_log_time(&cluster))
+    };
+    assert_eq!(examine(60), "[]");
+    let found = examine(5 * 3_600);
+    assert!(found.contains("5 hours ahead") && found.contains("n2") && !found.contains("n1"), "{found}");
+}
