@@ -186,10 +186,10 @@ topics! {
     pub backup => Backups(service) { backups: Arc<BackupState> };
     /// Shows what the member is busy with.
     pub activity => Activity(service) { sums: PrefixSizeCache };
-    /// Reports the member's status and alarms.
-    pub health => Health(service) { health: Arc<HealthState> };
     /// Shows the continuous backups, and tries a restore from them.
     pub(crate) continuous_backup => ContinuousBackup(service) { continuous_backup: Arc<ContinuousBackupState> };
+    /// Reports the member's status and alarms.
+    pub health => Health(service) { health: Arc<HealthState> };
     /// Collects what each member reports about itself.
     pub(crate) reports => Reports(service) { reports: Arc<ReportState> };
 }

@@ -60,6 +60,10 @@ pub(super) enum ReportRequest {
     Samples,
     /// The answer is an `Option<Vec<Bytes>>`: the lines, newest first, or `None` if the member has no audit log.
     AuditLines { namespace: Option<NamespaceId>, limit: usize },
+    /// The answer is an `Option<BackupPolicy>` with the member's own settings.
+    BackupPolicy,
+    /// The answer is an `Option<String>`: what is wrong with the backups of the groups that the member leads.
+    BackupAlarm,
 }
 
 impl Question {

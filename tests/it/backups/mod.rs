@@ -6,3 +6,4 @@ mod continuous;
 mod restore_and_recover;
 mod restore_cluster;
 mod s3;
+mod settings;

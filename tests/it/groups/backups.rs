@@ -262,3 +262,15 @@ async fn restore_names_the_namespaces_whose_backup_ends_early() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn group_on_a_member_without_backups_raises_the_alarm() {
+    let dir = tempfile::tempdir().unwrap();
+    let pair = RelayPair::start(&[], &["--backup-to", &dir.path().to_string_lossy()]).await;
+    eventually("the status has the alarm of the group's leader", TIMEOUT, async || {
+        let status = pair.relay.get("/v1/backups").await;
+        status["warning"].as_str().is_some_and(|text| text.starts_with("n2: group 1: this member leads without"))
+    })
+    .await;
+    assert_eq!(pair.holder.get("/v1/status").await["alarms"], json!(["backup-behind"]));
+}

@@ -120,6 +120,14 @@ impl TermState {
     }
 }
 
+fn missing_key_error() -> BackupError {
+    BackupError::Wanted(
+        "this member leads without --backup-key-file, but the backups are encrypted, so it uploads nothing. To stop \
+         encrypting, give all members a new --backup-to"
+            .to_owned(),
+    )
+}
+
 struct ShipOutcome {
     /// The last index that no longer needs to be sent.
     last: u64,
@@ -129,19 +137,21 @@ struct ShipOutcome {
 impl Shipper {
     /// Ships the backups of group 0 whenever this member leads, until it stops.
     pub async fn run(self) {
-        self.run_for_group(GROUP_0).await;
+        self.run_for_group(GROUP_0, Box::new(|| false)).await;
     }
 
-    /// Like `run`, for the group that `consensus` is a replica of.
-    pub(crate) async fn run_for_group(self, group: GroupId) {
-        GroupShipper { shipper: self, group }.run().await;
+    /// Like `run`, for the group that `consensus` is a replica of. Without a key, it uploads nothing while
+    /// `must_encrypt` returns true.
+    pub(crate) async fn run_for_group(self, group: GroupId, must_encrypt: Box<dyn Fn() -> bool + Send + Sync>) {
+        GroupShipper { shipper: self, group, must_encrypt }.run().await;
     }
 }
 
-/// `Shipper` is a released type, so it cannot get a field for the group.
+/// `Shipper` is a released type, so it cannot get more fields.
 struct GroupShipper {
     shipper: Shipper,
     group: GroupId,
+    must_encrypt: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl Deref for GroupShipper {
@@ -189,11 +199,21 @@ impl GroupShipper {
     }
 
     async fn get_or_load_keys<'a>(&self, work: &'a TermState) -> Result<&'a Seal, BackupError> {
+        if self.key_file.is_none() && (self.must_encrypt)() {
+            return Err(missing_key_error());
+        }
         work.seal.get_or_try_init(|| self.load_encryption_keys(work)).await
     }
 
     async fn load_encryption_keys(&self, work: &TermState) -> Result<Seal, BackupError> {
         let (key_file, cluster) = (self.key_file.as_deref(), catalog::cluster_folder(self.cluster_id));
+        if key_file.is_none() {
+            // The cluster's record may be missing or out of date, as it is during an upgrade or a restart.
+            let found = Catalog::fetch_images(&self.place, &catalog::group_folder(&cluster, GROUP_0)).await?;
+            if found.images.last().is_some_and(|newest| newest.is_sealed) {
+                return Err(missing_key_error());
+            }
+        }
         let seal = Seal::load_keys_for_image(None, key_file, &self.place, &cluster, self.group, true).await?;
         if let Some(weakness) = &seal.weak_key_warning {
             tracing::warn!("{weakness}");

@@ -72,6 +72,10 @@ impl Machine {
                 }
                 id
             }
+            GroupCommand::SetBackupPolicy(policy) => namespaces.change_groups(sum, |table| {
+                table.backup_policy = policy;
+                Ok(GROUP_0)
+            })?,
             GroupCommand::FinishMove { id } => namespaces.change_groups(sum, |table| finish_move(table, id))?,
             GroupCommand::UndoMove { id } => namespaces.change_groups(sum, |table| {
                 require_move(table, id)?;

@@ -3,6 +3,7 @@
 use super::namespaces::{LIMITS, image_blocks, put_in_namespace, restore_machines, system_proposal};
 use super::support::new_block_store;
 use crate::machine::{Machines, Options};
+use crate::model::backup_policy::BackupPolicy;
 use crate::model::group::{GroupCommand, GroupMembership, GroupTable, Placement, ReplicaId, Stage};
 use crate::model::log::{AuthCommand, Batch, Command, NamespaceCommand, NamespaceLimits, Proposal, Reply};
 use crate::model::{Caller, LogPosition, Rejection};
@@ -244,4 +245,18 @@ fn restore_onto_a_running_cluster_keeps_its_groups() {
         assert!(cluster.table().groups.values().all(|group| group.version > rights_version));
         assert_eq!(cluster.take_backup().state_hash(), cluster.machines.state_hash());
     }
+}
+
+#[test]
+fn backup_policy_needs_level_5_and_leaves_no_trace_once_it_is_cleared() {
+    let policy = BackupPolicy { location: "s3://backups".to_owned(), is_encrypted: true };
+    let set = GroupCommand::SetBackupPolicy(Some(policy.clone()));
+    assert!(system_proposal(Command::Group(set.clone())).encode(4).is_err());
+    let mut log = Log::at_level(5);
+    let before = log.machines.state_hash();
+    log.change(set).unwrap();
+    assert_eq!(log.take_backup().reader().view().group_table().backup_policy, Some(policy));
+    assert_ne!(log.machines.state_hash(), before);
+    log.change(GroupCommand::SetBackupPolicy(None)).unwrap();
+    assert_eq!(log.machines.state_hash(), before);
 }

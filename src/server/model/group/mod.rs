@@ -5,6 +5,8 @@
 
 pub(crate) mod moves;
 
+use super::backup_policy::BackupPolicy;
+use super::codec::Since;
 use super::log::NamespaceLimits;
 use super::{NamespaceId, Rejection, RejectionKind, Revision};
 use moves::{Move, MoveId};
@@ -40,6 +42,9 @@ pub(crate) struct GroupTable {
     pub(crate) own_group: GroupId,
     /// A group other than 0 has it only if it takes part.
     pub(crate) current_move: Option<Move>,
+    /// How all groups are backed up, or `None` if they are not. Only group 0 has it.
+    #[serde(with = "Since::<5>")]
+    pub(crate) backup_policy: Option<BackupPolicy>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -227,6 +232,8 @@ pub(crate) enum GroupCommand {
     Remove {
         group: GroupId,
     },
+    /// Needs feature level 5.
+    SetBackupPolicy(Option<BackupPolicy>),
 }
 
 /// Brings a group from one version of the table to a later one. It is refused unless the group is at `from_version`.

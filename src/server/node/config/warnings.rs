@@ -10,7 +10,7 @@ const PROVIDER_DOMAINS: [&str; 4] =
     [".amazonaws.com", ".googleapis.com", ".core.windows.net", ".r2.cloudflarestorage.com"];
 
 impl Settings {
-    fn setting_text(&self, name: &str) -> &str {
+    pub(in crate::node) fn setting_text(&self, name: &str) -> &str {
         self.shown.iter().find(|shown| shown.name == name).map_or("", |shown| &shown.value)
     }
 

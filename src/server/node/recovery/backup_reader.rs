@@ -12,6 +12,8 @@ use crate::machine::Machines;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Failure, Why};
+use crate::node::config::KEYS;
+use crate::node::config::settings::Settings;
 use crate::service::backup::continuous::{
     BackupCoverage, BackupImage, BackupListing, BackupReader, BackupSettings, RestoreDryRun, RestoreDryRunError,
     RestoreDryRunJob,
@@ -22,6 +24,7 @@ use std::time::Duration;
 
 /// Subdirectory of the data directory for a dry run's files.
 const SCRATCH_DIR: &str = "backup-dry-run";
+const RETENTION_SETTINGS: [&str; 3] = ["backup-keep", "backup-images", "backup-every"];
 const IMAGES_SHOWN_MAX: usize = 20;
 const LIST_TIMEOUT: Duration = Duration::from_secs(4);
 /// How far after the end of the backups a moment may be. The newest writes are always on their way, and clocks differ.
@@ -49,13 +52,17 @@ impl Drop for ScratchGuard<'_> {
 
 impl PlaceReader {
     /// Also removes the files that a crash during a dry run left behind.
-    pub(in crate::node) fn new(place: Place, key_file: Option<PathBuf>, cluster_id: u64, data_dir: &Path) -> Self {
-        let scratch = data_dir.join(SCRATCH_DIR);
+    pub(in crate::node) fn new(place: Place, cluster_id: u64, config: &Settings) -> Self {
+        let key_file = config.backup.as_ref().and_then(|backup| backup.key_file.clone());
+        let scratch = config.data_dir.join(SCRATCH_DIR);
         drop(ScratchGuard(&scratch));
         let shown_key_file = key_file
             .as_ref()
             .map(|file| std::path::absolute(file).unwrap_or_else(|_| file.clone()).display().to_string());
-        let settings = BackupSettings { location: place.public_name(), key_file: shown_key_file };
+        let retention = KEYS.iter().filter(|key| RETENTION_SETTINGS.contains(&key.name));
+        let changed = retention.filter(|key| config.setting_text(key.name) != key.default);
+        let retention_flags = changed.map(|key| (key.name, config.setting_text(key.name).to_owned())).collect();
+        let settings = BackupSettings { location: place.public_name(), key_file: shown_key_file, retention_flags };
         Self { place, key_file, cluster_id, scratch, settings }
     }
 

@@ -147,11 +147,11 @@ pub(in crate::node) fn start_background_tasks(
         tasks.spawn_until_stop("identity provider", lookup.run(tasks.clone()));
     }
     if let Some(backups) = backups {
-        let (place, key_file) = (backups.place.clone(), backups.settings.key_file.clone());
-        let reader = PlaceReader::new(place, key_file, identity.cluster_id, &config.data_dir);
+        let reader = PlaceReader::new(backups.place.clone(), identity.cluster_id, config);
         service.continuous_backup().set_reader(Arc::new(reader));
         tasks.spawn_until_stop("backup", service.groups().run_backups(&*backups));
     }
+    tasks.spawn_until_stop("backup policy", service::backup::policy::run(service.clone()));
     let split_watch =
         restore_forming::watch_for_split(reception.clone(), asker.clone(), consensus.clone(), service.clone());
     tasks.spawn_until_stop("split watch", split_watch);
@@ -219,7 +219,9 @@ impl ReplicaBackups for BackupTarget {
             GROUP_0 => self.data_dir.clone(),
             group => self.data_dir.join(GROUPS_DIR).join(group.to_string()),
         };
-        let service = service.clone();
+        let (service, cluster) = (service.clone(), service.clone());
+        let must_encrypt =
+            move || cluster.continuous_backup().recorded_policy().is_some_and(|policy| policy.is_encrypted);
         let shipper = Shipper {
             place: self.place.clone(),
             key_file: self.settings.key_file.clone(),
@@ -233,7 +235,7 @@ impl ReplicaBackups for BackupTarget {
             tasks: parts.tasks.clone(),
             told: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
         };
-        Box::pin(shipper.run_for_group(group))
+        Box::pin(shipper.run_for_group(group, Box::new(must_encrypt)))
     }
 }
 

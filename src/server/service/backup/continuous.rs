@@ -47,6 +47,8 @@ pub(crate) struct BackupSettings {
     pub(crate) location: String,
     /// The path of the key file, if backups are encrypted.
     pub(crate) key_file: Option<String>,
+    /// The settings for images and retention that are not at their defaults, with their values.
+    pub(crate) retention_flags: Vec<(&'static str, String)>,
 }
 
 #[derive(Debug, Clone)]
@@ -184,13 +186,13 @@ impl<'a> ContinuousBackup<'a> {
         self.state.reader.get().map(|reader| reader.settings())
     }
 
-    /// Returns `None` if this member has no backup location.
-    pub(crate) async fn read_status(self) -> Option<BackupStatus> {
+    /// Returns `None` if this member has no backup location. `other_alarm` is one from the leader of another group.
+    pub(crate) async fn read_status(self, other_alarm: impl Future<Output = Option<String>>) -> Option<BackupStatus> {
         let reader = self.state.reader.get()?;
         let ask_leader = Question::BackupAlarm.ask_leader::<Option<String>>(self.core, ALARM_TIMEOUT);
-        let (listed, alarm) = tokio::join!(self.list_cached(reader), ask_leader);
+        let (listed, alarm, other_alarm) = tokio::join!(self.list_cached(reader), ask_leader, other_alarm);
         // The listing is still useful without a leader, or with one that is too old to know the question.
-        let warning = alarm.ok().flatten().or_else(|| listed.as_ref().err().cloned());
+        let warning = alarm.ok().flatten().or(other_alarm).or_else(|| listed.as_ref().err().cloned());
         let mut listing = listed.unwrap_or_default();
         let (now_ms, applied) = (self.core.parts().clock.wall_ms(), self.applied_index());
         listing.coverage = listing.coverage.map(|coverage| coverage.extend_if_current(applied, now_ms));

@@ -5,6 +5,7 @@
 //! `machine` decides how a restore changes the state.
 
 pub(crate) mod continuous;
+pub(crate) mod policy;
 
 use super::questions::Question;
 use super::{Answer, Backups, Context, SnapshotStream, fault_to_failure, mark_outcome_unknown};

@@ -97,7 +97,7 @@ impl Groups<'_> {
     }
 
     /// Proposes a command in group 0. Returns the id that it concerned.
-    pub(super) async fn propose(self, command: &GroupCommand, timeout: Duration) -> Result<u64, Failure> {
+    pub(in crate::service) async fn propose(self, command: &GroupCommand, timeout: Duration) -> Result<u64, Failure> {
         let cluster = self.service.default_namespace_handle();
         match cluster.core.propose(&Context::system(timeout), Command::Group(command.clone()), None).await?.body {
             Reply::TableChanged { id } => Ok(id),

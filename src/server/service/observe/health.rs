@@ -220,7 +220,16 @@ impl<'a> Health<'a> {
 
     /// Returns what is wrong with the backups. Only a group's leader knows.
     pub(in crate::service) fn backup_alarm(self) -> Option<String> {
-        self.state.backup_problems.lock().first_key_value().map(|(group, text)| prefix_with_group(*group, text))
+        self.find_backup_shortfall().or_else(|| {
+            self.state.backup_problems.lock().first_key_value().map(|(group, text)| prefix_with_group(*group, text))
+        })
+    }
+
+    /// Returns how this member's backup settings fall short of the cluster's, if it leads a group.
+    pub(in crate::service) fn find_backup_shortfall(self) -> Option<String> {
+        let shortfall = self.service.continuous_backup().describe_shortfall()?;
+        let led = self.list_replicas().into_iter().find(|replica| replica.core.is_leader())?;
+        Some(prefix_with_group(led.core.group_id(), &shortfall))
     }
 
     /// Records what is wrong with the backups of this handle's group. `None` clears the alarm.

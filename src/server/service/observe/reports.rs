@@ -4,6 +4,7 @@
 //! its own entry. The API layer has checked the caller's rights. It must not know what the `Reporter`'s documents say.
 
 use super::samples::{Sample, SampleHistory};
+use crate::model::backup_policy::BackupPolicy;
 use crate::model::{Failure, Fault, Why, codec};
 use crate::service::questions::{Question, ReportRequest};
 use crate::service::{Context, Reports, Service};
@@ -126,6 +127,16 @@ impl Reports<'_> {
         self.ask_all(ReportRequest::AuditLines { namespace, limit }).await
     }
 
+    pub(in crate::service) async fn collect_backup_policies(self) -> Vec<MemberAnswer<Option<BackupPolicy>>> {
+        self.ask_all(ReportRequest::BackupPolicy).await
+    }
+
+    /// Returns the first backup alarm of any member. Each group's leader knows only its own.
+    pub(crate) async fn find_backup_alarm(self) -> Option<String> {
+        let answers = self.ask_all::<Option<String>>(ReportRequest::BackupAlarm).await;
+        answers.into_iter().find_map(|answer| Some(format!("{}: {}", answer.name, answer.report.ok()??)))
+    }
+
     pub(crate) async fn fetch_checkup(self, member: u64) -> Result<Checkup, NoReport> {
         self.ask(member, ReportRequest::Checkup).await
     }
@@ -170,6 +181,8 @@ impl Reports<'_> {
                 metrics: render(Document::Metrics)?,
                 backup_warning: self.service.health().backup_alarm(),
             }),
+            ReportRequest::BackupPolicy => codec::encode(&self.service.continuous_backup().own_policy()),
+            ReportRequest::BackupAlarm => codec::encode(&self.service.health().backup_alarm()),
             ReportRequest::Samples => codec::encode(&self.state.samples.lock().list()),
             ReportRequest::AuditLines { namespace, limit } => {
                 codec::encode(&self.service.audit().list_recent_lines(namespace, limit))

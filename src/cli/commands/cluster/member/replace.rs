@@ -17,7 +17,7 @@ use std::time::Duration;
 
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
 pub(super) const SYSTEMD_HINT: &str = "with systemd, set TENURE_JOIN and TENURE_JOIN_TOKEN in /etc/default/tenure to \
-    the last two values, and start the service instead";
+    the last two values, add any backup settings to its configuration, and start the service instead";
 /// The default wait is long because someone has to go to the host and type the command.
 const DEFAULT_WAIT: Duration = Duration::from_secs(600);
 const WAIT_WITH_NAME: Duration = Duration::from_secs(60);

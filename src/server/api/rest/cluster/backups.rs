@@ -21,7 +21,8 @@ pub(crate) async fn get_status(call: &mut Call) -> Outcome {
     call.parse_query(&STATUS)?;
     call.require_acceptable_type(&["application/json"])?;
     let backups = call.service.continuous_backup();
-    let status = backups.read_status().await;
+    let (reports, has_groups) = (call.service.reports(), call.service.groups().has_others());
+    let status = backups.read_status(async { if has_groups { reports.find_backup_alarm().await } else { None } }).await;
     let mut json = Writer::with_capacity(512);
     json.begin_object();
     json.write_bool("enabled", status.is_some());

@@ -185,6 +185,7 @@ fn format_join_command(call: &Call, member: &ClusterMember, keeps_client_url: bo
         Some(address) if address.ip().is_unspecified() => {}
         _ => flags.push(("advertise-client", member.client_url.clone())),
     }
+    flags.extend(call.service.continuous_backup().list_flags_for_new_member());
     let seeds = call
         .service
         .membership()

@@ -195,17 +195,23 @@ pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
 
 pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
     let Some((_, leader)) = examined.leader() else { return Vec::new() };
-    if leader.setting("backup-to").is_empty() {
-        return check_missing_backups(examined).into_iter().collect();
-    }
     // Each group's leader writes that group's backups.
     let alarmed = examined.member_reports().filter(|(_, own)| own.has_alarm("backup-behind"));
-    alarmed.map(|(name, own)| describe_backup_alarm(name, own)).chain(check_backup_image_age(leader)).collect()
+    let mut findings: Vec<Finding> = alarmed.map(|(name, own)| describe_backup_alarm(name, own)).collect();
+    if !leader.setting("backup-to").is_empty() {
+        findings.extend(check_backup_image_age(leader));
+    } else if findings.is_empty() {
+        findings.extend(check_missing_backups(examined));
+    }
+    findings
 }
 
 fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
     let why = if own.backup_warning.is_empty() { "its log says why" } else { &own.backup_warning };
-    let (problem, advice) = if why.contains("the key object") || why.contains("age-keygen") {
+    let (problem, advice) = if why.contains("this member leads with") {
+        let advice = format!("restart {name} with the cluster's backup settings. To change those, restart all members");
+        (format!("the backup lacks the newest writes: {why}"), advice)
+    } else if why.contains("the key object") || why.contains("age-keygen") {
         (format!("the backup's key needs attention: {why}"), "see \"Encrypt\" in docs/backups.md".to_owned())
     } else {
         let advice = format!("see that {name} reaches {} and may write there", own.setting("backup-to"));
