@@ -32,6 +32,8 @@ WAIT_GRACE = 1.0
 WAIT_STEP_MAX = 60.0
 # How long each call may take between the end of a wait and its error.
 GIVE_UP_TIMEOUT = 2.0
+# The pause before a withdrawal is repeated, while a request that may create the claim has no answer.
+WITHDRAW_PAUSE = 0.1
 # How long a leader's function gets to return when the client closes. The release must still fit into `CLOSE_TIMEOUT`.
 WORK_STOP_TIMEOUT = 3.0
 FENCE_PREFIXES = {"lock": "", "semaphore": "sem:", "election": "election:"}
@@ -140,7 +142,7 @@ class Claim:
     async def _create(self) -> None:
         if self.plan.wait != 0:
             try:
-                return await self._put(self._wait_request(0), self._transport.patience())
+                return await self._enqueue(0, self._transport.patience())
             except Failure as failure:
                 if not is_from_old_member(failure):
                     raise
@@ -156,6 +158,27 @@ class Claim:
             await asyncio.gather(posting, return_exceptions=True)
             raise
 
+    async def _enqueue(self, wait: float, patience: Patience) -> None:
+        """Creates or finds the claim, and waits for it.
+
+        If the job is stopped, this waits for the answer. The withdrawal could otherwise overtake the request, and the
+        claim would then stay until its TTL ends. A withdrawal is also what ends the member's wait.
+        """
+        putting = asyncio.ensure_future(self._put(self._wait_request(wait), patience))
+        try:
+            await asyncio.shield(putting)
+        except asyncio.CancelledError:
+            until = now() + GIVE_UP_TIMEOUT
+            while not putting.done() and now() < until:
+                if wait:
+                    await self._withdraw(self._patience_until(until))
+                await asyncio.wait([putting], timeout=WITHDRAW_PAUSE)
+            raise
+        finally:
+            if not putting.done():
+                cancel(putting)
+            await asyncio.gather(putting, return_exceptions=True)
+
     async def _create_by_post(self) -> None:
         """This must not be repeated, even with an `Idempotency-Key`.
 
@@ -169,7 +192,7 @@ class Claim:
 
     async def _wait(self, step: float, patience: Patience) -> None:
         try:
-            return await self._put(self._wait_request(step), patience)
+            return await self._enqueue(step, patience)
         except Failure as failure:
             if not is_from_old_member(failure):
                 raise
