@@ -6907,7 +6907,10 @@ paths:
                     enabled: true
                     location: 's3://backups/tenure'
                     encrypted: true
+                    timeline: 1
                     restorable: { from: '2026-12-18T09:00:00.000Z', to: '2026-12-18T09:14:59.000Z' }
+                    periods: [{ from: '2026-12-18T09:00:00.000Z', to: '2026-12-18T09:14:59.000Z' }]
+                    groups: []
                     images: [{ at: '2026-12-18T09:00:00.000Z', bytes: 1048576, verified: true }]
                 disabled:
                   value: { enabled: false }
@@ -11556,8 +11559,35 @@ components:
         warning:
           description: The cause of the alarm `backup-behind`, or why the location cannot be listed.
           type: string
+        timeline:
+          description: The timeline that the cluster writes to. It changes if the location holds another history.
+          type: integer
+          format: int64
+          minimum: 1
+        periods:
+          description: The periods in which all namespaces can be restored, oldest first. There is a gap between any two.
+          type: array
+          items: { $ref: '#/components/schemas/BackupPeriod' }
+        groups:
+          description: The periods of the namespaces that are in each group now. Empty if there is only group 0.
+          type: array
+          items:
+            type: object
+            required: [id, namespaces, periods]
+            properties:
+              id: { type: integer, format: int64, minimum: 0 }
+              namespaces:
+                description: Empty for group 0, which has all namespaces that no other group lists.
+                type: array
+                items: { type: string }
+              periods:
+                type: array
+                items: { $ref: '#/components/schemas/BackupPeriod' }
+            additionalProperties: false
         restorable:
-          description: Absent until the backup has an image and a first write. `to` is the present if every write is in the backup.
+          description: |
+            From the start of the first of `periods` to the end of the last, so it may contain gaps. Absent if there is
+            none. `to` is the present if every write is in the backup.
           type: object
           required: [from, to]
           properties:
@@ -11576,6 +11606,14 @@ components:
               bytes: { type: integer, format: int64, minimum: 0 }
               verified: { type: boolean, description: Whether the image was read back and checked. }
             additionalProperties: false
+      additionalProperties: false
+    BackupPeriod:
+      description: A span of time that includes both ends.
+      type: object
+      required: [from, to]
+      properties:
+        from: { type: string, format: date-time }
+        to: { type: string, format: date-time }
       additionalProperties: false
     RestoreDryRun:
       type: object

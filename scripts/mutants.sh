@@ -78,6 +78,11 @@ simulated CopyOpensEarly 'two places' moves_keep_every_invariant
 export TENURE_SIM_SEEDS=1..400
 # A stale read can show in `default`, in a claim that it confirms, or in the counter of another namespace.
 stale='freshness|locks|namespaces: the counter'
+simulated BackupSplicesHistories 'restorable|alarm|healing' backups_restore
+simulated BackupHidesStalledGroup restorable backups_restore
+simulated BackupUploadsPlainText 'plain text' backups_restore
+simulated BackupMissesLeaderWithoutLocation alarm backups_restore
+simulated BackupForgetsMove 'restorable|alarm|healing' backups_restore
 simulated LocalReads "$stale"
 simulated LeaseReadsOnWallClock "$stale"
 simulated AppliedAheadOfData freshness

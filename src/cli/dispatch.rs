@@ -73,7 +73,7 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
             target: ref target @ RestoreTarget { data_dir: Some(ref data_dir), .. },
         })) => commands::backups::snapshot::restore_to_data_dir(&file, data_dir, target, mode, &mut out()),
         Command::Backup(BackupCommand::Status(backups)) => {
-            block_on(commands::backups::restore::show_backup_status(&backups, mode, &mut out()))
+            block_on(commands::backups::status::show_backup_status(&backups, mode, &mut out()))
         }
         Command::Restore(restore) if restore.target.data_dir.is_some() => {
             block_on(commands::backups::restore::restore_to_data_dir(&restore, &global, &mut out()))
@@ -153,6 +153,7 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
                 &restore.file,
                 &restore.file.to_string_lossy(),
                 &restore.target,
+                serde_json::Map::new(),
             )
             .await
         }
@@ -163,6 +164,9 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
             });
             let global = Global { namespace: selected.map(str::to_owned), ..global.clone() };
             Box::pin(commands::backups::restore::restore_to_cluster(&mut session, &restore, &global)).await
+        }
+        Command::Backup(BackupCommand::Verify(verify)) => {
+            Box::pin(commands::backups::verify::verify_backup(&mut session, &verify)).await
         }
         Command::Config(ConfigCommand::Show(_)) => commands::cluster::config::show_running(&mut session).await,
         Command::Serve(_)
@@ -176,7 +180,7 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         | Command::Version
         | Command::Openapi
         | Command::Recover(_)
-        | Command::Backup(_)
+        | Command::Backup(BackupCommand::Status(_))
         | Command::Snapshot(SnapshotCommand::Inspect(_))
         | Command::Bench(_) => Ok(()),
     };

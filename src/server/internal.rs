@@ -2,11 +2,22 @@
 //!
 //! **This module is not offered to other programs.** Anything in it may change or go away in any release.
 
+pub use crate::backup::rebuild::RestoreRequest;
+pub use crate::backup::rebuild::summary::{Ending, GroupMoment, RestoreSummary, RestoredNamespace};
+pub use crate::backup::survey::{ImageStatus, TimelineStatus, describe_location, fetch_group_ends};
+pub use crate::backup::timeline::TimelineChoice;
+pub use crate::model::backup_periods::{Period, Restorable, RestorableGroup};
 pub use crate::node::config::settings::Settings;
+pub use crate::node::recovery::backup_diff::KeyDifferences;
+pub use crate::node::recovery::contents::{Comparison, NamespaceContents, RebuiltState, StoreContents};
+pub use crate::node::start::backup_tasks::{BackupTarget, start_backup_tasks};
 
-use crate::backup::{Catalog, Image};
+use crate::backup::{Place, StoreHandle};
 use crate::node::config::ConfigError;
+use crate::node::restore::{RestoreError, SnapshotReport};
 use crate::node::{self, NodeError};
+use crate::service::{self, Service};
+use std::path::Path;
 
 /// Runs one member until it is told to stop. `reread` is called on every SIGHUP.
 ///
@@ -19,8 +30,21 @@ pub fn run_member(
     node::run_with_settings(settings, Box::new(reread))
 }
 
-/// Returns the first log time that can be restored from this image, if there is one yet.
+/// Like `node::restore::inspect`, and also describes each namespace.
+///
+/// # Errors
+/// If the file cannot be read or is damaged anywhere.
+pub fn inspect_snapshot(file: &Path) -> Result<(SnapshotReport, Vec<NamespaceContents>), RestoreError> {
+    node::restore::inspect_with_namespaces(file)
+}
+
+/// Returns a backup location in a simulated store.
 #[must_use]
-pub fn first_restorable_ms(catalog: &Catalog, image: &Image) -> Option<u64> {
-    catalog.first_restorable_ms(image)
+pub fn place_in_store(store: StoreHandle, name: &str) -> Place {
+    Place::from_store(store, name)
+}
+
+/// Returns what `/v1/backups` calls restorable, or `None` if the member has no backup location.
+pub async fn read_restorable(service: &Service) -> Option<Restorable> {
+    Some(service::backup::read_status(service).await?.restorable)
 }

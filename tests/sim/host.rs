@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tenure::env::{Clock, SeededEntropy, TaskSet};
+use tenure::internal::start_backup_tasks;
 use tenure::machine::{self, Changes, Readers};
 use tenure::model::Fault;
 use tenure::model::namespace::{DEFAULT_ID, NamespaceId};
@@ -152,6 +153,12 @@ pub(crate) struct Host {
     /// Whether it was removed from the cluster. A retired host never restarts.
     pub(crate) is_removed: bool,
     rng: Rng,
+}
+
+/// A host's disks, as a snapshot of its volume has them.
+pub(crate) struct DiskCopy {
+    disk: SimDisk,
+    replica_disks: ReplicaDisks,
 }
 
 /// State shared by all hosts.
@@ -338,6 +345,9 @@ impl Host {
             },
         );
         tasks.spawn_until_stop("lessor", lessor::run(lessor, consensus.clone(), metrics, Default::default()));
+        let backups = swarm.backups.as_ref().and_then(|setup| {
+            start_backup_tasks(setup.build_target(id, self.generation), &service, &consensus, &tasks)
+        });
         let groups = Groups::new(consensus);
         if swarm.groups {
             let (disks, rng) = (self.replica_disks.clone(), Mutex::new(self.rng.fork()));
@@ -355,7 +365,7 @@ impl Host {
                 groups: groups.clone(),
                 store: Arc::new(store),
                 auto_compact,
-                backups: None,
+                backups,
                 fatal,
             };
             tasks.spawn_until_stop("groups", supervisor.run());
@@ -392,6 +402,15 @@ impl Host {
 
     pub(crate) fn set_wall_clock_offset(&mut self, offset_ms: i64) {
         self.wall_offset_ms.store(offset_ms, Ordering::Relaxed);
+    }
+
+    pub(crate) fn copy_disks(&self) -> DiskCopy {
+        DiskCopy { disk: self.disk.fork(), replica_disks: self.replica_disks.copy() }
+    }
+
+    /// The host must be down.
+    pub(crate) fn replace_disks(&mut self, copy: &DiskCopy) {
+        (self.disk, self.replica_disks) = (crash_disk(&copy.disk, None), copy.replica_disks.crash(None));
     }
 
     /// Kills the process abruptly. `survivors` simulates a power cut, and selects which unsynced writes survive.

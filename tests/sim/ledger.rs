@@ -178,6 +178,12 @@ impl Ledger {
         self.0.lock().violations.push(violation);
     }
 
+    pub(crate) fn forget_history(&self) {
+        let mut book = self.0.lock();
+        let Records { violations, killed_processes, .. } = std::mem::take(&mut *book);
+        *book = Records { violations, killed_processes, ..Records::default() };
+    }
+
     pub(crate) fn violations(&self) -> Vec<String> {
         self.0.lock().violations.clone()
     }

@@ -13,6 +13,7 @@
     reason = "a test harness: it reports to the terminal, fails by panics, and is where simulated time is made"
 )]
 
+mod backups;
 mod client;
 mod groups;
 mod host;
@@ -151,4 +152,13 @@ fn moves_keep_every_invariant() {
     eprintln!("moves, and faults after each step: {counts:?}");
     assert!(reports.iter().any(|report| report.namespace_writes > 0), "nothing happened");
     assert!(reports.len() < 8 || counts.iter().all(|(_, count)| *count > 0), "too little happened");
+}
+
+#[test]
+fn backups_restore_what_their_status_says() {
+    let seeds = select_seed_range(tenure_test_support::settings::short_or_long(4, 60));
+    let reports = run_seeds("backups", seeds, backups::run_seed);
+    let restores: u64 = reports.iter().map(|report| report.states).sum();
+    eprintln!("{restores} moments were restored");
+    assert!(restores >= reports.len() as u64, "too few moments were restored");
 }

@@ -27,6 +27,11 @@ impl ReplicaDisks {
         Self(Arc::new(Mutex::new(crashed.collect())))
     }
 
+    pub(crate) fn copy(&self) -> Self {
+        let copies = self.0.lock().iter().map(|(group, (replica, disk))| (*group, (*replica, disk.fork()))).collect();
+        Self(Arc::new(Mutex::new(copies)))
+    }
+
     pub(crate) fn lose(&self, lost: ReplicaId) {
         self.0.lock().retain(|_, (replica, _)| *replica != lost);
     }

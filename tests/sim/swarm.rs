@@ -1,7 +1,9 @@
 //! The parameters of one seed's run: its size, its timing, and its kinds of fault. Each seed omits some kinds, so that
 //! one kind cannot mask a bug that another would expose.
 
+use super::backups::BackupSetup;
 use super::rng::Rng;
+use std::sync::Arc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
@@ -79,6 +81,7 @@ pub(crate) struct RunParameters {
     pub(crate) namespaces: bool,
     /// Whether the members run replicas of other groups.
     pub(crate) groups: bool,
+    pub(crate) backups: Option<Arc<BackupSetup>>,
 }
 
 /// Returns the faults named in `TENURE_SIM_FAULTS`, which override the seed's choice.
@@ -119,6 +122,7 @@ impl RunParameters {
             compactions: rng.percent_chance(60),
             namespaces: rng.percent_chance(50),
             groups: false,
+            backups: None,
         }
     }
 }

@@ -5,7 +5,7 @@
 //! respond and converge in bounded time.
 
 use super::client::{Client, put_op, single_op_txn};
-use super::host::{Environment, Host, Process, Trace, build_paused_runtime};
+use super::host::{DiskCopy, Environment, Host, Process, Trace, build_paused_runtime};
 use super::invariants;
 use super::ledger::WriteOutcome;
 use super::nemesis::Nemesis;
@@ -177,6 +177,26 @@ impl World {
             host.kill(&self.setting.net, survivors);
             host.down_until_us = until_us;
         }
+    }
+
+    pub(crate) fn copy_disks(&self) -> Vec<DiskCopy> {
+        self.hosts.values().map(Host::copy_disks).collect()
+    }
+
+    /// Starts all members on older disks, once no message of theirs is on its way any more.
+    pub(crate) fn roll_back(&mut self, copies: Vec<DiskCopy>) {
+        let until_us = self.now_us() + 1_000_000;
+        self.running_members().into_iter().for_each(|id| self.kill(id, None, until_us));
+        for (host, copy) in self.hosts.values_mut().zip(copies) {
+            host.replace_disks(&copy);
+            host.down_until_us = until_us;
+        }
+        self.forget_history();
+    }
+
+    /// Drops the records of the invariants that hold only within one history.
+    pub(crate) fn forget_history(&self) {
+        self.setting.ledger.forget_history();
     }
 
     pub(crate) fn pause(&mut self, id: MemberId, until_us: u64) {

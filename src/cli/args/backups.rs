@@ -21,6 +21,18 @@ pub(crate) struct Backups {
 pub(crate) enum BackupCommand {
     /// Show which backups exist and which points in time can be restored
     Status(Backups),
+    /// Restore the newest backup into a temporary directory, and compare it with the running cluster
+    Verify(BackupVerify),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupVerify {
+    /// Location of the backups [default: the members' --backup-to]
+    #[arg(long, value_name = "DIR|URL", env = "TENURE_BACKUP_TO")]
+    pub(crate) from: Option<String>,
+    /// File with the key or passphrase that the backups are encrypted with
+    #[arg(long, value_name = "FILE", env = "TENURE_BACKUP_KEY_FILE")]
+    pub(crate) backup_key_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -33,6 +45,9 @@ pub(crate) struct Restore {
     /// Id of the cluster to restore, if the location has backups of several [default: the running cluster]
     #[arg(long, value_name = "ID", value_parser = parse_cluster_id)]
     pub(crate) cluster: Option<u64>,
+    /// Timeline to restore from, if `tenure backup status` lists several [default: the one that has that time]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) timeline: Option<u32>,
     #[command(flatten)]
     pub(crate) target: RestoreTarget,
     /// Make the keys with this prefix in the running cluster match the backup, deleting those that it lacks. Keys with

@@ -249,7 +249,7 @@ impl Command {
             | Self::Man(_)
             | Self::Version
             | Self::Openapi
-            | Self::Backup(_)
+            | Self::Backup(BackupCommand::Status(_))
             | Self::Recover(_)
             | Self::Auth(AuthCommand::ResetRoot(_))
             | Self::Config(ConfigCommand::Check(_))

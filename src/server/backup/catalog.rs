@@ -4,6 +4,7 @@
 //! - `….proof` next to an image says that it was read back and verified.
 //! - `….key.age` next to an image is a copy of the key object (`encryption`).
 //! - `….upload` marks an upload in progress (`location`).
+//! - `markers` lists the other small objects in `image/`.
 //! - `log/FIRST-LAST-TERM-TIME.log` is a segment: a range of log entries.
 //!
 //! TIME is the log time of the object's last entry, in milliseconds since 1970. An encrypted object has the suffix
@@ -11,8 +12,11 @@
 
 use super::error::BackupError;
 use super::location::{MARKER_SUFFIX, Place};
+use super::markers::Markers;
+use super::timeline::Timeline;
 use crate::model::Revision;
-use crate::model::group::{GROUP_0, GroupId};
+use crate::model::backup_periods::{GroupCoverage, Period};
+use crate::model::group::GroupId;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,6 +27,8 @@ const MERGE_SEGMENTS_MIN: usize = 60;
 const MERGE_SEGMENTS_MAX: usize = 1_000;
 const MERGED_BYTES_MAX: u64 = 16 << 20;
 const SMALL_SEGMENT_BYTES: u64 = 2 << 20;
+/// How far before an image the search for the segment that continues it begins.
+const TAIL_SEARCH_ENTRIES: u64 = 4_096;
 pub(super) const ENCRYPTED_SUFFIX: &str = ".age";
 pub(super) const KEY_SUFFIX: &str = ".key.age";
 
@@ -60,6 +66,7 @@ pub struct Catalog {
     pub(super) key_copies: Vec<String>,
     /// The names of the upload markers.
     pub(super) upload_markers: Vec<String>,
+    pub(super) markers: Markers,
 }
 
 /// Returns the folder that holds a cluster's backups.
@@ -67,12 +74,7 @@ pub(crate) fn cluster_folder(id: u64) -> String {
     format!("{id:016x}")
 }
 
-/// Returns the folder that holds the objects of a cluster's Raft group.
-pub(crate) fn group_folder(cluster: &str, group: GroupId) -> String {
-    format!("{cluster}/{group}")
-}
-
-fn parse_name_numbers<const N: usize>(name: &str, suffix: &str) -> Option<[u64; N]> {
+pub(super) fn parse_name_numbers<const N: usize>(name: &str, suffix: &str) -> Option<[u64; N]> {
     let mut numbers = name.strip_suffix(suffix)?.split('-').map(|number| number.parse().ok());
     let read = [(); N].map(|()| numbers.next().flatten());
     let whole = numbers.next().is_none() && read.iter().all(Option::is_some);
@@ -88,16 +90,15 @@ pub async fn list_cluster_ids(place: &Place) -> Result<Vec<u64>, BackupError> {
     Ok(place.list_folders(None).await?.into_iter().filter_map(parse).collect())
 }
 
-/// Returns the catalog of each group other than 0 that has backups, including groups that have been removed.
+/// Returns the catalog of each group other than 0 that has backups in the first timeline, including groups that have been
+/// removed.
 ///
 /// # Errors
 /// If the store does not answer.
 pub async fn fetch_group_catalogs(place: &Place, cluster: u64) -> Result<Vec<(GroupId, Catalog)>, BackupError> {
-    let (cluster, mut found) = (cluster_folder(cluster), Vec::new());
-    let folders = place.list_folders(Some(&cluster)).await?;
-    let groups: BTreeSet<GroupId> = folders.iter().filter_map(|name| name.parse().ok()).collect();
-    for group in groups.into_iter().filter(|group| *group != GROUP_0) {
-        found.push((group, Catalog::fetch(place, &group_folder(&cluster, group)).await?));
+    let (timeline, mut found) = (Timeline::first(cluster), Vec::new());
+    for group in timeline.list_other_groups(place).await? {
+        found.push((group, Catalog::fetch(place, &timeline.group_folder(group)).await?));
     }
     Ok(found)
 }
@@ -107,7 +108,7 @@ pub(super) fn with_encryption_suffix(bare: String, is_sealed: bool) -> String {
     if is_sealed { bare + ENCRYPTED_SUFFIX } else { bare }
 }
 
-fn strip_encryption_suffix(stored: &str) -> &str {
+pub(super) fn strip_encryption_suffix(stored: &str) -> &str {
     stored.strip_suffix(ENCRYPTED_SUFFIX).unwrap_or(stored)
 }
 
@@ -148,7 +149,7 @@ impl Segment {
 }
 
 /// Builds a catalog name by name, because a long list of names takes far more memory.
-#[derive(Default)]
+#[derive(Default, Clone)]
 struct CatalogBuilder {
     catalog: Catalog,
     proofs: BTreeSet<(u64, u64)>,
@@ -170,6 +171,8 @@ impl CatalogBuilder {
             self.catalog.key_copies.push(format!("image/{name}"));
         } else if name.ends_with(MARKER_SUFFIX) {
             self.catalog.upload_markers.push(format!("image/{name}"));
+        } else {
+            self.catalog.markers.add(name);
         }
     }
 
@@ -230,24 +233,74 @@ impl Catalog {
         Ok(listing.finish())
     }
 
-    /// Like `fetch`, but finds only the last segment, and only if there is an image. That usually takes two requests,
-    /// however long the log is. The search starts at the log index `applied`.
-    pub(crate) async fn fetch_images_and_last_segment(
+    /// Like `fetch`, but finds only the last segment. That usually takes two requests, however long the log is. The
+    /// search starts at the log index `applied`.
+    pub(super) async fn fetch_images_and_last_segment(
         place: &Place,
         group: &str,
         applied: u64,
     ) -> Result<Self, BackupError> {
         let mut catalog = Self::fetch_images(place, group).await?;
-        if !catalog.images.is_empty() {
-            catalog.segments.extend(find_last_segment(place, group, applied).await?);
-        }
+        catalog.segments.extend(find_last_segment(place, group, applied).await?);
         Ok(catalog)
     }
 
-    /// Returns the index of the newest log entry, or `None` if there is no image.
-    pub(crate) fn newest_index(&self) -> Option<u64> {
-        let image = self.images.last()?;
-        Some(self.segments.iter().map(|segment| segment.last).fold(image.index, u64::max))
+    /// Like `fetch`, but lists the log only from the newest verified image on. The older segments are taken from `self`.
+    pub(super) async fn fetch_newest(&self, place: &Place, group: &str) -> Result<Self, BackupError> {
+        let mut images = CatalogBuilder::default();
+        images.list_and_add_images(place, group).await?;
+        let index = images.clone().finish().newest_verified_image().map_or(0, |image| image.index);
+        let reaches_image = |segment: &Segment| segment.first <= index.saturating_add(1);
+        let known = self.segments.iter().rfind(|segment| reaches_image(segment));
+        let mut from = known.map_or(index.saturating_sub(TAIL_SEARCH_ENTRIES), |segment| segment.first);
+        loop {
+            let (mut listing, after) = (images.clone(), format!("{from:020}"));
+            place.list(&format!("{group}/log"), Some(&after), |name, bytes| listing.add_segment(name, bytes)).await?;
+            if from == 0 || listing.catalog.segments.iter().any(reaches_image) {
+                listing.catalog.segments.extend(self.segments.iter().filter(|segment| segment.first < from).cloned());
+                return Ok(listing.finish());
+            }
+            from = from.saturating_sub(index.saturating_sub(from).max(TAIL_SEARCH_ENTRIES).saturating_mul(16));
+        }
+    }
+
+    /// Brings a catalog up to date with few requests. It lists everything if the log seems to have become shorter, because a
+    /// merge during the listing looks like that.
+    pub(super) async fn refresh(&self, place: &Place, group: &str) -> Result<Self, BackupError> {
+        let fresh = self.fetch_newest(place, group).await?;
+        if fresh.newest_restorable_index() < self.newest_restorable_index() {
+            return Self::fetch(place, group).await;
+        }
+        Ok(fresh)
+    }
+
+    /// Returns the index of the newest log entry in any object.
+    pub(super) fn newest_index(&self) -> Option<u64> {
+        self.segments.iter().map(|segment| segment.last).chain(self.images.last().map(|image| image.index)).max()
+    }
+
+    /// Returns the index of the newest log entry that a restore reaches from a verified image.
+    pub(super) fn newest_restorable_index(&self) -> Option<u64> {
+        self.newest_verified_image().map(|image| self.last_restorable_entry(image).0)
+    }
+
+    /// Returns what the verified images and the log after them can restore.
+    pub(crate) fn find_coverage(&self) -> Option<GroupCoverage> {
+        let last_index = self.newest_restorable_index()?;
+        let chains = self.images.iter().filter(|image| image.is_proved).filter_map(|image| {
+            let (index, to_ms) = self.last_restorable_entry(image);
+            Some((index, Period { from_ms: self.first_restorable_ms(image)?, to_ms }))
+        });
+        let chains: Vec<(u64, Period)> = chains.collect();
+        let unbroken_since_ms = chains.iter().find(|(index, _)| *index == last_index)?.1.from_ms;
+        let periods = chains.into_iter().map(|(_, period)| period).collect();
+        Some(GroupCoverage { periods, unbroken_since_ms, last_index })
+    }
+
+    pub(super) fn count_log_bytes_after(&self, image: &Image) -> u64 {
+        let (last, _) = self.last_restorable_entry(image);
+        let chain = self.contiguous_segments_after(image.index).into_iter();
+        chain.filter(|segment| segment.first <= last).map(|segment| segment.bytes).sum()
     }
 
     /// Returns the size of an image plus that of the log that leads from it to the log time `at_ms`.
@@ -286,6 +339,15 @@ impl Catalog {
     /// Returns the index and log time of the last entry that can be restored from this image and the log after it.
     #[must_use]
     pub fn last_restorable_entry(&self, image: &Image) -> (u64, u64) {
+        let (index, at_ms) = self.last_contiguous_entry(image);
+        match self.markers.breaks.iter().find(|marker| marker.index > image.index) {
+            Some(marker) if marker.index - 1 <= index => (marker.index - 1, marker.at_ms.saturating_sub(1)),
+            _ => (index, at_ms),
+        }
+    }
+
+    /// Like `last_restorable_entry`, but goes on past entries that cannot be replayed.
+    pub(super) fn last_contiguous_entry(&self, image: &Image) -> (u64, u64) {
         self.contiguous_segments_after(image.index)
             .last()
             .map_or((image.index, image.at_ms), |last| (last.last, last.at_ms))
@@ -301,12 +363,13 @@ impl Catalog {
             at_ms.is_none_or(|at_ms| self.first_restorable_ms(image).is_some_and(|first_ms| first_ms <= at_ms))
         };
         // A time after the end of the backup is fine if this image reaches that end.
-        let reaches = |image: &&Image| {
-            let (_, reached_ms) = self.last_restorable_entry(image);
+        let reaches = |(_, reached_ms): (u64, u64)| {
             at_ms.is_none_or(|at_ms| reached_ms >= at_ms || reached_ms == self.newest_log_time_ms())
         };
-        // An unverified image is better than none.
-        proved.chain(all).find(|image| fits(image) && reaches(image))
+        // An unverified image is better than none. So is one whose replay stops early, which the rebuild reports.
+        let mut candidates = proved.chain(all).filter(fits);
+        let exact = candidates.clone().find(|image| reaches(self.last_restorable_entry(image)));
+        exact.or_else(|| candidates.find(|image| reaches(self.last_contiguous_entry(image))))
     }
 
     /// Returns the log time of the newest image or segment.
@@ -361,6 +424,7 @@ impl Catalog {
         let first_key = self.images.first().map(Image::key_object_name);
         let keys = self.key_copies.iter().filter(|name| Some(*name) < first_key.as_ref()).cloned();
         keys.chain(images)
+            .chain(self.markers.list_outdated(oldest.index))
             .chain(segments.map(|segment| with_encryption_suffix(segment.object_name(), segment.is_sealed)))
             .collect()
     }
@@ -438,6 +502,16 @@ mod tests {
         assert_eq!(at(None), Some(50), "the newest that was proved");
         assert_eq!([Some(999), Some(1_000), Some(4_999), Some(5_000)].map(at), [None, Some(10), Some(10), Some(50)]);
         assert_eq!([Some(6_001), Some(9_000), Some(9_501)].map(at), [None, Some(90), Some(90)]);
+    }
+
+    #[test]
+    fn coverage_has_a_gap_from_a_break_until_the_next_verified_image() {
+        let mut catalog = sample_catalog();
+        catalog.markers.add("00000000000000000030-00000000003000.break");
+        let coverage = catalog.find_coverage().unwrap();
+        let periods = [(1_000, 2_999), (5_000, 6_000)].map(|(from_ms, to_ms)| Period { from_ms, to_ms });
+        assert_eq!(coverage.periods, periods.into_iter().collect());
+        assert_eq!((coverage.unbroken_since_ms, coverage.last_index), (5_000, 60));
     }
 
     #[test]

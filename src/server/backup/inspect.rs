@@ -1,10 +1,11 @@
 //! What `backup status` shows beyond the names of the objects.
 
-use super::catalog::{self, Catalog};
+use super::catalog::Catalog;
 use super::encryption::Seal;
 use super::error::BackupError;
 use super::location::Place;
 use super::rebuild::{describe_log_gap, fetch_segment};
+use super::timeline::Timeline;
 use super::verify::{Proof, fetch_proof};
 use crate::model::Revision;
 use crate::model::group::{GROUP_0, GroupId};
@@ -17,7 +18,7 @@ use std::path::Path;
 #[non_exhaustive]
 pub struct ImageDetails {
     pub proof: Option<Proof>,
-    /// The revision that the image and the log after it reach. Also `None` if the last segment does not record it.
+    /// The revision that the image and the log after it reach. Also `None` if no segment records it.
     pub covered_revision: Option<Revision>,
 }
 
@@ -32,7 +33,7 @@ pub async fn inspect_images(
     inspect_group_images(place, key_file, cluster, GROUP_0, catalog).await
 }
 
-/// Like `inspect_images`, for the catalog of any group.
+/// Like `inspect_images`, for the catalog of any group in the first timeline.
 pub async fn inspect_group_images(
     place: &Place,
     key_file: Option<&Path>,
@@ -40,10 +41,19 @@ pub async fn inspect_group_images(
     group: GroupId,
     catalog: &Catalog,
 ) -> Vec<ImageDetails> {
-    let name = catalog::cluster_folder(cluster);
+    inspect_images_in(place, key_file, Timeline::first(cluster), group, catalog).await
+}
+
+pub(super) async fn inspect_images_in(
+    place: &Place,
+    key_file: Option<&Path>,
+    timeline: Timeline,
+    group: GroupId,
+    catalog: &Catalog,
+) -> Vec<ImageDetails> {
     let key_file = key_file.filter(|_| catalog.images.iter().any(|image| image.is_sealed));
-    let seal = Seal::load_keys_for_image(None, key_file, place, &name, group, false).await;
-    let group = catalog::group_folder(&name, group);
+    let seal = Seal::load_keys_for_image(None, key_file, place, timeline, group, false).await;
+    let group = timeline.group_folder(group);
     let seal = seal.inspect_err(|error| place.warn(&error.to_string())).unwrap_or_default();
     let gap = catalog.find_image_for_time(None).and_then(|image| describe_log_gap(catalog, image));
     seal.weak_key_warning.iter().chain(&gap).for_each(|warning| place.warn(warning));
@@ -56,6 +66,7 @@ pub async fn inspect_group_images(
     for image in &catalog.images {
         let covered_revision = match catalog.contiguous_segments_after(image.index).pop() {
             None => Some(image.revision),
+            Some(end) if end.last > catalog.last_restorable_entry(image).0 => None,
             Some(end) => match revisions.entry(end.last) {
                 Entry::Occupied(known) => *known.get(),
                 Entry::Vacant(slot) => {
@@ -65,6 +76,7 @@ pub async fn inspect_group_images(
             },
         };
         let proof = fetch_proof(place, &seal, &group, image).await.inspect_err(warn).ok().flatten();
+        let proof = proof.map(|stored| stored.proof);
         all.push(ImageDetails { proof, covered_revision });
     }
     all

@@ -2,9 +2,10 @@
 //! bucket as it is applied, and periodically a full image of the state. The state at any moment can be rebuilt from
 //! these.
 //!
-//! Each cluster has a folder for each group, with `image/` and `log/` (`catalog`). Invariants: no object is ever
+//! Each timeline of a cluster has a folder for each group, with `image/` and `log/` (`catalog`). Invariants: no object is ever
 //! overwritten; an image counts only once it has been read back and verified, and only then are older ones deleted; a
-//! segment holds only applied entries, so any member that ships the same range ships the same entries. It must not know
+//! segment holds only applied entries, so any member that ships the same range ships the same entries; a restore never
+//! combines two histories (`timeline`); what counts as restorable comes from the objects (`survey`). It must not know
 //! requests, or what a command means.
 
 mod catalog;
@@ -13,23 +14,26 @@ mod error;
 mod inspect;
 mod key_action;
 mod location;
+mod markers;
 pub(crate) mod rebuild;
 mod segment;
 mod shipper;
+pub(crate) mod survey;
+pub(crate) mod timeline;
 mod verify;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::backup::*;
 pub use catalog::{Catalog, Image, Segment, fetch_group_catalogs, list_cluster_ids};
-pub(crate) use catalog::{cluster_folder, group_folder};
 pub use encryption::Seal;
 pub(crate) use encryption::check_key_file;
 pub use error::BackupError;
 pub use inspect::{ImageDetails, inspect_group_images, inspect_images};
 pub use key_action::{KeyAction, KeyContent};
 pub use location::Place;
+pub(crate) use location::StoreHandle;
 pub use rebuild::{RebuildRequest, Rebuilt, RestorePoint, fetch_all_catalogs, rebuild};
-pub(crate) use rebuild::{rebuild_groups, uncovered_time_error};
+pub(crate) use rebuild::{rebuild_groups, rebuild_with_summary, uncovered_time_error};
 pub use shipper::{AlarmCallback, Retention, Shipper};
 pub(crate) use verify::remove_scratch_dir;
 pub use verify::{Proof, fetch_image_proof};

@@ -2,8 +2,10 @@
 
 use super::error::BackupError;
 use crate::model::Revision;
+use crate::raft::has_commands;
 use crate::storage::wal::WalEntry;
 use bytes::{Buf, Bytes};
+use sha2::{Digest, Sha256};
 
 /// Identifies the format and its version.
 const MAGIC: &[u8; 8] = b"TENLOG\x00\x01";
@@ -11,9 +13,33 @@ const CHECKSUM_BYTES: usize = 4;
 /// The prefix of a note that holds a revision. A note is encoded as an entry with index 0, so 0.2.0 skips it as already
 /// applied.
 const REVISION_NOTE: &[u8] = b"revision:";
+/// The prefix of the note that says which history a segment continues. It is the segment's first entry.
+const CONTINUES_NOTE: &[u8] = b"continues:";
+
+/// Identifies a history by the SHA-256 of its last entry with commands. That entry has a position and a time in
+/// milliseconds, so no other history has the same.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct HistoryDigest([u8; 32]);
+
+impl HistoryDigest {
+    pub(super) fn from_entry(entry: &WalEntry) -> Self {
+        Self(Sha256::digest(&entry.bytes).into())
+    }
+
+    pub(super) fn to_hex(self) -> String {
+        self.0.iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+
+    pub(super) fn parse(hex: &str) -> Option<Self> {
+        let bytes = (0..32).map(|at| u8::from_str_radix(hex.get(2 * at..2 * at + 2)?, 16).ok());
+        bytes.collect::<Option<Vec<u8>>>()?.try_into().ok().map(Self)
+    }
+}
 
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct SegmentContent {
+    /// The history before the first entry, if the writer knew it. Releases up to 0.3.0 did not say.
+    pub(super) continues: Option<HistoryDigest>,
     pub(super) entries: Vec<WalEntry>,
     /// The default namespace's revision after the last entry, if the writer knew it.
     pub(super) revision: Option<Revision>,
@@ -24,16 +50,34 @@ impl SegmentContent {
         let note = self
             .revision
             .map(|revision| WalEntry { index: 0, bytes: [REVISION_NOTE, &revision.to_le_bytes()].concat().into() });
-        encode_entries(self.entries.iter().chain(&note))
+        let link =
+            self.continues.map(|digest| WalEntry { index: 0, bytes: [CONTINUES_NOTE, &digest.0].concat().into() });
+        encode_entries(link.iter().chain(&self.entries).chain(&note))
+    }
+
+    /// Returns the history up to the entry `index`, which is in this segment or directly before it.
+    pub(super) fn find_history_at(&self, index: u64) -> Option<HistoryDigest> {
+        let last = self.entries.iter().rfind(|entry| entry.index <= index && has_commands(&entry.bytes));
+        last.map(HistoryDigest::from_entry).or(self.continues)
+    }
+
+    /// Whether this segment is known to continue something other than `history`, which ends with the entry `index`.
+    pub(super) fn departs_from(&self, history: Option<HistoryDigest>, index: u64) -> bool {
+        history.zip(self.find_history_at(index)).is_some_and(|(theirs, ours)| theirs != ours)
     }
 
     pub(super) fn decode(name: &str, bytes: Bytes) -> Result<Self, BackupError> {
         let mut entries = decode_entries(name, bytes)?;
         let revision = entries.last().and_then(parse_revision_note);
-        // Notes can be anywhere, because 0.2.0 keeps those of the segments that it merges.
-        entries.retain(|entry| parse_revision_note(entry).is_none());
-        Ok(Self { entries, revision })
+        let continues = entries.first().and_then(parse_continues_note);
+        // Notes can be anywhere, because earlier releases keep those of the segments that they merge.
+        entries.retain(|entry| parse_revision_note(entry).is_none() && parse_continues_note(entry).is_none());
+        Ok(Self { continues, entries, revision })
     }
+}
+
+fn parse_continues_note(entry: &WalEntry) -> Option<HistoryDigest> {
+    entry.bytes.strip_prefix(CONTINUES_NOTE).filter(|_| entry.index == 0)?.try_into().ok().map(HistoryDigest)
 }
 
 fn parse_revision_note(entry: &WalEntry) -> Option<Revision> {

@@ -4,6 +4,8 @@ use super::catalog::{self, Image};
 use super::encryption::Seal;
 use super::error::BackupError;
 use super::location::Place;
+use super::segment::HistoryDigest;
+use super::timeline::Timeline;
 use crate::env::{TaskSet, yield_if_background};
 use crate::machine::{self, Machines, Spill, Verified};
 use crate::model::Fault;
@@ -34,7 +36,30 @@ pub struct Proof {
     pub load_ms: u64,
 }
 
-/// Returns the result of an image's verification, or `None` if it has not been verified.
+/// A proof as it is stored.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StoredProof {
+    #[serde(flatten)]
+    pub(super) proof: Proof,
+    /// The digest of the history that ends with the image, in hex. Releases up to 0.3.0 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) history: Option<String>,
+}
+
+/// Returns the history that ends with an image, if its proof says so and can be read.
+pub(super) async fn fetch_history(
+    place: &Place,
+    seal: &Seal,
+    group: &str,
+    image: &Image,
+) -> Result<Option<HistoryDigest>, BackupError> {
+    match fetch_proof(place, seal, group, image).await {
+        Err(error @ BackupError::Store { .. }) => Err(error),
+        read => Ok(read.ok().flatten().and_then(|stored| HistoryDigest::parse(&stored.history?))),
+    }
+}
+
+/// Returns the result of the verification of an image in the first timeline, or `None` if there is none.
 ///
 /// # Errors
 /// If the store does not respond, or the key is missing.
@@ -44,11 +69,9 @@ pub async fn fetch_image_proof(
     cluster: u64,
     image: &Image,
 ) -> Result<Option<Proof>, BackupError> {
-    let name = catalog::cluster_folder(cluster);
-    let seal =
-        Seal::load_keys_for_image(Some(image), key_file.filter(|_| image.is_sealed), place, &name, GROUP_0, false)
-            .await?;
-    fetch_proof(place, &seal, &catalog::group_folder(&name, GROUP_0), image).await
+    let (timeline, key_file) = (Timeline::first(cluster), key_file.filter(|_| image.is_sealed));
+    let seal = Seal::load_keys_for_image(Some(image), key_file, place, timeline, GROUP_0, false).await?;
+    Ok(fetch_proof(place, &seal, &timeline.group_folder(GROUP_0), image).await?.map(|stored| stored.proof))
 }
 
 pub(super) async fn fetch_proof(
@@ -56,7 +79,7 @@ pub(super) async fn fetch_proof(
     seal: &Seal,
     group: &str,
     image: &Image,
-) -> Result<Option<Proof>, BackupError> {
+) -> Result<Option<StoredProof>, BackupError> {
     let name = catalog::with_encryption_suffix(format!("{group}/{}", image.proof_object_name()), image.is_sealed);
     let Some(bytes) = place.get(&name).await? else { return Ok(None) };
     let opened = seal.decrypting_reader(&name, image.is_sealed, &*bytes)?;

@@ -3,6 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The timeline that a cluster writes to until it finds another history there.
+pub(crate) const FIRST_TIMELINE: u32 = 1;
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BackupPolicy {
     /// An absolute path, or a URL without credentials.

@@ -7,6 +7,7 @@
 //! in front, and allows for new fields.
 
 pub mod auth;
+pub(crate) mod backup_periods;
 pub(crate) mod backup_policy;
 pub mod caller;
 pub mod claim;

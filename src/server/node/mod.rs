@@ -15,9 +15,9 @@ mod fatal;
 mod join;
 mod metrics_scrape;
 mod ports;
-mod recovery;
+pub(crate) mod recovery;
 mod reporter;
-mod start;
+pub(crate) mod start;
 mod tasks;
 
 pub use crate::compat::node::run;

@@ -51,7 +51,7 @@ pub use protocol::types::{Member, MemberId};
 pub use settings::{DiskStall, Options};
 pub use snapshots::seed::{Replayed, Seed, is_restore, log_time, replay, replay_entry, seed_cluster};
 pub(crate) use snapshots::seed::{
-    find_adoption_time, replay_with_restores, seed_cluster_with_policy, write_initial_voters,
+    find_adoption_time, has_commands, replay_with_restores, seed_cluster_with_policy, write_initial_voters,
 };
 pub use state::applier::{Progress, Publisher};
 pub use state::restored::NewStore;

@@ -64,6 +64,8 @@ pub(super) enum ReportRequest {
     BackupPolicy,
     /// The answer is an `Option<String>`: what is wrong with the backups of the groups that the member leads.
     BackupAlarm,
+    /// The answer is a `Vec<GroupProgress>`, for the groups that the member leads.
+    GroupProgress,
 }
 
 impl Question {

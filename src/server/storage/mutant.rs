@@ -96,7 +96,7 @@ impl Mutant {
     }
 }
 
-/// The planted bugs of Raft groups. `Mutant` is a released type, so it cannot get more variants.
+/// The planted bugs of Raft groups and their backups. `Mutant` is a released type, so it cannot get more variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum GroupMutant {
     /// A replica that has lost its directory comes back under its old id.
@@ -111,6 +111,16 @@ pub(crate) enum GroupMutant {
     FrozenAcceptsWrites,
     /// A moving namespace's copy opens before the table has decided.
     CopyOpensEarly,
+    /// A leader continues whatever log it finds in the backup, and a restore follows it by index alone.
+    BackupSplicesHistories,
+    /// The status of the backups gives every group the time of the newest one.
+    BackupHidesStalledGroup,
+    /// A leader without the key adds plain text to encrypted backups.
+    BackupUploadsPlainText,
+    /// A leader without a backup location raises no alarm.
+    BackupMissesLeaderWithoutLocation,
+    /// Only the leader that ships a move knows that the backup needs an image.
+    BackupForgetsMove,
 }
 
 impl GroupMutant {
@@ -121,6 +131,11 @@ impl GroupMutant {
         Self::RelayAdmitsAnybody,
         Self::FrozenAcceptsWrites,
         Self::CopyOpensEarly,
+        Self::BackupSplicesHistories,
+        Self::BackupHidesStalledGroup,
+        Self::BackupUploadsPlainText,
+        Self::BackupMissesLeaderWithoutLocation,
+        Self::BackupForgetsMove,
     ];
 
     fn from_name(name: &str) -> Option<Self> {

@@ -53,7 +53,7 @@ where
 }
 
 /// Registers the gauge of how far log time is ahead of the wall clock. `sample` is called at each scrape.
-pub(crate) fn register_log_time_lead(registry: &mut Registry, sample: impl Fn() -> u64 + Send + Sync + 'static) {
+pub(crate) fn register_log_time_ahead(registry: &mut Registry, sample: impl Fn() -> u64 + Send + Sync + 'static) {
     let help = "How far the time of the newest write is ahead of this member's clock";
     register_gauges(registry, move || [("tenure_log_time_ahead_seconds", help, sample())]);
 }

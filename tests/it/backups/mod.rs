@@ -7,3 +7,4 @@ mod restore_and_recover;
 mod restore_cluster;
 mod s3;
 mod settings;
+mod timelines;

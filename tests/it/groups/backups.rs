@@ -130,7 +130,7 @@ async fn any_moment_is_restored_as_a_prefix_a_namespace_everything_or_a_new_clus
 #[tokio::test(flavor = "multi_thread")]
 async fn namespace_comes_from_its_old_group_until_the_new_one_has_an_image() {
     for (name, to) in [("team", 0), ("home", 1)] {
-        let fixture = Fixture::start().await;
+        let mut fixture = Fixture::start().await;
         fixture.paint_all("first").await;
         fixture.wait_for_backups("").await;
         fixture.paint_all("blue").await;
@@ -143,6 +143,8 @@ async fn namespace_comes_from_its_old_group_until_the_new_one_has_an_image() {
         let (_cluster, new) = fixture.start_new_cluster("restore --from DIR/backups --data-dir NEW", "3 keys").await;
         assert_eq!(read_colors(&new).await, ["blue"; 3]);
 
+        // A leader would soon add the image again.
+        [RELAY, HOLDER].into_iter().for_each(|member| fixture.pair.cluster.kill(member));
         fixture.list_images(to).into_iter().filter(is_new).for_each(|image| std::fs::remove_file(image).unwrap());
         let warning = format!("group {to} is restored only up to");
         let (_cluster, new) = fixture.start_new_cluster("restore --from DIR/backups --data-dir NEW", &warning).await;
@@ -273,4 +275,28 @@ async fn group_on_a_member_without_backups_raises_the_alarm() {
     })
     .await;
     assert_eq!(pair.holder.get("/v1/status").await["alarms"], json!(["backup-behind"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn status_has_periods_for_each_group_and_an_idle_group_keeps_up() {
+    let fixture = Fixture::start().await;
+    fixture.paint_all("blue").await;
+    fixture.wait_for_backups("").await;
+    let moment = fixture.mark_moment().await;
+    send_with_retries(&fixture.pair.relay, "PUT /v1/kv/color", "red").await;
+    // Nothing is written to group 1 after that moment.
+    fixture.wait_for_backups(&moment).await;
+    fixture.expect(0, "backup verify", "the backup matches the cluster");
+
+    fixture.expect(0, "ns move home --group 1", "is in group");
+    eventually("the period of the older image ends at the move", 2 * TIMEOUT, async || {
+        let status = fixture.run("backup status --from DIR/backups -o ndjson").stdout;
+        let rows = status.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let rows: Vec<Value> = rows.filter(|row| row["group"] == 1 && row["proved"] == true).collect();
+        let [.., before, after] = &rows[..] else { return false };
+        before["until"].as_str() < after["from"].as_str() && after["group_namespaces"] == json!(["home", "team"])
+    })
+    .await;
+    let status = fixture.pair.relay.get("/v1/backups").await;
+    assert_eq!(status["groups"][1]["namespaces"], json!(["home", "team"]), "{status}");
 }

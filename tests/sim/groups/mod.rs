@@ -136,7 +136,7 @@ fn set_links(world: &World, member: MemberId, is_cut: bool) {
     }
 }
 
-fn find_replica(member: &MemberHandles, group: GroupId) -> Option<Consensus> {
+pub(crate) fn find_replica(member: &MemberHandles, group: GroupId) -> Option<Consensus> {
     if group == 0 { Some(member.consensus.clone()) } else { member.groups.find_replica(group) }
 }
 

@@ -1,10 +1,13 @@
 //! The commands that take backups and get data back.
 
+mod moments;
 mod outcome;
 pub(crate) mod recover;
 pub(crate) mod restore;
 mod restore_groups;
 mod restore_keys;
 pub(crate) mod snapshot;
+pub(crate) mod status;
 mod temp_dir;
 mod upload;
+pub(crate) mod verify;

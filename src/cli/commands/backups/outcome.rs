@@ -60,3 +60,7 @@ pub(super) fn warn_about_missing_namespaces(names: &[String]) {
         ));
     }
 }
+
+pub(super) fn print_warning(text: &str) {
+    print_note(&format!("warning: {text}"));
+}

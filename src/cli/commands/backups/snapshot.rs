@@ -7,13 +7,15 @@ use super::upload::{build_restore_request, upload_backup};
 use crate::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
 use crate::client::{Body, Method, Request};
 use crate::commands::transfer::export::AtomicFile;
+use crate::env::format_timestamp;
 use crate::exit::CliError;
+use crate::internal::{self, NamespaceContents};
 use crate::node::config::parse;
-use crate::node::restore::{LeftOut, Outcome, Plan, inspect as inspect_file, restore_file};
+use crate::node::restore::{LeftOut, Outcome, Plan, restore_file};
 use crate::output::progress::Progress;
 use crate::output::{Mode, Printer};
 use crate::session::{Session, print_note};
-use serde_json::json;
+use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 use std::path::Path;
 
@@ -35,9 +37,31 @@ pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) ->
             code: crate::exit::OTHER,
         });
     }
-    let mut stream = session.open_stream(&request).await?;
+    let Download { revision, bytes, digest } = download_snapshot(session, &request, &args.file).await?;
+    if mode != Mode::Human {
+        return session
+            .out
+            .print_json(&json!({ "file": shown, "bytes": bytes, "revision": revision, "sha256": digest }));
+    }
+    let at = revision.map(|revision| format!(", revision {revision}")).unwrap_or_default();
+    session.out.print_line(format!("saved {shown}: {bytes} bytes{at}, sha256 {digest}"))
+}
+
+pub(super) struct Download {
+    revision: Option<i64>,
+    bytes: u64,
+    digest: String,
+}
+
+/// Saves a snapshot, which appears only once it is complete and verified.
+pub(super) async fn download_snapshot(
+    session: &mut Session,
+    request: &Request,
+    file: &Path,
+) -> Result<Download, CliError> {
+    let mut stream = session.open_stream(request).await?;
     let revision: Option<i64> = stream.header("tenure-revision").and_then(|text| text.parse().ok());
-    let mut target = AtomicFile::create(&args.file)?;
+    let mut target = AtomicFile::create(file)?;
     let mut progress = Progress::for_bytes("saving", stream.content_length());
     let mut trailer = DigestVerifier::default();
     while let Some(chunk) = stream.next_chunk().await? {
@@ -50,13 +74,7 @@ pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) ->
     let bytes = progress.amount_done();
     drop(progress);
     target.commit()?;
-    if mode != Mode::Human {
-        return session
-            .out
-            .print_json(&json!({ "file": shown, "bytes": bytes, "revision": revision, "sha256": digest }));
-    }
-    let at = revision.map(|revision| format!(", revision {revision}")).unwrap_or_default();
-    session.out.print_line(format!("saved {shown}: {bytes} bytes{at}, sha256 {digest}"))
+    Ok(Download { revision, bytes, digest })
 }
 
 /// Checks that a stream ends with the SHA-256 of everything before it.
@@ -89,7 +107,10 @@ impl DigestVerifier {
 
 pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
-    let report = inspect_file(&args.file).map_err(restore_error_to_cli)?;
+    let (report, namespaces) = internal::inspect_snapshot(&args.file).map_err(restore_error_to_cli)?;
+    let stores = || namespaces.iter().filter_map(|namespace| namespace.store);
+    let total_keys: u64 = stores().map(|store| store.keys).sum();
+    let time = stores().map(|store| store.at_ms).max().filter(|at_ms| *at_ms > 0).map(format_timestamp);
     if mode != Mode::Human {
         out.print_json(&json!({
             "revision": report.revision,
@@ -100,6 +121,9 @@ pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Pri
             "keys": report.keys,
             "bytes": report.bytes,
             "sha256": report.sha256,
+            "backup_time": time,
+            "total_keys": total_keys,
+            "namespaces": namespaces.iter().map(namespace_to_json).collect::<Vec<_>>(),
         }))?;
         return out.flush();
     }
@@ -111,10 +135,40 @@ pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Pri
         ("keys", report.keys.to_string()),
         ("bytes", report.bytes.to_string()),
         ("sha256", report.sha256),
+        ("time", time.unwrap_or_else(|| "before the first write".to_owned())),
     ] {
         out.print_line(format!("{name:<10} {value}"))?;
     }
+    for namespace in &namespaces {
+        out.print_line(format!("namespace  {}", describe_namespace(namespace)))?;
+    }
     out.flush()
+}
+
+fn namespace_to_json(NamespaceContents { name, group, store }: &NamespaceContents) -> Value {
+    let Some(store) = store else { return json!({ "name": name, "group": group, "missing": true }) };
+    json!({
+        "name": name,
+        "group": group,
+        "missing": false,
+        "revision": store.revision,
+        "backup_time": (store.at_ms > 0).then(|| format_timestamp(store.at_ms)),
+        "keys": store.keys,
+        "leases": store.leases,
+        "users": store.users,
+        "roles": store.roles,
+        "auth_enabled": store.is_auth_enabled,
+    })
+}
+
+fn describe_namespace(NamespaceContents { name, group, store }: &NamespaceContents) -> String {
+    let place = if *group == 0 { name.clone() } else { format!("{name} (group {group})") };
+    let Some(store) = store else { return format!("{place}: its data is missing") };
+    let internal::StoreContents { revision, keys, leases, users, roles, .. } = store;
+    let auth = if store.is_auth_enabled { "on" } else { "off" };
+    format!(
+        "{place}: revision {revision}, {keys} keys, {leases} leases, {users} users, {roles} roles, authentication {auth}"
+    )
 }
 
 /// The answer to a restore. Members of 0.2.0 send only the revision.
@@ -127,12 +181,14 @@ struct Replaced {
     missing_members: Vec<String>,
 }
 
-/// Replaces the data of a running cluster. `shown` is the backup as the user named it.
+/// Replaces the data of a running cluster. `shown` is the backup as the user named it, and `fields` are added to the JSON
+/// output.
 pub(crate) async fn restore_running_cluster(
     session: &mut Session,
     file: &Path,
     shown: &str,
     target: &RestoreTarget,
+    fields: Map<String, Value>,
 ) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     if let Some(group) = target.lost_group {
@@ -151,7 +207,12 @@ pub(crate) async fn restore_running_cluster(
         }
     })?;
     if mode != Mode::Human {
-        return session.out.print_raw_json(&answer.body);
+        if fields.is_empty() {
+            return session.out.print_raw_json(&answer.body);
+        }
+        let mut object: Map<String, Value> = answer.json()?;
+        object.extend(fields);
+        return session.out.print_json(&Value::Object(object));
     }
     let Replaced { revision, backup_time, left_out, missing_members } = answer.json()?;
     session.out.print_line(format!("restored {shown}: revision {revision}"))?;

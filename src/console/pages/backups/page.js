@@ -12,8 +12,11 @@ import { DryRun } from "./dry-run.js";
 
 /**
  * @typedef {{ at: string, bytes: number, verified: boolean }} Image
- * @typedef {{ enabled: boolean, location: string, encrypted: boolean, warning?: string, restorable?: { from: string, to: string },
- *   images: Image[] }} Backups
+ * @typedef {{ from: string, to: string }} Period
+ * @typedef {{ id: number, namespaces: string[], periods: Period[] }} Group
+ * @typedef {{ enabled: boolean, location: string, encrypted: boolean, warning?: string, restorable?: Period, timeline?: number,
+ *   periods?: Period[], groups?: Group[], images: Image[] }} Backups
+ * @typedef {Period & { subject: string, isGap: boolean }} Span
  */
 
 export default function BackupsPage() {
@@ -33,10 +36,18 @@ const NotSetUp = () => html`<${Card}><${Empty} icon="archive" title="Continuous 
 <//><//>`;
 
 /** @param {{ backups: Backups }} props */
-function Continuous({ backups: { location, encrypted, warning, restorable, images } }) {
+function Continuous({ backups: { location, encrypted, warning, restorable, timeline = 1, periods = [], groups = [], images } }) {
   const [newest] = images;
+  const differing = groups.filter((group) => JSON.stringify(group.periods) !== JSON.stringify(periods));
+  const spans = [
+    ...listSpans("All", periods),
+    ...differing.flatMap((group) => listSpans(`Group ${group.id}: ${group.namespaces.join(", ") || "all others"}`, group.periods)),
+  ];
   return html`
     ${warning && html`<${Notice} tone="bad" title="The backup needs attention"><p>${warning}</p><//>`}
+    ${timeline > 1 && html`<${Notice} title=${`This is timeline ${timeline}`}>
+      <p>The location also holds an earlier or another history of this cluster. <code>tenure backup status</code> lists them all.</p>
+    <//>`}
     <div class="stats">
       <${Stat} icon="clock" label="Backed up until" value=${restorable ? time(restorable.to) : "Not yet"}>
         ${restorable && html`<${Ago} at=${restorable.to} />`}
@@ -47,6 +58,9 @@ function Continuous({ backups: { location, encrypted, warning, restorable, image
       <${Stat} icon="archive" label="Last full image" value=${newest ? html`<${Ago} at=${newest.at} />` : "None yet"}>${newest && size(newest.bytes)}<//>
       <${Stat} icon=${encrypted ? "lock" : "lock-open"} label="Location" value=${encrypted ? "Encrypted" : "Unencrypted"}><code>${location}</code><//>
     </div>
+    ${(periods.length > 1 || differing.length > 0) && html`<${Card} title="Restorable periods" icon="calendar" about="A moment in a gap cannot be restored." flush>
+      <${Table} label="Restorable periods" rows=${spans} rowKey=${(/** @type {Span} */ span) => `${span.subject} ${span.from} ${span.isGap}`} columns=${SPAN_COLUMNS} />
+    <//>`}
     ${restorable && html`<${DryRun} newest=${restorable.to} />`}
     <${Card} title="Full images" icon="archive" about="A restore starts from an image and replays the log after it." flush>
       ${newest
@@ -61,4 +75,27 @@ const COLUMNS = [
   { title: "Taken", cell: ({ at }) => new Date(at).toLocaleString() },
   { title: "Check", cell: ({ verified }) => html`<${Badge} dot tone=${verified ? "good" : "warn"}>${verified ? "Read back" : "Not read back yet"}<//>` },
   { title: "Size", isNumber: true, cell: ({ bytes }) => size(bytes) },
+];
+
+/**
+ * Returns the periods and the gaps between them, newest first.
+ * @param {string} subject
+ * @param {Period[]} periods
+ * @returns {Span[]}
+ */
+function listSpans(subject, periods) {
+  const spans = periods.flatMap((period, index) => {
+    const next = periods[index + 1];
+    return [{ ...period, subject, isGap: false }, ...(next ? [{ from: period.to, to: next.from, subject, isGap: true }] : [])];
+  });
+  return spans.reverse();
+}
+
+/** @type {{ title: string, cell: (span: Span) => import("../../core/html.js").Children }[]} */
+const SPAN_COLUMNS = [
+  { title: "Namespaces", cell: ({ subject }) => subject },
+  { title: "State", cell: ({ isGap }) => html`<${Badge} dot tone=${isGap ? "warn" : "good"}>${isGap ? "Gap" : "Restorable"}<//>` },
+  { title: "From", cell: ({ from }) => new Date(from).toLocaleString() },
+  { title: "Until", cell: ({ to }) => new Date(to).toLocaleString() },
+  { title: "Length", cell: ({ from, to }) => duration(Date.parse(to) - Date.parse(from)) },
 ];

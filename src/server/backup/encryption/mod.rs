@@ -10,6 +10,7 @@ use self::key_file::Key;
 use super::catalog::{self, Catalog, Image};
 use super::error::BackupError;
 use super::location::Place;
+use super::timeline::Timeline;
 use crate::env::block_in_place_if;
 use crate::model::group::{GROUP_0, GroupId};
 use age::secrecy::{ExposeSecret, SecretString};
@@ -108,7 +109,7 @@ impl Seal {
         cluster: &str,
         writes: bool,
     ) -> Result<Self, BackupError> {
-        Self::load_keys_for_image(None, file, place, cluster, GROUP_0, writes).await
+        Self::load_keys_in(None, file, place, cluster, &format!("{cluster}/{GROUP_0}"), writes).await
     }
 
     /// Like `load_keys`. Besides the key object, it tries this image's copy of it, or else the group's newest copy.
@@ -116,8 +117,21 @@ impl Seal {
         image: Option<&Image>,
         file: Option<&Path>,
         place: &Place,
-        cluster: &str,
+        timeline: Timeline,
         group: GroupId,
+        writes: bool,
+    ) -> Result<Self, BackupError> {
+        let cluster = catalog::cluster_folder(timeline.cluster);
+        Self::load_keys_in(image, file, place, &cluster, &timeline.group_folder(group), writes).await
+    }
+
+    /// `cluster` and `group` are folders.
+    async fn load_keys_in(
+        image: Option<&Image>,
+        file: Option<&Path>,
+        place: &Place,
+        cluster: &str,
+        group: &str,
         writes: bool,
     ) -> Result<Self, BackupError> {
         let Some(file) = file else { return Ok(Self::default()) };
@@ -125,8 +139,8 @@ impl Seal {
             Key::Identity(identity) => return Ok(Self { identities: vec![Arc::new(identity)], ..Self::default() }),
             Key::Passphrase { text, foreign_file_kind: misread } => (text, misread),
         };
-        let (name, group) = (key_object_path(cluster), catalog::group_folder(cluster, group));
-        let Catalog { images, mut key_copies, .. } = Catalog::fetch_images(place, &group).await?;
+        let name = key_object_path(cluster);
+        let Catalog { images, mut key_copies, .. } = Catalog::fetch_images(place, group).await?;
         let mut objects = Vec::from_iter(place.get(&name).await?);
         if let Some(copy) =
             image.map(Image::key_object_name).filter(|own| key_copies.contains(own)).or(key_copies.pop())

@@ -32,6 +32,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) type StoreHandle = Arc<dyn ObjectStore>;
+
 const CONFLICT_TRIES: u32 = 4;
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -113,6 +115,11 @@ impl Place {
             _ => return Err(wanted(format!("{scheme}:// is not supported: use s3://, gs://, az:// or a directory"))),
         };
         Ok(Self::from_backend(backend.map_err(wanted)?, path, text))
+    }
+
+    /// Returns a location in any store, such as a simulated one.
+    pub(crate) fn from_store(objects: StoreHandle, name: &str) -> Self {
+        Self::from_backend(Backend::new(Client { objects, uploads: None }, ""), "", name)
     }
 
     fn from_backend(backend: Backend, path: &str, shown: &str) -> Self {

@@ -109,7 +109,7 @@ impl Place {
         }
     }
 
-    /// In a directory, removes the files that a killed writer left. The library names them `NAME#1`, and never lists
+    /// In a directory, removes the images that a killed writer left. The library names them `NAME#1`, and never lists
     /// them.
     pub(in crate::backup) async fn remove_unfinished_files(&self, below: &str) -> std::io::Result<()> {
         let Some(dir) = &self.backend.directory else { return Ok(()) };
@@ -119,7 +119,8 @@ impl Place {
                 .file_name()
                 .to_string_lossy()
                 .rsplit_once('#')
-                .is_some_and(|(_, count)| count.parse::<u32>().is_ok())
+                // Smaller objects may be written at this moment.
+                .is_some_and(|(name, count)| name.contains(".snap") && count.parse::<u32>().is_ok())
             {
                 tokio::fs::remove_file(entry.path()).await?;
             }

@@ -1,19 +1,24 @@
 //! Rebuilds the state at any moment from the newest image before it and the log after that image.
 
 mod groups;
+pub(crate) mod summary;
 
+use self::summary::{Ending, GroupMoment, RestoreSummary};
 use super::catalog::{self, Catalog, Image, Segment, list_cluster_ids};
 use super::encryption::Seal;
 use super::error::BackupError;
 use super::location::Place;
 use super::segment::SegmentContent;
+use super::timeline::{self, Timeline, TimelineChoice};
 use super::verify;
 use crate::env::{TaskSet, format_timestamp};
 use crate::machine::Machines;
+use crate::model::backup_periods::Period;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Fault, Revision};
-use crate::raft::{Replayed, find_adoption_time, replay_entry};
+use crate::model::{Fault, NamespaceId, Revision};
+use crate::raft::{Replayed, find_adoption_time, log_time, replay_entry};
+use crate::storage::mutant::GroupMutant;
 use crate::storage::sled::SledEngine;
 use crate::storage::wal::WalEntry;
 use bytes::Bytes;
@@ -22,6 +27,7 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// How many segments are fetched at once. `AHEAD_BYTES` roughly limits their total size.
 const SEGMENTS_AHEAD: usize = 64;
@@ -42,6 +48,21 @@ pub struct RebuildRequest {
     pub namespace: Option<String>,
 }
 
+/// A `RebuildRequest` with the options that it cannot get, because it is a released type.
+#[derive(Debug, Clone)]
+pub struct RestoreRequest {
+    pub wanted: RebuildRequest,
+    pub timeline: TimelineChoice,
+    /// Counts the bytes of images and log that have been applied.
+    pub bytes_done: Arc<AtomicU64>,
+}
+
+impl From<&RebuildRequest> for RestoreRequest {
+    fn from(wanted: &RebuildRequest) -> Self {
+        Self { wanted: wanted.clone(), timeline: TimelineChoice::Obvious, bytes_done: Arc::default() }
+    }
+}
+
 /// The result of a rebuild.
 #[derive(Debug)]
 pub struct Rebuilt {
@@ -59,18 +80,14 @@ pub struct RestorePoint {
     pub entries: u64,
 }
 
-/// Returns the id and group 0's catalog of each cluster that has backups in `place`.
+/// Returns the id of each cluster that has backups in `place`, and the catalog of group 0 in its first timeline.
 ///
 /// # Errors
 /// If the store does not respond.
 pub async fn fetch_all_catalogs(place: &Place) -> Result<Vec<(u64, Catalog)>, BackupError> {
-    fetch_catalogs(place, list_cluster_ids(place).await?).await
-}
-
-async fn fetch_catalogs(place: &Place, ids: Vec<u64>) -> Result<Vec<(u64, Catalog)>, BackupError> {
     let mut found = Vec::new();
-    for id in ids {
-        let catalog = Catalog::fetch(place, &catalog::group_folder(&catalog::cluster_folder(id), GROUP_0)).await?;
+    for id in list_cluster_ids(place).await? {
+        let catalog = Catalog::fetch(place, &Timeline::first(id).group_folder(GROUP_0)).await?;
         if !catalog.images.is_empty() || !catalog.segments.is_empty() {
             found.push((id, catalog));
         }
@@ -78,29 +95,52 @@ async fn fetch_catalogs(place: &Place, ids: Vec<u64>) -> Result<Vec<(u64, Catalo
     Ok(found)
 }
 
-async fn select_cluster_catalog(wanted: &RebuildRequest) -> Result<(u64, Catalog), BackupError> {
-    let shown = wanted.place.display_name();
-    let mut found = match wanted.cluster {
-        Some(id) => fetch_catalogs(&wanted.place, vec![id]).await?,
-        None => fetch_all_catalogs(&wanted.place).await?,
+/// Returns the timelines of the wanted cluster, each with the catalog of group 0.
+async fn select_cluster(wanted: &RebuildRequest) -> Result<Vec<(Timeline, Catalog)>, BackupError> {
+    let (shown, mut found) = (wanted.place.display_name(), Vec::new());
+    let ids = match wanted.cluster {
+        Some(id) => vec![id],
+        None => list_cluster_ids(&wanted.place).await?,
     };
-    match found.len() {
-        0 => Err(BackupError::Wanted(match wanted.cluster {
+    for id in ids {
+        let timelines = timeline::fetch_timelines(&wanted.place, id).await?;
+        let newest_ms = timelines.iter().map(|(_, catalog)| catalog.newest_log_time_ms()).max();
+        found.extend(newest_ms.map(|at_ms| (format!("{id:x} (until {})", format_timestamp(at_ms)), timelines)));
+    }
+    if found.len() > 1 {
+        let each: Vec<String> = found.into_iter().map(|(label, _)| label).collect();
+        return Err(BackupError::Wanted(format!(
+            "{shown} has backups of several clusters; choose one with --cluster: {}",
+            each.join(", ")
+        )));
+    }
+    found.pop().map(|(_, timelines)| timelines).ok_or_else(|| {
+        BackupError::Wanted(match wanted.cluster {
             Some(id) => format!("{shown} has no backups of cluster {id:x}"),
             None => format!("{shown} has no backups"),
-        })),
-        1 => Ok(found.remove(0)),
-        _ => {
-            let each = found
-                .iter()
-                .map(|(id, catalog)| format!("{id:x} (until {})", format_timestamp(catalog.newest_log_time_ms())));
-            let each: Vec<String> = each.collect();
-            Err(BackupError::Wanted(format!(
-                "{shown} has backups of several clusters; choose one with --cluster: {}",
-                each.join(", ")
-            )))
-        }
+        })
+    })
+}
+
+/// Returns the timeline to restore from, the catalog of its group 0, and whether there were others to choose from.
+async fn select_timeline(request: &RestoreRequest) -> Result<(Timeline, Catalog, bool), BackupError> {
+    let mut timelines = select_cluster(&request.wanted).await?;
+    timelines.retain(|(_, catalog)| !catalog.images.is_empty());
+    if timelines.is_empty() {
+        return Err(uncovered_time_error(&Catalog::default(), None));
     }
+    let spans = timelines.iter().map(|(timeline, catalog)| {
+        let from_ms = catalog.images.first().and_then(|oldest| catalog.first_restorable_ms(oldest)).unwrap_or(0);
+        (timeline.number, Period { from_ms, to_ms: catalog.newest_log_time_ms() })
+    });
+    let spans: Vec<_> = spans.collect();
+    let choice = match request.timeline {
+        TimelineChoice::Prefer { cluster, .. } if cluster != timelines[0].0.cluster => TimelineChoice::Obvious,
+        choice => choice,
+    };
+    let chosen = timeline::choose(&spans, choice, request.wanted.at_ms).map_err(BackupError::Wanted)?;
+    let (timeline, catalog) = timelines.swap_remove(chosen);
+    Ok((timeline, catalog, spans.len() > 1))
 }
 
 /// Rebuilds the state. `dir` holds working files, which are needed for as long as the state is in use.
@@ -108,8 +148,17 @@ async fn select_cluster_catalog(wanted: &RebuildRequest) -> Result<(u64, Catalog
 /// # Errors
 /// If the backup does not cover that moment, or is damaged.
 pub async fn rebuild(wanted: &RebuildRequest, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
-    let rebuilt = rebuild_groups(wanted, wanted.namespace.as_deref(), dir, tasks).await?;
-    let Some(name) = &wanted.namespace else { return Ok(rebuilt) };
+    Ok(rebuild_with_summary(&wanted.into(), dir, tasks).await?.0)
+}
+
+pub(crate) async fn rebuild_with_summary(
+    request: &RestoreRequest,
+    dir: &Path,
+    tasks: &TaskSet,
+) -> Result<(Rebuilt, RestoreSummary), BackupError> {
+    let wanted = &request.wanted;
+    let (rebuilt, summary) = rebuild_groups(request, wanted.namespace.as_deref(), dir, tasks).await?;
+    let Some(name) = &wanted.namespace else { return Ok((rebuilt, summary)) };
     // These are backups of a whole cluster, so `extract_namespace` must not fall back to the only store.
     if name != DEFAULT_NAME && rebuilt.machines.reader().view().find_namespace_id(name).is_none() {
         let time = format_timestamp(wanted.at_ms.unwrap_or(rebuilt.moment.at_ms));
@@ -118,42 +167,53 @@ pub async fn rebuild(wanted: &RebuildRequest, dir: &Path, tasks: &TaskSet) -> Re
         )));
     }
     let extracted = rebuilt.machines.extract_namespace(name);
-    Ok(Rebuilt { machines: extracted.map_err(|rejection| BackupError::Wanted(rejection.to_string()))?, ..rebuilt })
+    let machines = extracted.map_err(|rejection| BackupError::Wanted(rejection.to_string()))?;
+    Ok((Rebuilt { machines, ..rebuilt }, summary))
 }
 
 /// Like `rebuild`, but it extracts no namespace. With `only`, the state may lack the other groups' other namespaces.
 pub(crate) async fn rebuild_groups(
-    wanted: &RebuildRequest,
+    request: &RestoreRequest,
     only: Option<&str>,
     dir: &Path,
     tasks: &TaskSet,
-) -> Result<Rebuilt, BackupError> {
+) -> Result<(Rebuilt, RestoreSummary), BackupError> {
     for _ in 1..TRIES {
-        match Box::pin(try_to_rebuild(wanted, only, dir, tasks)).await {
+        match Box::pin(try_to_rebuild(request, only, dir, tasks)).await {
             Err(BackupError::Gone(_)) => {}
             settled => return settled,
         }
     }
-    Box::pin(try_to_rebuild(wanted, only, dir, tasks)).await
+    Box::pin(try_to_rebuild(request, only, dir, tasks)).await
 }
 
 async fn try_to_rebuild(
-    wanted: &RebuildRequest,
+    request: &RestoreRequest,
     only: Option<&str>,
     dir: &Path,
     tasks: &TaskSet,
-) -> Result<Rebuilt, BackupError> {
-    let (cluster, catalog) = select_cluster_catalog(wanted).await?;
-    let rebuilder = Rebuilder { wanted, cluster, dir, tasks };
-    let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, wanted.at_ms, dir).await?;
+) -> Result<(Rebuilt, RestoreSummary), BackupError> {
+    let (timeline, catalog, had_choice) = select_timeline(request).await?;
+    let rebuilder = Rebuilder { wanted: &request.wanted, bytes_done: &request.bytes_done, timeline, dir, tasks };
+    let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, request.wanted.at_ms, dir).await?;
     rebuilder.add_other_groups(&mut state, only).await?;
-    rebuilder.warn_about_early_ends(&state, only);
-    Ok(Rebuilt { machines: state.machines, cluster, moment: state.moment })
+    let (namespaces, missing) = summary::list_namespaces(&state, only);
+    let summary = RestoreSummary {
+        cluster: timeline.cluster,
+        timeline: timeline.number,
+        has_other_timelines: had_choice,
+        marks_idle_groups: !catalog.markers.added_ms.is_empty(),
+        at_ms: state.reached_ms,
+        namespaces,
+        missing,
+    };
+    Ok((Rebuilt { machines: state.machines, cluster: timeline.cluster, moment: state.moment }, summary))
 }
 
 struct Rebuilder<'a> {
     wanted: &'a RebuildRequest,
-    cluster: u64,
+    bytes_done: &'a AtomicU64,
+    timeline: Timeline,
     dir: &'a Path,
     tasks: &'a TaskSet,
 }
@@ -161,10 +221,12 @@ struct Rebuilder<'a> {
 struct GroupState {
     machines: Machines,
     moment: RestorePoint,
-    /// The log time at which the replay had to stop, because a namespace moved in.
-    stopped_at_ms: Option<u64>,
-    /// The groups in this state whose backups were replayed to their end, each with the log time of that end.
-    ends: BTreeMap<GroupId, u64>,
+    /// How far the group was rebuilt whose state this began as.
+    own: GroupMoment,
+    /// The same for the stores that were taken from other groups.
+    added: BTreeMap<NamespaceId, GroupMoment>,
+    /// The latest moment that any of those groups reached.
+    reached_ms: u64,
 }
 
 impl Rebuilder<'_> {
@@ -176,10 +238,9 @@ impl Rebuilder<'_> {
         dir: &Path,
     ) -> Result<GroupState, BackupError> {
         let Self { wanted: RebuildRequest { place, key_file, .. }, tasks, .. } = *self;
-        let name = catalog::cluster_folder(self.cluster);
-        let group = catalog::group_folder(&name, id);
+        let group = self.timeline.group_folder(id);
         let image = catalog.find_image_for_time(at_ms).ok_or_else(|| uncovered_time_error(catalog, at_ms))?;
-        let seal = Seal::load_keys_for_image(Some(image), key_file.as_deref(), place, &name, id, false).await?;
+        let seal = Seal::load_keys_for_image(Some(image), key_file.as_deref(), place, self.timeline, id, false).await?;
         if let Some(weakness) = seal.weak_key_warning.as_ref().filter(|_| id == GROUP_0) {
             place.warn(weakness);
         }
@@ -190,32 +251,64 @@ impl Rebuilder<'_> {
         let engine = SledEngine::wipe_and_open(&dir.join("history"))?;
         let loaded = tasks.run_blocking(move || verify::load_image(&file, Arc::new(engine))).await;
         let mut machines = loaded.unwrap_or_else(panic_fault)?;
-        let (mut entries, mut stopped_at_ms, mut is_at_end) = (0, None, true);
+        self.bytes_done.fetch_add(image.bytes, Ordering::Relaxed);
+        let (mut entries, mut stop) = (0, None);
+        let (mut history, mut index) = (verify::fetch_history(place, &seal, &group, image).await?, image.index);
 
         let chain: Vec<Segment> = catalog.contiguous_segments_after(image.index).into_iter().cloned().collect();
-        let mut fetched = fetch_segments(place, &seal, &group, &chain);
-        while let Some(content) = fetched.next().await {
-            let logged = content?.entries;
-            let applied = tasks.run_blocking(move || replay_entries(machines, logged, at_ms)).await;
-            let applied = applied.unwrap_or_else(panic_fault)?;
-            (machines, entries) = (applied.machines, entries + applied.count);
-            if let Some(ReplayEnd::Move { at_ms }) = applied.end {
-                let time = format_timestamp(at_ms);
+        let mut fetched = fetch_segments(place, &seal, &group, &chain).zip(stream::iter(&chain));
+        while let Some((content, segment)) = fetched.next().await {
+            let content = content?;
+            if content.departs_from(history, index) && !GroupMutant::BackupSplicesHistories.is_active() {
+                let at_ms = machines.now_ms();
                 place.warn(&format!(
-                    "group {id} is restored only up to {time}, when a namespace moved in. A time after its next image \
-                     restores all of it"
+                    "group {id} is restored only up to {}, because the log after that is of another history",
+                    format_timestamp(at_ms)
                 ));
-                stopped_at_ms = Some(at_ms.saturating_sub(1));
-            }
-            if applied.end.is_some() {
-                is_at_end = false;
+                stop = Some((Ending::OtherHistory, at_ms));
                 break;
             }
+            (history, index) = (content.find_history_at(segment.last).or(history), segment.last);
+            let applied = tasks.run_blocking(move || replay_entries(machines, content.entries, at_ms)).await;
+            let applied = applied.unwrap_or_else(panic_fault)?;
+            (machines, entries) = (applied.machines, entries + applied.count);
+            self.bytes_done.fetch_add(segment.bytes, Ordering::Relaxed);
+            stop = match applied.end {
+                None => continue,
+                Some(ReplayEnd::TimeReached) => at_ms.map(|at_ms| (Ending::Reached, at_ms)),
+                Some(ReplayEnd::Move { at_ms }) => {
+                    place.warn(&format!(
+                        "group {id} is restored only up to {}, when a namespace moved in. A time after its next image \
+                         restores all of it",
+                        format_timestamp(at_ms)
+                    ));
+                    Some((Ending::Move, at_ms.saturating_sub(1)))
+                }
+                // Group 0 says which namespaces exist, so no other group can be restored past this point either.
+                Some(ReplayEnd::Restore { .. }) if id == GROUP_0 => {
+                    let why = "a backup was restored at that time: choose an earlier time, or one a few minutes later";
+                    return Err(Fault::Invariant(why.to_owned()).into());
+                }
+                Some(ReplayEnd::Restore { at_ms }) => {
+                    place.warn(&format!(
+                        "group {id} is restored only up to {}, when a backup was restored onto it. A time after its \
+                         next image restores all of it",
+                        format_timestamp(at_ms)
+                    ));
+                    Some((Ending::Restore, at_ms.saturating_sub(1)))
+                }
+            };
+            break;
         }
         let view = machines.reader().view();
         let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries };
-        let ends = is_at_end.then_some((id, moment.at_ms)).into_iter().collect();
-        Ok(GroupState { machines, moment, stopped_at_ms, ends })
+        let end_ms = catalog.last_restorable_entry(image).1.max(moment.at_ms);
+        let (ending, as_of_ms) = stop.unwrap_or(match at_ms {
+            Some(at_ms) if at_ms <= end_ms => (Ending::Reached, at_ms),
+            _ => (Ending::EndOfBackup, end_ms),
+        });
+        let own = GroupMoment { group: id, as_of_ms, ending };
+        Ok(GroupState { machines, moment, own, added: BTreeMap::new(), reached_ms: as_of_ms })
     }
 }
 
@@ -246,7 +339,7 @@ pub(crate) fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> Bac
 
 /// Returns a warning if the log continues after a gap, at which a restore from this image would stop.
 pub(super) fn describe_log_gap(catalog: &Catalog, image: &Image) -> Option<String> {
-    let (reached, reached_ms) = catalog.last_restorable_entry(image);
+    let (reached, reached_ms) = catalog.last_contiguous_entry(image);
     let last = catalog.segments.last().filter(|last| last.last > reached)?;
     let (from, until) = (format_timestamp(reached_ms), format_timestamp(last.at_ms));
     Some(format!(
@@ -307,24 +400,28 @@ enum ReplayEnd {
     Move {
         at_ms: u64,
     },
+    /// The next entry restores a backup, which is not in the log either.
+    Restore {
+        at_ms: u64,
+    },
 }
 
 /// Applies the entries that are not in the state yet, up to log time `at_ms`.
 fn replay_entries(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<u64>) -> Result<ReplayOutcome, Fault> {
     let mut count = 0;
-    for WalEntry { index, bytes } in entries {
-        if machines.applied().is_some_and(|applied| index <= applied.index) {
+    for entry in entries {
+        if machines.applied().is_some_and(|applied| entry.index <= applied.index) {
             continue;
         }
-        match replay_entry(&mut machines, &bytes, at_ms)? {
+        match replay_entry(&mut machines, &entry.bytes, at_ms)? {
             Replayed::Applied => count += 1,
             Replayed::Later => return Ok(ReplayOutcome { machines, count, end: Some(ReplayEnd::TimeReached) }),
             Replayed::Restores => {
-                if let Some(at_ms) = find_adoption_time(&bytes) {
-                    return Ok(ReplayOutcome { machines, count, end: Some(ReplayEnd::Move { at_ms }) });
-                }
-                let why = "a backup was restored at that time: choose an earlier time, or one a few minutes later";
-                return Err(Fault::Invariant(why.to_owned()));
+                let end = match find_adoption_time(&entry.bytes) {
+                    Some(at_ms) => ReplayEnd::Move { at_ms },
+                    None => ReplayEnd::Restore { at_ms: log_time(&[entry])?.unwrap_or(machines.now_ms()) },
+                };
+                return Ok(ReplayOutcome { machines, count, end: Some(end) });
             }
         }
     }

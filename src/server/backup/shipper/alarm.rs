@@ -3,7 +3,7 @@
 use crate::backup::error::BackupError;
 use std::time::Duration;
 
-/// How long the log may lag, or the upload of an image part may keep failing, before it raises an alarm.
+/// How long a write may be unrestorable, or the upload of an image part may keep failing, before it raises an alarm.
 const ALARM_DELAY: Duration = Duration::from_secs(10);
 /// How long adding an image may keep failing before it raises an alarm. It leaves time for a second attempt.
 const IMAGE_ALARM_DELAY: Duration = Duration::from_secs(20);
@@ -36,11 +36,6 @@ impl FailureStreak {
         self.0 = Some(Failures { first: before.map_or(now, |before| before.first), last: now, error: error.clone() });
     }
 
-    /// Sets the cause to report if the work turns out to be late.
-    pub(super) fn set_likely_cause(&mut self, error: BackupError, now: Duration) {
-        self.0 = Some(Failures { first: now, last: now, error });
-    }
-
     fn persistent_failures(&self) -> Option<&Failures> {
         self.0.as_ref().filter(|failures| failures.last.saturating_sub(failures.first) >= ALARM_DELAY)
     }
@@ -48,8 +43,11 @@ impl FailureStreak {
 
 #[derive(Default)]
 pub(super) struct AlarmState {
-    /// Since when there have been applied entries that are not in the backup.
-    pub(super) behind_since: Option<Duration>,
+    pub(super) listing: FailureStreak,
+    /// Why the timeline cannot be continued.
+    pub(super) foreign_history: Option<String>,
+    /// Whether the backup needs an image that is being written.
+    pub(super) is_adding_image: bool,
     pub(super) log: FailureStreak,
     pub(super) image: FailureStreak,
     pub(super) part: FailureStreak,
@@ -60,16 +58,31 @@ pub(super) struct AlarmState {
 }
 
 impl AlarmState {
-    pub(super) fn backup_lag(&self, now: Duration) -> Duration {
-        self.behind_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
+    /// Forgets what concerned the term that has ended.
+    pub(super) fn end_term(&mut self) {
+        *self = Self { listing: std::mem::take(&mut self.listing), ..Self::default() };
     }
 
-    /// Returns the most urgent alarm. `timeout` is the cause if the log is late without an error.
-    pub(super) fn most_urgent_alarm(&self, now: Duration, timeout: &BackupError) -> Option<String> {
-        let lag = self.backup_lag(now);
+    /// Returns the most urgent alarm. `timeout` is the cause if nothing else explains the lag.
+    pub(super) fn most_urgent_alarm(
+        &self,
+        now: Duration,
+        lag: Duration,
+        is_leader: bool,
+        timeout: &BackupError,
+    ) -> Option<String> {
         if lag >= ALARM_DELAY {
-            let why = self.log.0.as_ref().map_or(timeout, |failures| &failures.error);
+            let streaks = [&self.log, &self.part, &self.image, &self.listing];
+            let why = match streaks.into_iter().find_map(|streak| streak.0.as_ref()) {
+                Some(failures) => failures.error.to_string(),
+                None if !is_leader => "the group has no leader to upload them".to_owned(),
+                None if self.is_adding_image => "they need a full image, which is not finished yet".to_owned(),
+                None => timeout.to_string(),
+            };
             return Some(format!("the newest {} s are not in the backup: {why}", lag.as_secs()));
+        }
+        if let Some(reason) = &self.foreign_history {
+            return Some(reason.clone());
         }
         let image = self.image.0.as_ref().filter(|failures| now.saturating_sub(failures.first) >= IMAGE_ALARM_DELAY);
         if let Some(failures) = self.part.persistent_failures().or(image) {

@@ -9,7 +9,6 @@ use crate::backup::catalog::{Catalog, Segment};
 use crate::backup::encryption::Seal;
 use crate::backup::error::BackupError;
 use crate::backup::rebuild;
-use crate::backup::segment::SegmentContent;
 use futures_util::TryStreamExt;
 use futures_util::future::join_all;
 use std::sync::atomic::Ordering;
@@ -22,8 +21,8 @@ impl GroupShipper {
     /// Aborts abandoned uploads. It must not run during this member's own upload.
     pub(super) async fn abort_abandoned_uploads(&self, work: &TermState, catalog: &Catalog) {
         // There is no such directory before the first image.
-        drop(self.place.remove_unfinished_files(&self.full_object_name("image", false)).await);
-        for marker in catalog.upload_markers.iter().map(|name| self.full_object_name(name, false)) {
+        drop(self.place.remove_unfinished_files(&work.full_object_name("image", false)).await);
+        for marker in catalog.upload_markers.iter().map(|name| work.full_object_name(name, false)) {
             match self.place.abort_upload(&marker).await {
                 Ok(()) => self.delete_objects(work, &[marker], String::clone).await,
                 Err(error) => tracing::warn!("cannot abort an unfinished upload; its parts remain: {error}"),
@@ -35,8 +34,8 @@ impl GroupShipper {
         let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
         let merged = self.merge_small_segments(work, seal, catalog).await;
         let superfluous = catalog.list_expired_objects(now_ms, self.retention.age, self.retention.images);
-        self.delete_objects(work, &superfluous, |name| self.full_object_name(name, false)).await;
-        let to_name = |segment: &Segment| self.full_object_name(&segment.object_name(), segment.is_sealed);
+        self.delete_objects(work, &superfluous, |name| work.full_object_name(name, false)).await;
+        let to_name = |segment: &Segment| work.full_object_name(&segment.object_name(), segment.is_sealed);
         self.delete_objects(work, &catalog.redundant_segments, to_name).await;
         self.delete_objects(work, &merged, to_name).await;
     }
@@ -69,14 +68,23 @@ impl GroupShipper {
 
     async fn merge_segment_run(&self, work: &TermState, seal: &Seal, parts: &[Segment]) -> Result<(), BackupError> {
         let [first, .., last] = parts else { return Err(BackupError::Wanted("there is nothing to merge".to_owned())) };
-        let (group, mut all) = (self.group_folder(), SegmentContent::default());
-        let mut fetched = rebuild::fetch_segments(&self.place, seal, &group, parts);
-        while let Some(SegmentContent { entries, revision }) = fetched.try_next().await? {
-            all.entries.extend(entries);
-            all.revision = revision;
+        let mut fetched = rebuild::fetch_segments(&self.place, seal, &work.folder, parts);
+        let mut all = fetched.try_next().await?.unwrap_or_default();
+        while let Some(part) = fetched.try_next().await? {
+            let end = all.entries.last().map_or(0, |entry| entry.index);
+            if part.departs_from(all.find_history_at(end), end) {
+                return Err(BackupError::damaged(&first.object_name(), "the log after it is of another history"));
+            }
+            all.entries.extend(part.entries);
+            all.revision = part.revision;
         }
-        self.upload_segment(seal, &Segment { first: first.first, term: work.term, bytes: 0, ..last.clone() }, &all)
-            .await
+        self.upload_segment(
+            work,
+            seal,
+            &Segment { first: first.first, term: work.term, bytes: 0, ..last.clone() },
+            &all,
+        )
+        .await
     }
 
     /// Deletes objects, which must come oldest first. `to_name` returns an object's full name.

@@ -6,7 +6,8 @@ use crate::backup::encryption::Seal;
 use crate::backup::error::BackupError;
 use crate::backup::location::PartSplitter;
 use crate::backup::rebuild::panic_fault;
-use crate::backup::verify::{self, Proof};
+use crate::backup::segment::HistoryDigest;
+use crate::backup::verify::{self, Proof, StoredProof};
 use crate::env::yield_if_background;
 use crate::machine::Verified;
 use crate::model::{Fault, LogPosition};
@@ -37,7 +38,7 @@ impl GroupShipper {
         let mut backoff = RETRY_PAUSE_FIRST;
         loop {
             let looked = self.add_image_if_due(work).await;
-            self.record_attempt(&mut work.alarms.lock().image, looked.as_ref().err());
+            self.record_attempt(&mut self.alarms.lock().image, looked.as_ref().err());
             let pause = if let Ok((seal, catalog)) = looked {
                 self.merge_and_delete_objects(work, seal, &catalog).await;
                 backoff = RETRY_PAUSE_FIRST;
@@ -53,17 +54,20 @@ impl GroupShipper {
 
     async fn add_image_if_due<'a>(&self, work: &'a TermState) -> Result<(&'a Seal, Catalog), BackupError> {
         let seal = self.get_or_load_keys(work).await?;
-        let shipped = work.shipped_index.load(Ordering::Relaxed);
-        let mut catalog = Catalog::fetch(&self.place, &self.group_folder()).await?;
+        let shipped = work.shipped_index();
+        let mut catalog = Catalog::fetch(&self.place, &work.folder).await?;
         self.abort_abandoned_uploads(work, &catalog).await;
-        let is_due = self.is_image_due(work, &catalog, shipped) || !self.check_newest_image_key(seal, &catalog).await?;
+        let is_due = self.is_image_due(&catalog, shipped) || !self.check_newest_image_key(work, seal, &catalog).await?;
         let is_wanted = work.wants_image.swap(false, Ordering::Relaxed);
         if is_wanted || is_due {
+            self.alarms.lock().is_adding_image = true;
             if let Err(error) = self.add_image(work, seal, &catalog).await {
                 work.wants_image.fetch_or(is_wanted, Ordering::Relaxed);
                 return Err(error);
             }
-            catalog.images = Catalog::fetch_images(&self.place, &self.group_folder()).await?.images;
+            self.alarms.lock().is_adding_image = false;
+            self.audit_wakeup.notify_one();
+            catalog.images = Catalog::fetch_images(&self.place, &work.folder).await?.images;
         }
         if let Some(newest) = catalog.newest_verified_image() {
             self.metrics.backup_image_time.set(i64::try_from(newest.at_ms / 1000).unwrap_or(i64::MAX));
@@ -72,14 +76,13 @@ impl GroupShipper {
     }
 
     /// Whether a new image is due. `shipped` is an index that was in the backup before the catalog was listed.
-    fn is_image_due(&self, work: &TermState, catalog: &Catalog, shipped: u64) -> bool {
-        let unreplayable = work.unreplayable_index.load(Ordering::Relaxed);
-        let Some(newest) = catalog.newest_verified_image().filter(|image| image.index >= unreplayable) else {
-            return true;
-        };
+    fn is_image_due(&self, catalog: &Catalog, shipped: u64) -> bool {
+        let Some(newest) = catalog.newest_verified_image() else { return true };
         let (reached, _) = catalog.last_restorable_entry(newest);
         if reached < shipped {
-            tracing::warn!(after = reached, "part of the backup's log is missing; adding a new full image");
+            if catalog.last_contiguous_entry(newest).0 < shipped {
+                tracing::warn!(after = reached, "part of the backup's log is missing; adding a new full image");
+            }
             return true;
         }
         let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
@@ -90,21 +93,26 @@ impl GroupShipper {
 
     /// Returns whether the current key decrypts the newest image. If so, makes sure that the image has its copy of the
     /// key object.
-    async fn check_newest_image_key(&self, seal: &Seal, catalog: &Catalog) -> Result<bool, BackupError> {
+    async fn check_newest_image_key(
+        &self,
+        work: &TermState,
+        seal: &Seal,
+        catalog: &Catalog,
+    ) -> Result<bool, BackupError> {
         let Some(newest) =
             catalog.newest_verified_image().filter(|image| image.is_sealed == seal.is_encryption_enabled())
         else {
             return Ok(false);
         };
-        match verify::fetch_proof(&self.place, seal, &self.group_folder(), newest).await {
-            Ok(Some(_)) => self.copy_key_object(seal, newest).await.map(|()| true),
+        match verify::fetch_proof(&self.place, seal, &work.folder, newest).await {
+            Ok(Some(_)) => self.copy_key_object(work, seal, newest).await.map(|()| true),
             Err(error @ BackupError::Store { .. }) => Err(error),
             Ok(None) | Err(_) => Ok(false),
         }
     }
 
-    async fn copy_key_object(&self, seal: &Seal, image: &Image) -> Result<(), BackupError> {
-        seal.ensure_key_object(&self.place, &self.full_object_name(&image.key_object_name(), false)).await.map(drop)
+    async fn copy_key_object(&self, work: &TermState, seal: &Seal, image: &Image) -> Result<(), BackupError> {
+        seal.ensure_key_object(&self.place, &work.full_object_name(&image.key_object_name(), false)).await.map(drop)
     }
 
     /// Takes a snapshot of the current state, uploads it and verifies it.
@@ -112,23 +120,31 @@ impl GroupShipper {
         let at = self.consensus.storage().write_snapshot(WRITE_TIMEOUT).await;
         let at = at.map_err(|failure| BackupError::store("writing an image", failure))?;
         let expected = self.consensus.storage().recorded_state_hash(at);
-        let at_ms = match self.consensus.storage().read_log(at.index, 1).await? {
-            Some(entries) => log_time(&entries)?,
-            None => None,
-        };
+        let last_write = self.find_last_write(at.index).await?;
+        let at_ms = log_time(last_write.as_slice())?;
+        self.record_layout(work).await?;
         let at_ms = at_ms.unwrap_or_else(|| self.consensus.reads().watch_applied().borrow().now_ms);
         let (store, id) = (self.snapshots.clone(), SnapshotId { index: at.index, term: at.term });
         let opened = self.tasks.run_blocking(move || Ok((store.read(id)?.meta().revision, store.read_raw(id)?))).await;
         let (revision, raw) = opened.unwrap_or_else(panic_fault)?;
         let image =
             Image { index: at.index, term: at.term, revision, at_ms, bytes: 0, is_sealed: false, is_proved: false };
+        work.own_objects.lock().insert((at.index, at_ms));
         let image = match catalog.images.iter().find(|known| (known.index, known.term) == (at.index, at.term)) {
             Some(known) if known.is_proved => return Ok(()),
             Some(known) => known.clone(),
             None => self.upload_image(work, seal, image, raw).await?,
         };
-        self.copy_key_object(seal, &image).await?;
-        self.verify_uploaded_image(seal, &image, at, expected).await
+        self.copy_key_object(work, seal, &image).await?;
+        let proof = self.verify_uploaded_image(work, seal, &image, at, expected).await?;
+        let history = last_write.map(|entry| HistoryDigest::from_entry(&entry).to_hex());
+        let (keys, load_ms) = (proof.keys, proof.load_ms);
+        let text = serde_json::to_vec(&StoredProof { proof, history });
+        let text = text.map_err(|error| BackupError::store("a proof", error))?;
+        let text = if image.is_sealed { seal.encrypt(text)? } else { text.into() };
+        self.place.put_if_absent(&work.full_object_name(&image.proof_object_name(), image.is_sealed), text).await?;
+        tracing::info!(at = image.index, keys, load_ms, "verified the backup image by reading it back");
+        Ok(())
     }
 
     async fn upload_image(
@@ -140,7 +156,7 @@ impl GroupShipper {
     ) -> Result<Image, BackupError> {
         let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
         let (name, parts) = (
-            self.full_object_name(&image.object_name(), seal.is_encryption_enabled()),
+            work.full_object_name(&image.object_name(), seal.is_encryption_enabled()),
             PartSplitter::new(chunks, raw.length()),
         );
         let (sealing, failed) = (seal.clone(), sender.clone());
@@ -149,7 +165,7 @@ impl GroupShipper {
                 drop(failed.blocking_send(Err(BackupError::store("reading an image", error))));
             }
         });
-        let observer = |error: Option<&BackupError>| self.record_attempt(&mut work.alarms.lock().part, error);
+        let observer = |error: Option<&BackupError>| self.record_attempt(&mut self.alarms.lock().part, error);
         let bytes = tokio::join!(read, self.place.upload(&name, parts, &observer)).1?;
         tracing::info!(at = image.index, bytes, "uploaded a full image to the backup");
         Ok(Image { bytes, is_sealed: seal.is_encryption_enabled(), ..image })
@@ -161,20 +177,19 @@ impl GroupShipper {
         cleared.unwrap_or_else(|| Err(io::Error::other("removing files panicked")))
     }
 
-    /// Verifies an image by reading it back as a restore would, and stores the proof. Deletes the image if it is
-    /// damaged.
+    /// Verifies an image by reading it back as a restore would. Deletes the image if it is damaged.
     async fn verify_uploaded_image(
         &self,
+        work: &TermState,
         seal: &Seal,
         image: &Image,
         at: LogPosition,
         expected: Option<u128>,
-    ) -> Result<(), BackupError> {
+    ) -> Result<Proof, BackupError> {
         let local = |error: io::Error| BackupError::store(&self.scratch.display().to_string(), error);
         self.remove_scratch_dir().await.map_err(local)?;
         std::fs::create_dir_all(&self.scratch).map_err(local)?;
-        let fetched =
-            verify::download_image(&self.place, seal, &self.group_folder(), image, &self.scratch, &self.tasks).await;
+        let fetched = verify::download_image(&self.place, seal, &work.folder, image, &self.scratch, &self.tasks).await;
         let loaded = match fetched {
             Ok(file) => {
                 let (clock, scratch) = (self.clock.clone(), self.scratch.clone());
@@ -192,7 +207,6 @@ impl GroupShipper {
             Err(error) => Err(error),
         };
         self.remove_scratch_dir().await.map_err(local)?;
-        let name = |bare: &str| self.full_object_name(bare, image.is_sealed);
         let loaded = loaded.and_then(|(found, took)| {
             let is_same = found.applied == Some(at) && expected.is_none_or(|expected| expected == found.state_hash);
             is_same
@@ -201,16 +215,11 @@ impl GroupShipper {
         });
         if let Err(BackupError::Damaged { .. } | BackupError::Fault(Fault::Corrupt { .. })) = &loaded {
             // If it is under retention, it stays without a proof, and so does not count.
-            drop(self.place.delete(&name(&image.object_name())).await);
+            drop(self.place.delete(&work.full_object_name(&image.object_name(), image.is_sealed)).await);
         }
         let (Verified { state_hash: hash, keys, .. }, took) = loaded?;
         let load_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
-        let proof = Proof { keys, state_hash: format!("{hash:032x}"), load_ms };
-        let text = serde_json::to_vec(&proof).map_err(|error| BackupError::store("a proof", error))?;
-        let text = if image.is_sealed { seal.encrypt(text)? } else { text.into() };
-        self.place.put_if_absent(&name(&image.proof_object_name()), text).await?;
-        tracing::info!(at = image.index, keys, load_ms, "verified the backup image by reading it back");
-        Ok(())
+        Ok(Proof { keys, state_hash: format!("{hash:032x}"), load_ms })
     }
 }
 

@@ -1,36 +1,47 @@
 //! The leader's backup work: it ships the log as it is applied, adds images periodically, and deletes objects that are
 //! no longer needed.
 //!
-//! A new leader continues where the last one stopped, going by the object names. A new image starts a new chain
-//! wherever the log has a gap: either it was purged here while the store was unreachable, or a restore replaced the
-//! state. A new leader looks for such a restore in the log that earlier leaders have shipped.
+//! A new leader continues where the last one stopped, once it has checked that this is its own history (`history`). A
+//! new image starts a new chain wherever a restore cannot get past an entry: either the log was purged here while the
+//! store was unreachable, or the entry's data is not in the log.
 
 mod alarm;
+mod audit;
 mod cleanup;
 mod delete_order;
+mod history;
 mod images;
+mod lag;
+mod layout;
 
 use self::alarm::{AlarmState, FailureStreak};
+use self::audit::Listing;
+use self::history::Origin;
+use self::lag::{Lag, ShippedRange};
 use super::catalog::{self, Catalog, Segment};
 use super::encryption::{self, Seal};
 use super::error::BackupError;
 use super::location::Place;
+use super::markers::{Break, Markers};
 use super::rebuild;
-use super::segment::SegmentContent;
+use super::segment::{HistoryDigest, SegmentContent};
+use super::timeline::Timeline;
 use crate::env::{Clock, TaskSet, block_in_place_if};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::{Consensus, Progress, is_restore, log_time};
+use crate::storage::mutant::GroupMutant;
 use crate::storage::snapshot::SnapshotStore;
 use crate::storage::wal::WalEntry;
 use crate::telemetry::Metrics;
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::{Notify, OnceCell};
+use tokio::sync::{Notify, OnceCell, watch};
 
 /// The interval between segments while there is no backlog, so that a busy cluster does not write thousands of small
 /// ones.
@@ -44,7 +55,7 @@ const SLOW_ENCODING_BYTES: usize = 256 << 10;
 const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(2);
-const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+const TIMELINE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the alarm for a missing key object lasts: if the object could be restored, and if it could not.
 const KEY_RESTORED_ALARM: Duration = Duration::from_secs(60);
@@ -86,37 +97,51 @@ impl fmt::Debug for Shipper {
     }
 }
 
-/// The state that the backup tasks of one leadership term share.
-#[derive(Default)]
+/// The state that the backup tasks share for one leadership term, or until the timeline changes.
 struct TermState {
     term: u64,
+    timeline: Timeline,
+    /// The group's folder in the timeline.
+    folder: String,
     seal: OnceCell<Seal>,
-    alarms: Mutex<AlarmState>,
     /// The index of the newest entry that is known to be in the backup.
     shipped_index: AtomicU64,
-    /// The newest entry that a restore cannot replay. The backup needs an image at or after it.
-    unreplayable_index: AtomicU64,
+    /// The last index and the time of each recent object that is known to hold this store's history.
+    own_objects: Mutex<BTreeSet<(u64, u64)>>,
+    /// What the backup says about the other groups. The lock is held while that is brought up to date.
+    markers: tokio::sync::Mutex<Markers>,
     has_logged_retention: AtomicBool,
     wants_image: AtomicBool,
     image_check_wakeup: Notify,
 }
 
 impl TermState {
-    fn request_image(&self) {
-        self.wants_image.store(true, Ordering::Relaxed);
-        self.image_check_wakeup.notify_one();
-    }
-
-    /// Records the entries that restore a backup or adopt a moving namespace. Their data is not in the log.
-    fn record_restores(&self, entries: &[WalEntry]) {
-        if let Some(restore) = entries.iter().rfind(|entry| is_restore(&entry.bytes)) {
-            self.require_image_from(restore.index);
+    fn new(term: u64, timeline: Timeline, group: GroupId) -> Self {
+        Self {
+            term,
+            timeline,
+            folder: timeline.group_folder(group),
+            seal: OnceCell::new(),
+            shipped_index: AtomicU64::new(0),
+            own_objects: Mutex::default(),
+            markers: tokio::sync::Mutex::default(),
+            has_logged_retention: AtomicBool::new(false),
+            wants_image: AtomicBool::new(false),
+            image_check_wakeup: Notify::new(),
         }
     }
 
-    fn require_image_from(&self, index: u64) {
-        self.unreplayable_index.fetch_max(index, Ordering::Relaxed);
-        self.request_image();
+    fn full_object_name(&self, bare: &str, is_sealed: bool) -> String {
+        catalog::with_encryption_suffix(format!("{}/{bare}", self.folder), is_sealed)
+    }
+
+    fn shipped_index(&self) -> u64 {
+        self.shipped_index.load(Ordering::Relaxed)
+    }
+
+    fn request_image(&self) {
+        self.wants_image.store(true, Ordering::Relaxed);
+        self.image_check_wakeup.notify_one();
     }
 }
 
@@ -137,13 +162,27 @@ struct ShipOutcome {
 impl Shipper {
     /// Ships the backups of group 0 whenever this member leads, until it stops.
     pub async fn run(self) {
-        self.run_for_group(GROUP_0, Box::new(|| false)).await;
+        let cluster = self.consensus.clone();
+        Box::pin(self.run_for_group(GROUP_0, cluster)).await;
     }
 
-    /// Like `run`, for the group that `consensus` is a replica of. Without a key, it uploads nothing while
-    /// `must_encrypt` returns true.
-    pub(crate) async fn run_for_group(self, group: GroupId, must_encrypt: Box<dyn Fn() -> bool + Send + Sync>) {
-        GroupShipper { shipper: self, group, must_encrypt }.run().await;
+    /// Like `run`, for the group that `consensus` is a replica of. `cluster` is this member's replica of group 0.
+    pub(crate) async fn run_for_group(self, group: GroupId, cluster: Consensus) {
+        let shipper = GroupShipper {
+            shipper: self,
+            group,
+            cluster,
+            alarms: Mutex::default(),
+            lag: Mutex::default(),
+            is_responsible: watch::Sender::new(false),
+            listings: watch::Sender::new(None),
+            audit_wakeup: Notify::new(),
+        };
+        tokio::select! {
+            () = Box::pin(shipper.ship_while_leading()) => {}
+            () = Box::pin(shipper.audit_location()) => {}
+            () = shipper.report_lag_and_alarm() => {}
+        }
     }
 }
 
@@ -151,7 +190,20 @@ impl Shipper {
 struct GroupShipper {
     shipper: Shipper,
     group: GroupId,
-    must_encrypt: Box<dyn Fn() -> bool + Send + Sync>,
+    cluster: Consensus,
+    alarms: Mutex<AlarmState>,
+    lag: Mutex<Lag>,
+    /// Whether it is up to this member to watch the backup.
+    is_responsible: watch::Sender<bool>,
+    listings: watch::Sender<Option<Arc<Listing>>>,
+    audit_wakeup: Notify,
+}
+
+impl Drop for GroupShipper {
+    /// A replica may stop while its member runs on.
+    fn drop(&mut self) {
+        (self.told)(None);
+    }
 }
 
 impl Deref for GroupShipper {
@@ -163,65 +215,94 @@ impl Deref for GroupShipper {
 }
 
 impl GroupShipper {
-    async fn run(self) {
+    async fn ship_while_leading(&self) {
         let mut leading = self.consensus.leader().watch_term();
         loop {
             let Ok(Some(term)) = leading.wait_for(Option::is_some).await.map(|term| *term) else { return };
-            let work = TermState { term, ..TermState::default() };
-            let leads = async { drop(leading.wait_for(|now| *now != Some(term)).await) };
-            let ships = async {
-                let found = self.fetch_end_of_backup(&work).await;
-                let first = || self.consensus.storage().first_log_index();
-                let next = found.newest_index().map_or_else(first, |end| end.saturating_add(1));
-                tokio::join!(
-                    self.ship_log(&work, next),
-                    self.find_restores_in_shipped_log(&work, &found),
-                    Box::pin(self.run_image_loop(&work)),
-                    self.keep_key_object_present(&work)
-                )
+            let work = TermState::new(term, self.read_timeline(), self.group);
+            self.is_responsible.send_replace(true);
+            self.audit_wakeup.notify_one();
+            let timeline_changes = async {
+                while self.read_timeline() == work.timeline {
+                    tokio::time::sleep(TIMELINE_CHECK_INTERVAL).await;
+                }
             };
-            let works = Box::pin(async { tokio::join!(ships, self.report_lag_and_alarm(&work)) });
             tokio::select! {
-                () = leads => {}
-                _ = works => {}
+                () = async { drop(leading.wait_for(|now| *now != Some(term)).await) } => {}
+                () = timeline_changes => {}
+                () = Box::pin(self.continue_timeline(&work)) => {}
             }
-            self.metrics.backup_lag.set(0.0);
-            (self.told)(None);
+            self.alarms.lock().end_term();
         }
     }
 
-    fn group_folder(&self) -> String {
-        catalog::group_folder(&catalog::cluster_folder(self.cluster_id), self.group)
+    /// Returns only after it has found another history, and the cluster has left the timeline.
+    async fn continue_timeline(&self, work: &TermState) {
+        let (found, origin) = self.fetch_end_of_backup(work).await;
+        if origin != Origin::Foreign {
+            let end = found.newest_index();
+            let mut next = end.map_or_else(|| self.consensus.storage().first_log_index(), |end| end.saturating_add(1));
+            if origin == Origin::Unknown {
+                // Leave one entry out, so that no restore joins two histories.
+                next = next.saturating_add(1);
+                work.request_image();
+            } else if let Some(end) = end.filter(|_| found.newest_verified_image().is_some()) {
+                self.lag.lock().estimate_end(end);
+            }
+            work.shipped_index.store(end.unwrap_or(0), Ordering::Relaxed);
+            work.markers.lock().await.clone_from(&found.markers);
+            let ships = async {
+                tokio::join!(
+                    Box::pin(self.ship_log(work, next)),
+                    self.find_breaks_in_shipped_log(work, &found),
+                    Box::pin(self.run_image_loop(work)),
+                    self.keep_key_object_present(work)
+                )
+            };
+            tokio::select! {
+                _ = Box::pin(ships) => {}
+                () = Box::pin(self.wait_for_other_writer(work, end)) => {}
+            }
+        }
+        self.leave_timeline(work).await;
     }
 
-    fn full_object_name(&self, bare: &str, is_sealed: bool) -> String {
-        catalog::with_encryption_suffix(format!("{}/{bare}", self.group_folder()), is_sealed)
+    fn read_timeline(&self) -> Timeline {
+        Timeline { cluster: self.cluster_id, number: self.cluster.reader().view().group_table().backup_timeline() }
+    }
+
+    /// Whether a member without a key must upload nothing.
+    fn must_encrypt(&self) -> bool {
+        self.cluster.reader().view().group_table().backup_policy.as_ref().is_some_and(|policy| policy.is_encrypted)
     }
 
     async fn get_or_load_keys<'a>(&self, work: &'a TermState) -> Result<&'a Seal, BackupError> {
-        if self.key_file.is_none() && (self.must_encrypt)() {
+        if self.key_file.is_none() && GroupMutant::BackupUploadsPlainText.is_active() {
+            return Ok(work.seal.get_or_init(async || Seal::default()).await);
+        }
+        if self.key_file.is_none() && self.must_encrypt() {
             return Err(missing_key_error());
         }
         work.seal.get_or_try_init(|| self.load_encryption_keys(work)).await
     }
 
     async fn load_encryption_keys(&self, work: &TermState) -> Result<Seal, BackupError> {
-        let (key_file, cluster) = (self.key_file.as_deref(), catalog::cluster_folder(self.cluster_id));
+        let key_file = self.key_file.as_deref();
         if key_file.is_none() {
             // The cluster's record may be missing or out of date, as it is during an upgrade or a restart.
-            let found = Catalog::fetch_images(&self.place, &catalog::group_folder(&cluster, GROUP_0)).await?;
+            let found = Catalog::fetch_images(&self.place, &work.timeline.group_folder(GROUP_0)).await?;
             if found.images.last().is_some_and(|newest| newest.is_sealed) {
                 return Err(missing_key_error());
             }
         }
-        let seal = Seal::load_keys_for_image(None, key_file, &self.place, &cluster, self.group, true).await?;
+        let seal = Seal::load_keys_for_image(None, key_file, &self.place, work.timeline, self.group, true).await?;
         if let Some(weakness) = &seal.weak_key_warning {
             tracing::warn!("{weakness}");
-            work.alarms.lock().weak_key = Some(weakness.clone());
+            self.alarms.lock().weak_key = Some(weakness.clone());
         }
         if seal.replaces_lost_key {
             let outcome = "so the passphrase does not open the earlier backups. They begin again with a new key";
-            self.report_missing_key(work, outcome, KEY_LOST_ALARM);
+            self.report_missing_key(outcome, KEY_LOST_ALARM);
         }
         Ok(seal)
     }
@@ -233,23 +314,23 @@ impl GroupShipper {
             tokio::time::sleep(KEY_CHECK_INTERVAL).await;
             let Some(seal) = work.seal.get() else { continue };
             let was_missing = seal.ensure_key_object(&self.place, &name).await;
-            self.record_attempt(&mut work.alarms.lock().key, was_missing.as_ref().err());
+            self.record_attempt(&mut self.alarms.lock().key, was_missing.as_ref().err());
             if matches!(was_missing, Ok(true)) {
-                self.report_missing_key(work, "and has been written again", KEY_RESTORED_ALARM);
+                self.report_missing_key("and has been written again", KEY_RESTORED_ALARM);
                 // Whatever deleted it may have deleted other objects too, so check the images now.
                 work.image_check_wakeup.notify_one();
             }
         }
     }
 
-    fn report_missing_key(&self, work: &TermState, outcome: &str, alarm: Duration) {
+    fn report_missing_key(&self, outcome: &str, alarm: Duration) {
         let name = encryption::key_object_path(&catalog::cluster_folder(self.cluster_id));
         let text = format!(
             "the key object {name} was missing, {outcome}. Check the lifecycle rules of {}",
             self.place.display_name()
         );
         tracing::warn!("{text}");
-        work.alarms.lock().key_event = Some((text, self.clock.monotonic() + alarm));
+        self.alarms.lock().key_event = Some((text, self.clock.monotonic() + alarm));
     }
 
     /// Records the result of one attempt. `None` means success.
@@ -260,40 +341,19 @@ impl GroupShipper {
         streak.record_attempt(error, self.clock.monotonic());
     }
 
-    /// Periodically reports the backup's lag and its current alarm.
-    async fn report_lag_and_alarm(&self, work: &TermState) {
-        let (mut ticks, timeout) = (tokio::time::interval(REPORT_INTERVAL), self.place.timeout_error());
-        loop {
-            ticks.tick().await;
-            let (now, troubles) = (self.clock.monotonic(), work.alarms.lock());
-            self.metrics.backup_lag.set(troubles.backup_lag(now).as_secs_f64());
-            (self.told)(troubles.most_urgent_alarm(now, &timeout));
-        }
-    }
-
-    /// Returns the backup's images and its last segment. Retries until the store responds.
-    async fn fetch_end_of_backup(&self, work: &TermState) -> Catalog {
-        work.alarms.lock().behind_since = Some(self.clock.monotonic());
+    /// Returns the backup's images and its last segment, and whose they are. Retries until the store responds.
+    async fn fetch_end_of_backup(&self, work: &TermState) -> (Catalog, Origin) {
         let mut pause = RETRY_MIN;
         loop {
             let applied = self.consensus.reads().watch_applied().borrow().applied.map_or(0, |at| at.index);
-            let found = Catalog::fetch_images_and_last_segment(&self.place, &self.group_folder(), applied).await;
-            self.record_attempt(&mut work.alarms.lock().log, found.as_ref().err());
+            let fetch = async {
+                let found = Catalog::fetch_images_and_last_segment(&self.place, &work.folder, applied).await?;
+                let origin = self.find_origin_of_end(work, &found).await?;
+                Ok((found, origin))
+            };
+            let found: Result<_, BackupError> = Box::pin(fetch).await;
+            self.record_attempt(&mut self.alarms.lock().log, found.as_ref().err());
             if let Ok(found) = found {
-                let end = found.newest_index();
-                work.shipped_index.store(end.unwrap_or(0), Ordering::Relaxed);
-                if let Some(end) = end.filter(|end| *end > applied) {
-                    // Nothing is sent until this member has applied that far. If that takes long, the alarm needs a
-                    // cause.
-                    let why = format!(
-                        "it has entries up to {end}, beyond this member's log. If the data directory was restored \
-                         from a copy, choose a new --backup-to"
-                    );
-                    work.alarms
-                        .lock()
-                        .log
-                        .set_likely_cause(BackupError::store(self.place.display_name(), why), self.clock.monotonic());
-                }
                 return found;
             }
             tokio::time::sleep(pause).await;
@@ -301,21 +361,35 @@ impl GroupShipper {
         }
     }
 
-    /// Reads the entries between the newest verified image and the end of the backup. An earlier leader shipped them,
-    /// and may have stopped before it added the image that one of them needs. If this member no longer has them all, it
-    /// assumes so.
-    async fn find_restores_in_shipped_log(&self, work: &TermState, found: &Catalog) {
-        let (Some(image), Some(end)) = (found.newest_verified_image(), found.newest_index()) else { return };
-        if self.consensus.reads().watch_applied().wait_for(|applied| applied.covers(end)).await.is_err() {
-            return;
+    /// Marks the entries that restore a backup or adopt a moving namespace, and asks for the image that they need. Their
+    /// data is not in the log. Returns their indexes.
+    async fn mark_breaks(&self, work: &TermState, entries: &[WalEntry]) -> Result<Vec<u64>, BackupError> {
+        let mut indexes = Vec::new();
+        for entry in entries.iter().filter(|entry| is_restore(&entry.bytes)) {
+            work.request_image();
+            if !GroupMutant::BackupForgetsMove.is_active() {
+                let marker = Break { index: entry.index, at_ms: log_time(std::slice::from_ref(entry))?.unwrap_or(0) };
+                self.put_marker(work, &marker.object_name(), bytes::Bytes::new()).await?;
+                indexes.push(entry.index);
+            }
         }
+        Ok(indexes)
+    }
+
+    /// Reads the entries between the newest verified image and the end of the backup. A leader of 0.3.0 may have shipped
+    /// them, which marks no breaks. If this member no longer has them all, it assumes that there is one.
+    async fn find_breaks_in_shipped_log(&self, work: &TermState, found: &Catalog) {
+        let (Some(image), Some(end)) = (found.newest_verified_image(), found.newest_index()) else { return };
         let mut last = image.index;
-        while last < end {
+        while last < end && !GroupMutant::BackupForgetsMove.is_active() {
             let entries = self.consensus.storage().read_log(last + 1, SEGMENT_BYTES).await.ok().flatten();
             let entries = entries.unwrap_or_default();
-            let Some(newest) = entries.last() else { return work.require_image_from(end) };
-            work.record_restores(&entries);
-            last = newest.index;
+            let Some(newest) = entries.last() else { return work.request_image() };
+            if self.mark_breaks(work, &entries).await.is_ok() {
+                last = newest.index;
+            } else {
+                tokio::time::sleep(RETRY_MAX).await;
+            }
         }
     }
 
@@ -327,22 +401,14 @@ impl GroupShipper {
                 return;
             }
             let begun = self.clock.monotonic();
-            work.alarms.lock().behind_since.get_or_insert(begun);
             let bytes_max = if pause == RETRY_MIN { SEGMENT_BYTES } else { SEGMENT_BYTES_AFTER_FAILURE };
             let sent = tokio::time::timeout(SEND_TIMEOUT, self.ship_segment(work, next, bytes_max)).await;
             let sent = sent.unwrap_or_else(|_| Err(self.place.timeout_error()));
-            self.record_attempt(&mut work.alarms.lock().log, sent.as_ref().err());
+            self.record_attempt(&mut self.alarms.lock().log, sent.as_ref().err());
             match sent {
                 Ok(ShipOutcome { last, has_more }) => {
-                    let has_moved = last >= next;
                     next = last.saturating_add(1);
                     pause = RETRY_MIN;
-
-                    // Entries that were applied meanwhile are no older than the start of this segment's upload.
-                    let is_behind = applied.borrow().covers(next);
-                    if has_moved || !is_behind {
-                        work.alarms.lock().behind_since = is_behind.then_some(begun);
-                    }
                     if !has_more {
                         let took = self.clock.monotonic().saturating_sub(begun);
                         tokio::time::sleep(SEGMENT_INTERVAL.saturating_sub(took)).await;
@@ -361,7 +427,7 @@ impl GroupShipper {
         let progress = self.measure_default_namespace_progress();
         let applied = progress.applied.map_or(0, |at| at.index);
         let Some(mut entries) = self.consensus.storage().read_log(next, bytes_max).await? else {
-            // The log was purged before it could be sent, or another cluster with the same id wrote to this place.
+            // The log was purged before it could be sent.
             let first = self.consensus.storage().first_log_index();
             tracing::warn!(next, first, "the backup's log has a gap; requesting a new full image");
             work.request_image();
@@ -372,11 +438,23 @@ impl GroupShipper {
         let Some(last) = entries.last().map(|last| last.index) else {
             return Ok(ShipOutcome { last: next.saturating_sub(1), has_more: false });
         };
-        work.record_restores(&entries);
+        // This member may have only now caught up with a change of the timeline.
+        if self.read_timeline() != work.timeline {
+            return Ok(ShipOutcome { last: next.saturating_sub(1), has_more: false });
+        }
+        let seal = self.get_or_load_keys(work).await?;
+        let breaks = self.mark_breaks(work, &entries).await?;
+        self.record_layout(work).await?;
+        let before = match next.checked_sub(1) {
+            Some(index) => self.find_last_write(index).await?,
+            None => None,
+        };
         let at_ms = log_time(&entries)?.unwrap_or(progress.now_ms);
         let segment = Segment { first: next, last, term: work.term, at_ms, bytes: 0, is_sealed: false };
-        let content = SegmentContent { entries, revision: (last == applied).then_some(progress.revision) };
-        self.upload_segment(self.get_or_load_keys(work).await?, &segment, &content).await?;
+        let (continues, revision) = (before.as_ref().map(HistoryDigest::from_entry), Some(progress.revision));
+        let content = SegmentContent { continues, entries, revision: revision.filter(|_| last == applied) };
+        self.upload_segment(work, seal, &segment, &content).await?;
+        self.lag.lock().record_upload(ShippedRange { first: next, last, breaks });
         work.shipped_index.store(last, Ordering::Relaxed);
         Ok(ShipOutcome { last, has_more: applied > last })
     }
@@ -389,18 +467,21 @@ impl GroupShipper {
 
     async fn upload_segment(
         &self,
+        work: &TermState,
         seal: &Seal,
         segment: &Segment,
         content: &SegmentContent,
     ) -> Result<(), BackupError> {
-        let name = self.full_object_name(&segment.object_name(), seal.is_encryption_enabled());
+        let name = work.full_object_name(&segment.object_name(), seal.is_encryption_enabled());
         let is_long = content.entries.iter().map(|entry| entry.bytes.len()).sum::<usize>() > SLOW_ENCODING_BYTES;
         let bytes = block_in_place_if(is_long, || seal.encrypt(content.encode()))?;
+        work.own_objects.lock().insert((segment.last, segment.at_ms));
         let Some(existing) = self.place.put_if_absent(&name, bytes).await? else { return Ok(()) };
         // Compare the decrypted entries, because two encryptions of the same data differ.
         if block_in_place_if(is_long, || rebuild::decrypt_and_decode_segment(seal, &name, existing))?.entries
             != content.entries
         {
+            work.own_objects.lock().remove(&(segment.last, segment.at_ms));
             return Err(BackupError::damaged(
                 &name,
                 "its entries differ from this member's log. Check whether a copy of this cluster writes there",

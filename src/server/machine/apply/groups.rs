@@ -76,6 +76,13 @@ impl Machine {
                 table.backup_policy = policy;
                 Ok(GROUP_0)
             })?,
+            GroupCommand::StartBackupTimeline { from, to } => namespaces.change_groups(sum, |table| {
+                if table.backup_timeline() == from {
+                    table.later_timeline = Some(to);
+                }
+                Ok(GROUP_0)
+            })?,
+            GroupCommand::AdvanceTime => namespaces.groups().own_group,
             GroupCommand::FinishMove { id } => namespaces.change_groups(sum, |table| finish_move(table, id))?,
             GroupCommand::UndoMove { id } => namespaces.change_groups(sum, |table| {
                 require_move(table, id)?;

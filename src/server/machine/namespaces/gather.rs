@@ -18,17 +18,20 @@ use std::sync::Arc;
 
 impl Machines {
     /// Takes the stores of this state's namespaces from another group of the same cluster. A namespace that was moving
-    /// may be in both, and the store that has got further is kept.
-    pub(crate) fn add_stores_of_group(&mut self, mut group: Self) {
+    /// may be in both, and the store that has got further is kept. Returns the namespaces that it took.
+    pub(crate) fn add_stores_of_group(&mut self, mut group: Self) -> Vec<NamespaceId> {
+        let mut taken = Vec::new();
         let progress = |machine: &Machine| (machine.root.numbers.revision, !machine.root.is_closed);
         for (_, id) in Arc::clone(&self.cluster).namespaces.iter() {
             let Some(theirs) = group.remove_store(id) else { continue };
             if self.get(id).is_none_or(|ours| progress(ours) < progress(&theirs)) {
                 self.remove_store(id);
                 self.insert_store(id, theirs);
+                taken.push(id);
             }
         }
         self.publish_readers();
+        taken
     }
 
     /// Returns the namespaces that this backup lists without their data.

@@ -11,6 +11,7 @@ use crate::machine::state::leases::Lease;
 use crate::machine::state::root::{PublishedRoot, Root};
 use crate::machine::state::scalars::OWNERS_FEATURE_LEVEL;
 use crate::model::auth::qualified_names::Author;
+use crate::model::backup_periods::Layout;
 use crate::model::event::PrevRef;
 use crate::model::group::GroupTable;
 use crate::model::group::moves::MoveStage;
@@ -294,6 +295,23 @@ impl View {
     #[must_use]
     pub fn feature_level(&self) -> u32 {
         self.root.numbers.feature_level
+    }
+
+    /// Returns the namespaces of each group other than 0, as this view of group 0 has them.
+    pub(crate) fn describe_layout(&self) -> Layout {
+        let table = self.group_table();
+        let list_names = |group| {
+            let mut names: Vec<String> = table
+                .list_namespaces_in(group)
+                .filter_map(|(id, _)| Some(self.name_of_namespace(id)?.to_string()))
+                .collect();
+            names.sort();
+            names
+        };
+        Layout {
+            at_ms: self.now_ms(),
+            namespaces: table.groups.keys().map(|group| (*group, list_names(*group))).collect(),
+        }
     }
 
     /// Members that have applied the same log to the same position have the same hash.

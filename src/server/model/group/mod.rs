@@ -5,7 +5,7 @@
 
 pub(crate) mod moves;
 
-use super::backup_policy::BackupPolicy;
+use super::backup_policy::{BackupPolicy, FIRST_TIMELINE};
 use super::codec::Since;
 use super::log::NamespaceLimits;
 use super::{NamespaceId, Rejection, RejectionKind, Revision};
@@ -45,6 +45,9 @@ pub(crate) struct GroupTable {
     /// How all groups are backed up, or `None` if they are not. Only group 0 has it.
     #[serde(with = "Since::<5>")]
     pub(crate) backup_policy: Option<BackupPolicy>,
+    /// The timeline that all groups are backed up to, unless it is the first. Only group 0 has it.
+    #[serde(with = "Since::<5>")]
+    pub(crate) later_timeline: Option<u32>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,6 +86,10 @@ pub(crate) struct Placement {
 }
 
 impl GroupTable {
+    pub(crate) fn backup_timeline(&self) -> u32 {
+        self.later_timeline.unwrap_or(FIRST_TIMELINE)
+    }
+
     pub(crate) fn last_replica_id(&self) -> ReplicaId {
         REPLICA_ID_BASE + self.replicas_issued
     }
@@ -234,6 +241,14 @@ pub(crate) enum GroupCommand {
     },
     /// Needs feature level 5.
     SetBackupPolicy(Option<BackupPolicy>),
+    /// Switches the backups to another timeline, unless they have already left `from`. Needs feature level 5.
+    StartBackupTimeline {
+        from: u32,
+        to: u32,
+    },
+    /// Changes nothing but log time, so that the backup of an idle group shows that it is current. Any group takes it.
+    /// Needs feature level 5.
+    AdvanceTime,
 }
 
 /// Brings a group from one version of the table to a later one. It is refused unless the group is at `from_version`.

@@ -5,13 +5,14 @@
 use crate::backup::{KeyAction, KeyContent};
 use crate::env::yield_if_background;
 use crate::machine::View;
-use crate::model::{Caller, Failure, KeyRange, KeyValue, RangeOp, Why};
+use crate::model::{Caller, Failure, KeyRange, KeyValue, RangeOp, Revision, Why};
 use crate::service::backup::continuous::{RestoreDryRun, RestoredKey};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio_util::sync::CancellationToken;
 
 const CHANGES_MAX: usize = 200;
+const DIFFERING_KEYS_LISTED: usize = 3;
 const VALUE_BYTES_MAX: usize = 4 << 10;
 const PAGE_KEYS: u64 = 1_000;
 const PAGE_BYTES: u64 = 1 << 20;
@@ -19,6 +20,8 @@ const PAGE_BYTES: u64 = 1 << 20;
 /// Reads a range in key order, one page at a time.
 struct KeyCursor<'a> {
     view: &'a View,
+    /// 0 selects the newest revision.
+    revision: Revision,
     page: VecDeque<KeyValue>,
     /// The range after the page, or `None` if the page is the last.
     rest: Option<KeyRange>,
@@ -26,14 +29,19 @@ struct KeyCursor<'a> {
 
 impl<'a> KeyCursor<'a> {
     fn new(view: &'a View, range: &KeyRange) -> Self {
-        Self { view, page: VecDeque::new(), rest: Some(range.clone()) }
+        Self { view, revision: 0, page: VecDeque::new(), rest: Some(range.clone()) }
     }
 
     fn peek_key(&mut self) -> Result<Option<Bytes>, Failure> {
         if self.page.is_empty()
             && let Some(range) = self.rest.take()
         {
-            let op = RangeOp { limit: PAGE_KEYS, bytes_max: PAGE_BYTES, ..RangeOp::at_latest_revision(range) };
+            let op = RangeOp {
+                revision: self.revision,
+                limit: PAGE_KEYS,
+                bytes_max: PAGE_BYTES,
+                ..RangeOp::at_latest_revision(range)
+            };
             let reply = self.view.range(&Caller::System, &op)?;
             let next_start =
                 reply.kvs.last().filter(|_| reply.more).and_then(|last| KeyRange::key(last.key.clone()).end);
@@ -46,6 +54,30 @@ impl<'a> KeyCursor<'a> {
     fn take_if_next(&mut self, key: &Bytes) -> Option<KeyValue> {
         if self.page.front()?.key == *key { self.page.pop_front() } else { None }
     }
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct KeyDifferences {
+    pub keys_in_backup: u64,
+    pub count: u64,
+    pub first_keys: Vec<Bytes>,
+}
+
+/// Compares all keys of a backup with those that a later state had at the backup's revision.
+pub(super) fn find_differences(later: &View, backup: &View) -> Result<KeyDifferences, Failure> {
+    let mut later = KeyCursor { revision: backup.revision(), ..KeyCursor::new(later, &KeyRange::all()) };
+    let (mut backup, mut found) = (KeyCursor::new(backup, &KeyRange::all()), KeyDifferences::default());
+    // A key's lease can change without a new revision.
+    let without_lease = |entry: KeyValue| KeyValue { lease: 0, ..entry };
+    while let Some(key) = later.peek_key()?.into_iter().chain(backup.peek_key()?).min() {
+        let (expected, restored) = (later.take_if_next(&key), backup.take_if_next(&key));
+        found.keys_in_backup += u64::from(restored.is_some());
+        if expected.map(without_lease) != restored.map(without_lease) {
+            found.count += 1;
+            found.first_keys.extend((found.first_keys.len() < DIFFERING_KEYS_LISTED).then_some(key));
+        }
+    }
+    Ok(found)
 }
 
 /// Counts what a restore of `range` would do, and lists the first changes. The times and the revision are left at zero.

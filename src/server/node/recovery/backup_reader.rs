@@ -3,30 +3,35 @@
 //! Invariant: nothing here writes to the location. It must not know requests or rights.
 
 use super::backup_diff::compare_keys;
+use crate::backup::rebuild::RestoreRequest;
+use crate::backup::survey::Survey;
+use crate::backup::timeline::{Timeline, TimelineChoice};
 use crate::backup::{
-    BackupError, Catalog, Image, Place, RebuildRequest, Rebuilt, cluster_folder, group_folder, rebuild_groups,
-    remove_scratch_dir, uncovered_time_error,
+    BackupError, Catalog, Image, Place, RebuildRequest, Rebuilt, rebuild_groups, remove_scratch_dir,
+    uncovered_time_error,
 };
 use crate::env::{TaskSet, format_timestamp};
 use crate::machine::Machines;
-use crate::model::group::{GROUP_0, GroupId};
+use crate::model::group::GROUP_0;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Failure, Why};
 use crate::node::config::KEYS;
 use crate::node::config::settings::Settings;
 use crate::service::backup::continuous::{
-    BackupCoverage, BackupImage, BackupListing, BackupReader, BackupSettings, RestoreDryRun, RestoreDryRunError,
-    RestoreDryRunJob,
+    BackupImage, BackupListing, BackupReader, BackupSettings, RestoreDryRun, RestoreDryRunError, RestoreDryRunJob,
 };
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Subdirectory of the data directory for a dry run's files.
 const SCRATCH_DIR: &str = "backup-dry-run";
 const RETENTION_SETTINGS: [&str; 3] = ["backup-keep", "backup-images", "backup-every"];
 const IMAGES_SHOWN_MAX: usize = 20;
-const LIST_TIMEOUT: Duration = Duration::from_secs(4);
+/// How often the whole log is listed. In between, only the log since each newest image is.
+const FULL_LISTING_INTERVAL: Duration = Duration::from_secs(60);
 /// How far after the end of the backups a moment may be. The newest writes are always on their way, and clocks differ.
 const END_TOLERANCE_MS: u64 = 10_000;
 
@@ -37,6 +42,15 @@ pub(in crate::node) struct PlaceReader {
     cluster_id: u64,
     scratch: PathBuf,
     settings: BackupSettings,
+    /// The last survey, and when its last full listing was.
+    survey: Mutex<Option<(Arc<Survey>, Duration)>>,
+}
+
+/// Returns the settings for images and retention that are not at their defaults, with their values.
+pub(in crate::node) fn list_retention_flags(config: &Settings) -> Vec<(&'static str, String)> {
+    let retention = KEYS.iter().filter(|key| RETENTION_SETTINGS.contains(&key.name));
+    let changed = retention.filter(|key| config.setting_text(key.name) != key.default);
+    changed.map(|key| (key.name, config.setting_text(key.name).to_owned())).collect()
 }
 
 /// Removes a scratch directory when dropped.
@@ -52,22 +66,20 @@ impl Drop for ScratchGuard<'_> {
 
 impl PlaceReader {
     /// Also removes the files that a crash during a dry run left behind.
-    pub(in crate::node) fn new(place: Place, cluster_id: u64, config: &Settings) -> Self {
-        let key_file = config.backup.as_ref().and_then(|backup| backup.key_file.clone());
-        let scratch = config.data_dir.join(SCRATCH_DIR);
+    pub(in crate::node) fn new(
+        place: Place,
+        key_file: Option<PathBuf>,
+        retention_flags: Vec<(&'static str, String)>,
+        cluster_id: u64,
+        data_dir: &Path,
+    ) -> Self {
+        let scratch = data_dir.join(SCRATCH_DIR);
         drop(ScratchGuard(&scratch));
         let shown_key_file = key_file
             .as_ref()
             .map(|file| std::path::absolute(file).unwrap_or_else(|_| file.clone()).display().to_string());
-        let retention = KEYS.iter().filter(|key| RETENTION_SETTINGS.contains(&key.name));
-        let changed = retention.filter(|key| config.setting_text(key.name) != key.default);
-        let retention_flags = changed.map(|key| (key.name, config.setting_text(key.name).to_owned())).collect();
         let settings = BackupSettings { location: place.public_name(), key_file: shown_key_file, retention_flags };
-        Self { place, key_file, cluster_id, scratch, settings }
-    }
-
-    fn folder_of(&self, group: GroupId) -> String {
-        group_folder(&cluster_folder(self.cluster_id), group)
+        Self { place, key_file, cluster_id, scratch, settings, survey: Mutex::new(None) }
     }
 
     fn to_dry_run_error(&self, error: &BackupError) -> RestoreDryRunError {
@@ -80,16 +92,16 @@ impl PlaceReader {
         }
     }
 
-    /// Fetches the images and the last segment. The whole log is listed only to date an image that has no successor
-    /// yet, which is soon after the cluster was created.
-    async fn fetch_overview(&self, applied: u64) -> Result<Catalog, BackupError> {
-        let mut catalog =
-            Catalog::fetch_images_and_last_segment(&self.place, &self.folder_of(GROUP_0), applied).await?;
-        if catalog.images.last().is_some_and(|image| image.at_ms == 0) {
-            return Catalog::fetch(&self.place, &self.folder_of(GROUP_0)).await.map(date_untimed_images);
-        }
-        catalog.images.retain(|image| image.at_ms > 0);
-        Ok(catalog)
+    async fn update_survey(&self, timeline: Timeline, now: Duration) -> Result<Arc<Survey>, BackupError> {
+        let known = self.survey.lock().clone();
+        let (survey, listed_at) = match known {
+            Some((known, at)) if known.timeline == timeline && now < at + FULL_LISTING_INTERVAL => {
+                (Arc::new(known.refresh(&self.place).await?), at)
+            }
+            _ => (Arc::new(Survey::fetch(&self.place, timeline).await?), now),
+        };
+        *self.survey.lock() = Some((Arc::clone(&survey), listed_at));
+        Ok(survey)
     }
 
     /// Returns the time that was asked of the backup, and the state at that time.
@@ -97,12 +109,13 @@ impl PlaceReader {
         let failed = |error: BackupError| self.to_dry_run_error(&error);
         // Connections end with this runtime, so they must not get into the pool that the shipper uses.
         let place = Place::open(self.place.display_name()).map_err(failed)?;
-        let catalog = Catalog::fetch(&place, &self.folder_of(job.group)).await.map_err(failed)?;
-        let mut at_ms = choose_time(&date_untimed_images(catalog), job)?;
+        let timeline = Timeline { cluster: self.cluster_id, number: job.timeline };
+        let catalog = Catalog::fetch(&place, &timeline.group_folder(job.group)).await.map_err(failed)?;
+        let mut at_ms = choose_time(&catalog, job)?;
         if job.group != GROUP_0 {
             // Group 0 is rebuilt too, and its backups may begin after this group's last write.
             at_ms = job.at_ms.unwrap_or(job.now_ms);
-            let catalog = Catalog::fetch(&place, &self.folder_of(GROUP_0)).await.map_err(failed)?;
+            let catalog = Catalog::fetch(&place, &timeline.group_folder(GROUP_0)).await.map_err(failed)?;
             ensure_small_enough(&catalog, find_image(&catalog, Some(at_ms))?, at_ms, job)?;
         }
         std::fs::create_dir_all(&self.scratch)
@@ -115,7 +128,8 @@ impl PlaceReader {
             namespace: None,
         };
         let only = job.namespace.as_deref().or(Some(DEFAULT_NAME));
-        let rebuilt = rebuild_groups(&wanted, only, &self.scratch, &TaskSet::new()).await.map_err(failed)?;
+        let request = RestoreRequest { timeline: TimelineChoice::Exactly(job.timeline), ..(&wanted).into() };
+        let (rebuilt, _) = rebuild_groups(&request, only, &self.scratch, &TaskSet::new()).await.map_err(failed)?;
         Ok((at_ms, rebuilt))
     }
 }
@@ -129,19 +143,16 @@ impl BackupReader for PlaceReader {
         self.place.redact(message)
     }
 
-    fn list(&self, applied: u64) -> BoxFuture<'_, Result<BackupListing, String>> {
+    fn list(&self, timeline: u32, now: Duration) -> BoxFuture<'_, Result<BackupListing, String>> {
         Box::pin(async move {
-            let fetched = tokio::time::timeout(LIST_TIMEOUT, self.fetch_overview(applied)).await;
-            let catalog = fetched
-                .unwrap_or_else(|_| Err(self.place.timeout_error()))
-                .map_err(|error| format!("the backups cannot be listed: {error}"))?;
-            let images = catalog.images.iter().rev().take(IMAGES_SHOWN_MAX).map(|image| BackupImage {
-                at_ms: image.at_ms,
-                bytes: image.bytes,
-                is_verified: image.is_proved,
+            let survey = self.update_survey(Timeline { cluster: self.cluster_id, number: timeline }, now).await;
+            let survey = survey.map_err(|error| format!("the backups cannot be listed: {error}"))?;
+            let images = survey.group_0.images.iter().rev().filter_map(|image| {
+                let at_ms = survey.group_0.first_restorable_ms(image)?;
+                Some(BackupImage { at_ms, bytes: image.bytes, is_verified: image.is_proved })
             });
-            let images = images.collect();
-            Ok(BackupListing { images, coverage: find_coverage(&catalog) })
+            let images = images.take(IMAGES_SHOWN_MAX).collect();
+            Ok(BackupListing { images, coverage: survey.find_coverage(), layout_time: survey.find_layout_time() })
         })
     }
 
@@ -161,31 +172,16 @@ impl BackupReader for PlaceReader {
     }
 }
 
-/// Gives each image the time at which its period begins, or leaves it out while it has none.
-fn date_untimed_images(catalog: Catalog) -> Catalog {
-    let date = |image: &Image| Some(Image { at_ms: catalog.first_restorable_ms(image)?, ..image.clone() });
-    let images = catalog.images.iter().filter_map(date).collect();
-    let mut dated = catalog;
-    dated.images = images;
-    dated
-}
-
-fn find_coverage(catalog: &Catalog) -> Option<BackupCoverage> {
-    Some(BackupCoverage {
-        from_ms: catalog.images.first()?.at_ms,
-        to_ms: catalog.newest_log_time_ms(),
-        last_index: catalog.newest_index()?,
-    })
-}
-
 /// Returns the log time to rebuild, if the backups cover it and the state is small enough.
 fn choose_time(catalog: &Catalog, job: &RestoreDryRunJob) -> Result<u64, RestoreDryRunError> {
-    let coverage = find_coverage(catalog).ok_or(RestoreDryRunError::NoImage)?;
-    let end_ms = coverage.extend_if_current(job.applied, job.now_ms).to_ms;
+    let mut coverage = catalog.find_coverage().ok_or(RestoreDryRunError::NoImage)?;
+    let last_write_ms = coverage.periods.span().map_or(0, |span| span.to_ms);
+    coverage.extend_if_current(job.applied, job.now_ms);
+    let end_ms = coverage.periods.span().map_or(0, |span| span.to_ms);
     if job.at_ms.is_some_and(|at_ms| at_ms > end_ms.saturating_add(END_TOLERANCE_MS)) {
         return Err(RestoreDryRunError::NotCovered(format!("the backups end at {}", format_timestamp(end_ms))));
     }
-    let wanted_ms = job.at_ms.map(|at_ms| at_ms.min(coverage.to_ms));
+    let wanted_ms = job.at_ms.map(|at_ms| at_ms.min(last_write_ms));
     let image = find_image(catalog, wanted_ms)?;
     let at_ms = wanted_ms.unwrap_or_else(|| catalog.last_restorable_entry(image).1);
     ensure_small_enough(catalog, image, at_ms, job).map(|()| at_ms)
@@ -221,28 +217,4 @@ fn select_namespace(machines: Machines, job: &RestoreDryRunJob) -> Result<Machin
         return Err(RestoreDryRunError::NotCovered(format!("the namespace {name} did not exist at that time")));
     }
     machines.extract_namespace(name).map_err(|rejection| RestoreDryRunError::CannotRebuild(rejection.to_string()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::backup::Segment;
-
-    fn find_start_ms(image_ms: u64, segment_times: &[u64]) -> Option<u64> {
-        let mut catalog = Catalog::default();
-        let image =
-            Image { index: 1, term: 1, revision: 1, at_ms: image_ms, bytes: 1, is_sealed: false, is_proved: true };
-        catalog.images.push(image);
-        for (index, &at_ms) in (2..).zip(segment_times) {
-            catalog.segments.push(Segment { first: index, last: index, term: 1, at_ms, bytes: 1, is_sealed: false });
-        }
-        find_coverage(&date_untimed_images(catalog)).map(|coverage| coverage.from_ms)
-    }
-
-    #[test]
-    fn an_image_from_before_the_first_write_does_not_cover_the_time_since_1970() {
-        assert_eq!(find_start_ms(0, &[0, 5_000, 6_000]), Some(5_000));
-        assert_eq!(find_start_ms(0, &[0]), None);
-        assert_eq!(find_start_ms(5_500, &[5_000, 6_000]), Some(5_500));
-    }
 }

@@ -1,11 +1,11 @@
-//! Restores continuous backups into a data directory or a snapshot file.
+//! Restores continuous backups into a data directory or a snapshot file: the public face of `point_in_time`.
 
-use super::restore::{Outcome, Plan, RestoreError, Source, TargetDir};
-use crate::backup::{BackupError, Rebuilt, fetch_all_catalogs, rebuild, rebuild_groups};
+use super::restore::{Outcome, Plan, RestoreError};
+use crate::backup::rebuild::RestoreRequest;
+use crate::backup::{BackupError, fetch_all_catalogs};
 use crate::env::{Clock as _, SystemClock, TaskSet};
 use crate::machine::Machines;
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Caller, Fault, KeyRange, KeyValue, RangeOp, Revision};
+use crate::model::{Fault, KeyValue, Revision};
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
 use std::path::{Path, PathBuf};
@@ -52,19 +52,6 @@ pub async fn catalogs(from: &str) -> Result<(Place, Vec<(u64, Catalog)>), Restor
     Ok((place, found))
 }
 
-async fn rebuild_in_scratch_dir(
-    wanted: &RebuildRequest,
-    scratch: &Path,
-    tasks: &TaskSet,
-) -> Result<Rebuilt, RestoreError> {
-    create_scratch_dir(scratch)?;
-    Ok(rebuild(wanted, scratch, tasks).await?)
-}
-
-fn create_scratch_dir(scratch: &Path) -> Result<(), RestoreError> {
-    std::fs::create_dir_all(scratch).map_err(|error| RestoreError::Io(format!("{}: {error}", scratch.display())))
-}
-
 /// Restores a backup into a fresh data directory, from which a single member boots.
 ///
 /// # Errors
@@ -89,14 +76,7 @@ pub async fn restore_backup(
     plan: Plan,
     tasks: &TaskSet,
 ) -> Result<Outcome, RestoreError> {
-    let target = TargetDir::create(dir)?;
-    let Rebuilt { machines, cluster, moment } = rebuild_in_scratch_dir(wanted, &target.scratch_dir(), tasks).await?;
-    let written = tasks.run_blocking(move || {
-        let source = Source { moment, ..Source::new(cluster, &machines) };
-        target.mark_restored(&machines, &source, &plan)?;
-        target.write_state(machines, source, &plan)
-    });
-    written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the data directory panicked".to_owned())))
+    Ok(RestoreRequest::from(wanted).write_data_dir(dir, plan, tasks).await?.0)
 }
 
 /// Writes a backup as a snapshot file into an empty directory.
@@ -108,14 +88,7 @@ pub async fn restore_to_file(
     dir: &Path,
     tasks: &TaskSet,
 ) -> Result<(PathBuf, Restored), RestoreError> {
-    let Rebuilt { machines, cluster, moment } = rebuild_in_scratch_dir(wanted, &dir.join("work"), tasks).await?;
-    let dir = dir.to_owned();
-    let written = tasks.run_blocking(move || {
-        let file =
-            write_snapshot_file(&machines, cluster, &dir).map_err(|fault| RestoreError::from_write_fault(&fault))?;
-        Ok((file, Restored { cluster, moment, revision: moment.revision, keys: machines.count_keys() }))
-    });
-    written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the file panicked".to_owned())))
+    Ok(RestoreRequest::from(wanted).write_file(dir, tasks).await?.0)
 }
 
 /// Returns the keys in a backup that start with `prefix`. Skips keys attached to leases, because a backup must not make
@@ -129,15 +102,7 @@ pub async fn read_backup_keys(
     dir: &Path,
     tasks: &TaskSet,
 ) -> Result<(Vec<KeyValue>, RestorePoint), RestoreError> {
-    create_scratch_dir(dir)?;
-    let Rebuilt { machines, moment, .. } = match wanted.namespace {
-        Some(_) => rebuild(wanted, dir, tasks).await?,
-        None => rebuild_groups(wanted, Some(DEFAULT_NAME), dir, tasks).await?,
-    };
-    let range = RangeOp::at_latest_revision(KeyRange::prefix(prefix.to_vec()));
-    let found = machines.reader().view().range(&Caller::System, &range);
-    let found = found.map_err(|failure| RestoreError::Io(failure.to_string()))?;
-    Ok((found.kvs.into_iter().filter(|entry| entry.lease == 0).collect(), moment))
+    Ok(RestoreRequest::from(wanted).read_keys(prefix, dir, tasks).await?.0)
 }
 
 pub(super) fn write_snapshot_file(machines: &Machines, cluster_id: u64, dir: &Path) -> Result<PathBuf, Fault> {

@@ -1,9 +1,11 @@
 //! Gets data back from a snapshot file, from the continuous backups, or from a surviving member. It must not know the
 //! command line.
 
-mod backup_diff;
+pub(crate) mod backup_diff;
 pub(super) mod backup_reader;
 pub mod backups;
+pub(crate) mod contents;
+mod point_in_time;
 pub mod recover;
 pub mod restore;
 pub(super) mod restore_forming;

@@ -61,7 +61,7 @@ pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, 
     for group in table.groups.keys().filter(|group| group_dir(from, **group).exists()) {
         match load_replica(&group_dir(from, *group), &target.scratch_dir().join(format!("group-{group}"))) {
             Ok((other, Source { cluster_id, .. })) if cluster_id == source.cluster_id => {
-                state.add_stores_of_group(other)
+                state.add_stores_of_group(other);
             }
             Ok(_) => tracing::warn!(group, "skipping a replica of another cluster"),
             Err(error) => tracing::warn!(group, %error, "skipping a replica that cannot be read"),

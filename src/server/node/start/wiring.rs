@@ -1,16 +1,13 @@
 //! The last stages of a member's start, none of which can fail: the service, the background tasks, and the API's state.
 
+use super::backup_tasks::{BackupTarget, start_backup_tasks};
 use super::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
 use crate::api;
-use crate::backup::{Place, Shipper};
 use crate::env::TaskSet;
-use crate::model::group::{GROUP_0, GroupId};
-use crate::node::config::Backup;
-use crate::node::data_dir::permissions::GROUPS_DIR;
 use crate::node::data_dir::replica_dirs::ReplicaDirs;
 use crate::node::join::wrong_cluster;
-use crate::node::recovery::backup_reader::PlaceReader;
-use crate::node::recovery::{backups, restore_forming};
+use crate::node::recovery::backup_reader::list_retention_flags;
+use crate::node::recovery::restore_forming;
 use crate::node::tasks::jwt_keys::OidcKeyFetcher;
 use crate::node::tasks::{audit_writer, cluster_log, disk_watch, reload};
 use crate::node::{fatal, metrics_scrape};
@@ -24,9 +21,7 @@ use crate::service::{self, Service, auth, compactor, lessor};
 use crate::telemetry::certificates::CertificateEnds;
 use crate::telemetry::grpc::GrpcMetrics;
 use crate::telemetry::{self, HttpMetrics, LogControl, Registry};
-use futures_util::future::BoxFuture;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -131,10 +126,16 @@ pub(in crate::node) fn start_background_tasks(
     };
     tasks.spawn_until_stop("replicated settings", replicated::run(service.clone(), wanted));
     tasks.spawn_until_stop("automatic compaction", compactor::run(service.clone(), auto_compact.subscribe()));
-    let backups = files.backup_place.zip(config.backup.clone()).map(|(place, settings)| {
-        Arc::new(BackupTarget { place, settings, cluster_id: identity.cluster_id, data_dir: config.data_dir.clone() })
+    let target = files.backup_place.zip(config.backup.clone()).map(|(place, settings)| BackupTarget {
+        place,
+        key_file: settings.key_file,
+        retention: settings.retention,
+        retention_flags: list_retention_flags(config),
+        cluster_id: identity.cluster_id,
+        data_dir: config.data_dir.clone(),
     });
-    let supervisor = build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe(), backups.clone());
+    let backups = start_backup_tasks(target, &service, consensus, tasks);
+    let supervisor = build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe(), backups);
     tasks.spawn_until_stop("groups", supervisor.run());
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
     tasks.spawn_until_stop("disk watch", watch);
@@ -146,12 +147,6 @@ pub(in crate::node) fn start_background_tasks(
     if let Some(lookup) = files.oidc_keys {
         tasks.spawn_until_stop("identity provider", lookup.run(tasks.clone()));
     }
-    if let Some(backups) = backups {
-        let reader = PlaceReader::new(backups.place.clone(), identity.cluster_id, config);
-        service.continuous_backup().set_reader(Arc::new(reader));
-        tasks.spawn_until_stop("backup", service.groups().run_backups(&*backups));
-    }
-    tasks.spawn_until_stop("backup policy", service::backup::policy::run(service.clone()));
     let split_watch =
         restore_forming::watch_for_split(reception.clone(), asker.clone(), consensus.clone(), service.clone());
     tasks.spawn_until_stop("split watch", split_watch);
@@ -175,7 +170,7 @@ fn build_group_supervisor(
     raft: &RunningRaft,
     service: Service,
     auto_compact: watch::Receiver<compactor::AutoCompact>,
-    backups: Option<Arc<BackupTarget>>,
+    backups: Option<Arc<dyn ReplicaBackups>>,
 ) -> Supervisor {
     let store = ReplicaDirs {
         config: node.config.clone(),
@@ -189,7 +184,7 @@ fn build_group_supervisor(
         groups: raft.groups.clone(),
         store: Arc::new(store),
         auto_compact,
-        backups: backups.map(|backups| backups as Arc<dyn ReplicaBackups>),
+        backups,
         fatal: fatal::build_fault_handler(),
     }
 }
@@ -203,40 +198,6 @@ pub(in crate::node) fn start_relay(Node { tasks, .. }: &Node, raft: &RunningRaft
         closing.shutdown_after(RELAY_DRAIN_TIME).await;
     });
     PeerRelay { transport, cluster: raft.consensus.clone() }
-}
-
-/// Where this member writes the backups of the groups that it leads.
-struct BackupTarget {
-    place: Place,
-    settings: Backup,
-    cluster_id: u64,
-    data_dir: PathBuf,
-}
-
-impl ReplicaBackups for BackupTarget {
-    fn run(&self, group: GroupId, service: &Service, parts: &service::Parts) -> BoxFuture<'static, ()> {
-        let dir = match group {
-            GROUP_0 => self.data_dir.clone(),
-            group => self.data_dir.join(GROUPS_DIR).join(group.to_string()),
-        };
-        let (service, cluster) = (service.clone(), service.clone());
-        let must_encrypt =
-            move || cluster.continuous_backup().recorded_policy().is_some_and(|policy| policy.is_encrypted);
-        let shipper = Shipper {
-            place: self.place.clone(),
-            key_file: self.settings.key_file.clone(),
-            cluster_id: self.cluster_id,
-            retention: self.settings.retention,
-            scratch: dir.join(backups::SCRATCH_DIR),
-            consensus: parts.consensus.clone(),
-            snapshots: parts.snapshots.clone(),
-            clock: parts.clock.clone(),
-            metrics: parts.metrics.clone(),
-            tasks: parts.tasks.clone(),
-            told: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
-        };
-        Box::pin(shipper.run_for_group(group, Box::new(must_encrypt)))
-    }
 }
 
 pub(in crate::node) fn build_api_state(
@@ -271,7 +232,7 @@ fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Se
     let Node { config, metrics, .. } = node;
     telemetry::process::register(registry);
     let timed = service.clone();
-    telemetry::member::register_log_time_lead(registry, move || timed.health().log_time_lead().as_secs());
+    telemetry::member::register_log_time_ahead(registry, move || timed.health().log_time_ahead().as_secs());
     let serving = service.clone();
     telemetry::certificates::register(registry, move || {
         let ends = serving.health().certificates().ends;

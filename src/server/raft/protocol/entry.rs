@@ -54,6 +54,10 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Entry, Fault> {
     Ok(Entry { log_id, payload })
 }
 
+pub(crate) fn is_batch(bytes: &[u8]) -> bool {
+    decode_header(bytes).is_ok_and(|(kind, _)| kind == BATCH)
+}
+
 /// Decodes only the log id and ignores the payload.
 pub(crate) fn decode_log_id(bytes: &[u8]) -> Result<LogId, Fault> {
     decode_header(bytes).map(|(_, log_id)| log_id)

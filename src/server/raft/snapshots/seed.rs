@@ -186,6 +186,11 @@ pub fn is_restore(logged: &Bytes) -> bool {
     RestoreEntry::parse(logged).is_some()
 }
 
+/// Whether this encoded log entry has commands. Only those have a log time.
+pub(crate) fn has_commands(logged: &Bytes) -> bool {
+    entry::is_batch(logged)
+}
+
 /// Returns the log time of this encoded entry, if it adopts a moving namespace.
 pub(crate) fn find_adoption_time(logged: &Bytes) -> Option<u64> {
     let RestoreEntry { batch, .. } = RestoreEntry::parse(logged)?;

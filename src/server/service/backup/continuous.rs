@@ -4,8 +4,10 @@
 //! from the leader. Invariants: a dry run changes nothing, and a member runs at most one. It must not know how backups
 //! are stored.
 
+use super::idle_groups::GroupProgress;
 use crate::machine::View;
-use crate::model::group::GroupId;
+use crate::model::backup_periods::{Restorable, TimelineCoverage};
+use crate::model::group::{GROUP_0, GroupId};
 use crate::model::{Failure, KeyRange, NamespaceId, Rejection, Revision, Why};
 use crate::service::questions::Question;
 use crate::service::{Answer, Context, ContinuousBackup, Point, ReadOptions, to_millis};
@@ -14,11 +16,13 @@ use futures_util::future::BoxFuture;
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::{Mutex, Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
 
 /// How long a listing is reused, so that the number of clients does not affect the requests to a bucket.
 const LISTING_TTL: Duration = Duration::from_secs(5);
+/// How long a request waits for a listing. The listing goes on after that, and a later request gets it.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(4);
 const ALARM_TIMEOUT: Duration = Duration::from_secs(2);
 const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(120);
 /// The most image and log bytes that are rebuilt beside the live store. The log after an image grows to 64 MiB before
@@ -34,8 +38,8 @@ pub(crate) trait BackupReader: Debug + Send + Sync {
     /// Removes credentials from a message that may name the location.
     fn redact(&self, message: &str) -> String;
 
-    /// Lists the backups in bounded time. `applied` is the index of this member's newest applied log entry.
-    fn list(&self, applied: u64) -> BoxFuture<'_, Result<BackupListing, String>>;
+    /// Lists a timeline of the backups. `now` is the monotonic time.
+    fn list(&self, timeline: u32, now: Duration) -> BoxFuture<'_, Result<BackupListing, String>>;
 
     /// Blocks until the dry run is done or cancelled, and its files are removed.
     fn run_dry_run(&self, job: &RestoreDryRunJob) -> Result<RestoreDryRun, RestoreDryRunError>;
@@ -62,28 +66,15 @@ pub(crate) struct BackupImage {
 pub(crate) struct BackupListing {
     /// The newest images, newest first.
     pub(crate) images: Vec<BackupImage>,
-    /// `None` until there is an image.
-    pub(crate) coverage: Option<BackupCoverage>,
-}
-
-/// The part of the log that the backups cover.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct BackupCoverage {
-    pub(crate) from_ms: u64,
-    pub(crate) to_ms: u64,
-    pub(crate) last_index: u64,
-}
-
-impl BackupCoverage {
-    /// Extends the coverage to the present if nothing has been applied since its last entry.
-    pub(crate) fn extend_if_current(self, applied: u64, now_ms: u64) -> Self {
-        if self.last_index >= applied { Self { to_ms: self.to_ms.max(now_ms), ..self } } else { self }
-    }
+    pub(crate) coverage: TimelineCoverage,
+    /// The version of the table of groups that the backups last recorded, and the log time of that.
+    pub(crate) layout_time: Option<(u64, u64)>,
 }
 
 #[derive(Debug)]
 pub(crate) struct BackupStatus {
-    pub(crate) listing: BackupListing,
+    pub(crate) images: Vec<BackupImage>,
+    pub(crate) restorable: Restorable,
     /// The leader's alarm, or else why the location could not be listed.
     pub(crate) warning: Option<String>,
 }
@@ -98,6 +89,7 @@ pub(crate) struct RestoreDryRunJob {
     pub(crate) namespace_id: NamespaceId,
     /// The namespace's group. `applied` is an index of its log.
     pub(crate) group: GroupId,
+    pub(crate) timeline: u32,
     /// The namespace's current keys.
     pub(crate) current: View,
     pub(crate) applied: u64,
@@ -158,6 +150,7 @@ impl From<Failure> for RestoreDryRunError {
 #[derive(Debug)]
 struct CachedListing {
     expires: Duration,
+    timeline: u32,
     outcome: Result<BackupListing, String>,
 }
 
@@ -165,13 +158,13 @@ struct CachedListing {
 pub(in crate::service) struct ContinuousBackupState {
     reader: OnceLock<Arc<dyn BackupReader>>,
     /// The lock is held during a listing, so that concurrent requests share it.
-    listing: Mutex<Option<CachedListing>>,
+    listing: Arc<Mutex<Option<CachedListing>>>,
     dry_run_permit: Arc<Semaphore>,
 }
 
 impl Default for ContinuousBackupState {
     fn default() -> Self {
-        Self { reader: OnceLock::new(), listing: Mutex::new(None), dry_run_permit: Arc::new(Semaphore::new(1)) }
+        Self { reader: OnceLock::new(), listing: Arc::default(), dry_run_permit: Arc::new(Semaphore::new(1)) }
     }
 }
 
@@ -186,28 +179,59 @@ impl<'a> ContinuousBackup<'a> {
         self.state.reader.get().map(|reader| reader.settings())
     }
 
-    /// Returns `None` if this member has no backup location. `other_alarm` is one from the leader of another group.
-    pub(crate) async fn read_status(self, other_alarm: impl Future<Output = Option<String>>) -> Option<BackupStatus> {
+    /// Returns `None` if this member has no backup location. `others` is what the leaders of the other groups report: an
+    /// alarm, and their progress.
+    pub(super) async fn read_status(
+        self,
+        others: impl Future<Output = (Option<String>, Vec<GroupProgress>)>,
+    ) -> Option<BackupStatus> {
         let reader = self.state.reader.get()?;
+        // Whatever was written by this time is in the progress that is read after it.
+        let now_ms = self.core.parts().clock.wall_ms();
         let ask_leader = Question::BackupAlarm.ask_leader::<Option<String>>(self.core, ALARM_TIMEOUT);
-        let (listed, alarm, other_alarm) = tokio::join!(self.list_cached(reader), ask_leader, other_alarm);
+        let (listed, alarm, (other_alarm, progress)) = tokio::join!(self.list_cached(reader), ask_leader, others);
         // The listing is still useful without a leader, or with one that is too old to know the question.
+        let has_leader = alarm.is_ok();
         let warning = alarm.ok().flatten().or(other_alarm).or_else(|| listed.as_ref().err().cloned());
-        let mut listing = listed.unwrap_or_default();
-        let (now_ms, applied) = (self.core.parts().clock.wall_ms(), self.applied_index());
-        listing.coverage = listing.coverage.map(|coverage| coverage.extend_if_current(applied, now_ms));
-        Some(BackupStatus { listing, warning: warning.map(|text| reader.redact(&text)) })
+        let BackupListing { images, mut coverage, layout_time } = listed.unwrap_or_default();
+        let others = progress.iter().filter(|of| of.group != GROUP_0).map(|of| (of.group, of.applied));
+        for (group, applied) in others.chain(has_leader.then(|| (GROUP_0, self.applied_index()))) {
+            coverage.groups.get_mut(&group).into_iter().for_each(|of| of.extend_if_current(applied, now_ms));
+        }
+        let view = self.core.view();
+        let (table, mut layout) = (view.group_table(), view.describe_layout());
+        if let Some((_, at_ms)) = layout_time.filter(|(version, _)| *version == table.last_version) {
+            layout.at_ms = at_ms;
+        }
+        let restorable = Restorable { timeline: table.backup_timeline(), ..coverage.find_restorable(&layout) };
+        Some(BackupStatus { images, restorable, warning: warning.map(|text| reader.redact(&text)) })
     }
 
     async fn list_cached(self, reader: &Arc<dyn BackupReader>) -> Result<BackupListing, String> {
-        let clock = &self.core.parts().clock;
-        let mut cached = self.state.listing.lock().await;
-        if let Some(fresh) = cached.as_ref().filter(|cached| clock.monotonic() < cached.expires) {
-            return fresh.outcome.clone();
-        }
-        let outcome = reader.list(self.applied_index()).await;
-        *cached = Some(CachedListing { expires: clock.monotonic() + LISTING_TTL, outcome: outcome.clone() });
-        outcome
+        let (parts, timeline) = (self.core.parts(), self.core.group_table().backup_timeline());
+        let list = async {
+            let mut cached = Arc::clone(&self.state.listing).lock_owned().await;
+            let is_fresh =
+                |known: &&CachedListing| parts.clock.monotonic() < known.expires && known.timeline == timeline;
+            if let Some(fresh) = cached.as_ref().filter(is_fresh) {
+                return Some(fresh.outcome.clone());
+            }
+            let (reader, clock, (done, listed)) = (Arc::clone(reader), Arc::clone(&parts.clock), oneshot::channel());
+            parts.tasks.spawn_until_stop("backup listing", async move {
+                let outcome = reader.list(timeline, clock.monotonic()).await;
+                *cached = Some(CachedListing {
+                    expires: clock.monotonic() + LISTING_TTL,
+                    timeline,
+                    outcome: outcome.clone(),
+                });
+                drop(done.send(outcome));
+            });
+            listed.await.ok()
+        };
+        let listed = tokio::time::timeout(LISTING_TIMEOUT, list).await.ok().flatten();
+        listed.unwrap_or_else(|| {
+            Err(format!("the backups cannot be listed: {} is slow to respond", reader.settings().location))
+        })
     }
 
     fn applied_index(self) -> u64 {
@@ -251,6 +275,7 @@ impl<'a> ContinuousBackup<'a> {
             namespace: self.service.namespace().cloned(),
             namespace_id: self.core.namespace.id,
             group: self.core.group_id(),
+            timeline: self.core.group_table().backup_timeline(),
             current,
             now_ms: self.core.parts().clock.wall_ms(),
             applied: self.applied_index(),

@@ -5,10 +5,11 @@
 //! `machine` decides how a restore changes the state.
 
 pub(crate) mod continuous;
+pub(crate) mod idle_groups;
 pub(crate) mod policy;
 
 use super::questions::Question;
-use super::{Answer, Backups, Context, SnapshotStream, fault_to_failure, mark_outcome_unknown};
+use super::{Answer, Backups, Context, Service, SnapshotStream, fault_to_failure, mark_outcome_unknown};
 use crate::env::TaskSet;
 use crate::machine::{FEATURE_LEVEL_0_3, LeftOut, Machines};
 use crate::model::group::GroupId;
@@ -77,6 +78,19 @@ impl<T: Into<Failure>> From<T> for RestoreFailure {
     fn from(failure: T) -> Self {
         Self { failure: failure.into(), missing: Vec::new() }
     }
+}
+
+/// Returns the state of the continuous backups of all groups, or `None` if this member has no backup location.
+pub(crate) async fn read_status(service: &Service) -> Option<continuous::BackupStatus> {
+    let (reports, has_groups) = (service.reports(), service.groups().has_others());
+    let others = async {
+        if has_groups {
+            tokio::join!(reports.find_backup_alarm(), reports.collect_group_progress())
+        } else {
+            (None, Vec::new())
+        }
+    };
+    service.continuous_backup().read_status(others).await
 }
 
 async fn run_blocking<T: Send + 'static>(

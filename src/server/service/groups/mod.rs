@@ -62,7 +62,7 @@ impl Groups<'_> {
     }
 
     /// Returns the handles on the root stores of the groups other than 0 that run here.
-    pub(super) fn list_running(self) -> Vec<Service> {
+    pub(in crate::service) fn list_running(self) -> Vec<Service> {
         self.state.running.read().values().filter_map(Weak::upgrade).map(Service::from_state).collect()
     }
 

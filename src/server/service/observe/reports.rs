@@ -6,6 +6,7 @@
 use super::samples::{Sample, SampleHistory};
 use crate::model::backup_policy::BackupPolicy;
 use crate::model::{Failure, Fault, Why, codec};
+use crate::service::backup::idle_groups::GroupProgress;
 use crate::service::questions::{Question, ReportRequest};
 use crate::service::{Context, Reports, Service};
 use crate::telemetry::process::resident_bytes;
@@ -137,6 +138,12 @@ impl Reports<'_> {
         answers.into_iter().find_map(|answer| Some(format!("{}: {}", answer.name, answer.report.ok()??)))
     }
 
+    /// Returns the progress of each group whose leader answers.
+    pub(in crate::service) async fn collect_group_progress(self) -> Vec<GroupProgress> {
+        let answers = self.ask_all::<Vec<GroupProgress>>(ReportRequest::GroupProgress).await;
+        answers.into_iter().filter_map(|answer| answer.report.ok()).flatten().collect()
+    }
+
     pub(crate) async fn fetch_checkup(self, member: u64) -> Result<Checkup, NoReport> {
         self.ask(member, ReportRequest::Checkup).await
     }
@@ -183,6 +190,7 @@ impl Reports<'_> {
             }),
             ReportRequest::BackupPolicy => codec::encode(&self.service.continuous_backup().own_policy()),
             ReportRequest::BackupAlarm => codec::encode(&self.service.health().backup_alarm()),
+            ReportRequest::GroupProgress => codec::encode(&self.service.continuous_backup().list_own_progress()),
             ReportRequest::Samples => codec::encode(&self.state.samples.lock().list()),
             ReportRequest::AuditLines { namespace, limit } => {
                 codec::encode(&self.service.audit().list_recent_lines(namespace, limit))

@@ -9,9 +9,11 @@ use crate::api::errors::status::Code;
 use crate::api::json::Writer;
 use crate::api::rest::codec::query::AllowedParams;
 use crate::env::format_timestamp;
+use crate::model::backup_periods::{Period, Restorable};
 use crate::model::{KeyRange, quote};
 use crate::service::Service;
 use crate::service::backup::continuous::{BackupSettings, BackupStatus, RestoreDryRunError, RestoredKey};
+use crate::service::backup::read_status;
 use hyper::StatusCode;
 
 const STATUS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
@@ -21,8 +23,7 @@ pub(crate) async fn get_status(call: &mut Call) -> Outcome {
     call.parse_query(&STATUS)?;
     call.require_acceptable_type(&["application/json"])?;
     let backups = call.service.continuous_backup();
-    let (reports, has_groups) = (call.service.reports(), call.service.groups().has_others());
-    let status = backups.read_status(async { if has_groups { reports.find_backup_alarm().await } else { None } }).await;
+    let status = read_status(&call.service).await;
     let mut json = Writer::with_capacity(512);
     json.begin_object();
     json.write_bool("enabled", status.is_some());
@@ -39,16 +40,27 @@ fn write_status(json: &mut Writer, settings: &BackupSettings, status: &BackupSta
     if let Some(warning) = &status.warning {
         json.write_string("warning", warning);
     }
-    if let Some(coverage) = status.listing.coverage {
+    let Restorable { timeline, periods, groups } = &status.restorable;
+    json.write_u64("timeline", (*timeline).into());
+    if let Some((first, last)) = periods.first().zip(periods.last()) {
         json.write_field_name("restorable");
+        write_period(json, Period { from_ms: first.from_ms, to_ms: last.to_ms });
+    }
+    write_periods(json, periods);
+    json.write_field_name("groups");
+    json.begin_array();
+    for group in groups {
         json.begin_object();
-        json.write_string("from", &format_timestamp(coverage.from_ms));
-        json.write_string("to", &format_timestamp(coverage.to_ms));
+        json.write_u64("id", group.group);
+        json.write_field_name("namespaces");
+        json.write_raw_item(serde_json::Value::from(group.namespaces.as_slice()).to_string().as_bytes());
+        write_periods(json, &group.periods);
         json.end_object();
     }
+    json.end_array();
     json.write_field_name("images");
     json.begin_array();
-    for image in &status.listing.images {
+    for image in &status.images {
         json.begin_object();
         json.write_string("at", &format_timestamp(image.at_ms));
         json.write_u64("bytes", image.bytes);
@@ -56,6 +68,20 @@ fn write_status(json: &mut Writer, settings: &BackupSettings, status: &BackupSta
         json.end_object();
     }
     json.end_array();
+}
+
+fn write_periods(json: &mut Writer, periods: &[Period]) {
+    json.write_field_name("periods");
+    json.begin_array();
+    periods.iter().for_each(|period| write_period(json, *period));
+    json.end_array();
+}
+
+fn write_period(json: &mut Writer, period: Period) {
+    json.begin_object();
+    json.write_string("from", &format_timestamp(period.from_ms));
+    json.write_string("to", &format_timestamp(period.to_ms));
+    json.end_object();
 }
 
 pub(crate) async fn dry_run_restore(call: &mut Call) -> Outcome {

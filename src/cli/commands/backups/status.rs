@@ -1,0 +1,134 @@
+//! `backup status`: the images in a backup location, and the periods that can be restored from it.
+
+use super::outcome::{print_warning, restore_error_to_cli};
+use crate::args::Backups;
+use crate::env::format_timestamp;
+use crate::exit::CliError;
+use crate::internal::{ImageStatus, Period, Restorable, TimelineStatus, describe_location};
+use crate::node::backups::Place;
+use crate::output::{Mode, Printer};
+use crate::session::print_note;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// How many namespaces of a group are named for people.
+const NAMES_SHOWN_MAX: usize = 5;
+
+pub(super) fn open_location(from: &str) -> Result<Place, CliError> {
+    Ok(Place::open(from).map_err(|error| restore_error_to_cli(error.into()))?.with_warnings(print_warning))
+}
+
+pub(crate) async fn show_backup_status(backups: &Backups, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+    let mode = mode.require_one_of(Mode::BASIC)?;
+    let found = describe_location(&open_location(&backups.from)?, backups.backup_key_file.as_deref()).await;
+    let timelines = found.map_err(|error| restore_error_to_cli(error.into()))?;
+    if timelines.is_empty() {
+        let error = CliError::other(format!("{} has no backups", backups.from));
+        return Err(error.with_hint("members write backups when started with --backup-to".to_owned()));
+    }
+    let images = || timelines.iter().flat_map(|timeline| timeline.images.iter().map(move |image| (timeline, image)));
+    if mode != Mode::Human {
+        return images()
+            .try_for_each(|(of, image)| out.print_json_line(&to_json(of, image)))
+            .and_then(|()| out.flush());
+    }
+    let mut header = vec!["CLUSTER", "FROM", "UNTIL", "REVISION", "IMAGE", "LOG", "READ BACK", "COVERED REVISION"];
+    let mut rows: Vec<_> = images().map(|(of, image)| to_table_cells(of, image)).collect();
+    if images().any(|(_, image)| image.group != 0) {
+        header.insert(1, "GROUP");
+        rows.iter_mut().zip(images()).for_each(|(row, (_, image))| row.insert(1, image.group.to_string()));
+    }
+    let has_timelines = timelines.iter().any(|timeline| timeline.restorable.timeline > 1);
+    if has_timelines {
+        header.push("TIMELINE");
+        rows.iter_mut().zip(images()).for_each(|(row, (of, _))| row.push(of.restorable.timeline.to_string()));
+    }
+    out.print_table(&header, rows)?;
+    out.flush()?;
+    for TimelineStatus { cluster, restorable, .. } in &timelines {
+        let timeline = if has_timelines { format!(", timeline {}", restorable.timeline) } else { String::new() };
+        print_note(&format!("\nrestorable from cluster {cluster:016x}{timeline}:"));
+        print_periods(restorable);
+    }
+    Ok(())
+}
+
+fn print_periods(Restorable { periods, groups, .. }: &Restorable) {
+    let print = |subject: &str, periods: &[Period]| {
+        print_note(&format!("  {subject}:{}", if periods.is_empty() { " no moment" } else { "" }));
+        for (at, period) in periods.iter().enumerate() {
+            if let Some(before) = periods[..at].last() {
+                let gap = Duration::from_millis(period.from_ms - before.to_ms - 1);
+                print_note(&format!("    gap of {}", humantime::format_duration(gap)));
+            }
+            print_note(&format!("    {} to {}", format_timestamp(period.from_ms), format_timestamp(period.to_ms)));
+        }
+    };
+    print("all namespaces", periods);
+    for group in groups.iter().filter(|group| group.periods != *periods) {
+        let mut names = group.namespaces.iter().take(NAMES_SHOWN_MAX).cloned().collect::<Vec<_>>().join(", ");
+        if group.namespaces.len() > NAMES_SHOWN_MAX {
+            names += &format!(" and {} more", group.namespaces.len() - NAMES_SHOWN_MAX);
+        }
+        let names = if names.is_empty() { names } else { format!(" ({names})") };
+        print(&format!("the namespaces of group {}{names}", group.group), &group.periods);
+    }
+}
+
+fn format_mebibytes(bytes: u64) -> String {
+    let tenths = bytes.saturating_mul(10) >> 20;
+    format!("{}.{} MiB", tenths / 10, tenths % 10)
+}
+
+/// Returns the seconds that it took to verify the image when it was read back.
+fn find_load_seconds(status: &ImageStatus) -> Option<f64> {
+    status.details.proof.as_ref().map(|proof| Duration::from_millis(proof.load_ms).as_secs_f64())
+}
+
+fn to_json(TimelineStatus { cluster, restorable, .. }: &TimelineStatus, status: &ImageStatus) -> Value {
+    let list = |periods: &[Period]| -> Vec<Value> {
+        let each = periods.iter();
+        each.map(|period| json!({ "from": format_timestamp(period.from_ms), "to": format_timestamp(period.to_ms) }))
+            .collect()
+    };
+    let group = restorable.groups.iter().find(|group| group.group == status.group);
+    json!({
+        "cluster": format!("{cluster:016x}"),
+        "timeline": restorable.timeline,
+        "group": status.group,
+        "from": format_timestamp(status.period.from_ms),
+        "until": format_timestamp(status.period.to_ms),
+        "revision": status.image.revision,
+        "covered_revision": status.details.covered_revision,
+        "image_bytes": status.image.bytes,
+        "log_bytes": status.log_bytes,
+        "encrypted": status.image.is_sealed,
+        "proved": status.image.is_proved,
+        "load_seconds": find_load_seconds(status),
+        "cluster_periods": list(&restorable.periods),
+        "group_periods": list(group.map_or(&restorable.periods, |group| &group.periods)),
+        "group_namespaces": group.map_or(&[][..], |group| &group.namespaces),
+    })
+}
+
+fn to_table_cells(of: &TimelineStatus, status: &ImageStatus) -> Vec<String> {
+    let (image, load_s) = (&status.image, find_load_seconds(status));
+    let unknown = if image.is_sealed && load_s.is_none() { "needs the key" } else { "unknown" };
+    let proved = match (image.is_proved, load_s) {
+        (false, _) => "not yet".to_owned(),
+        (true, Some(load_s)) => format!("in {load_s:.1} s"),
+        (true, None) => "yes".to_owned(),
+    };
+    // These are revisions of `default`.
+    let format_revision = |revision: i64| if status.group == 0 { revision.to_string() } else { "-".to_owned() };
+    vec![
+        format!("{:016x}", of.cluster),
+        format_timestamp(status.period.from_ms),
+        format_timestamp(status.period.to_ms),
+        format_revision(image.revision),
+        format_mebibytes(image.bytes),
+        format_mebibytes(status.log_bytes),
+        proved,
+        status.details.covered_revision.map_or_else(|| unknown.to_owned(), format_revision),
+    ]
+}

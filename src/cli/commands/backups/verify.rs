@@ -1,0 +1,135 @@
+//! `backup verify`: a restore drill. It rebuilds the newest state, and compares it with the running cluster.
+//!
+//! The cluster's side is a snapshot, whose history reaches back to the backup's revisions. So the role `backup` is enough.
+//! Invariant: nothing in the cluster or in the backup changes.
+
+use super::outcome::restore_error_to_cli;
+use super::restore::{RunningCluster, show_progress};
+use super::snapshot::download_snapshot;
+use super::status::open_location;
+use super::temp_dir::TempDirGuard;
+use crate::args::BackupVerify;
+use crate::client::{Method, Request};
+use crate::env::{TaskSet, format_timestamp};
+use crate::exit::{CliError, UNHEALTHY};
+use crate::internal::{Comparison, RebuiltState, RestoreRequest, RestoreSummary, TimelineChoice, fetch_group_ends};
+use crate::model::quote;
+use crate::node::backups::{Place, RebuildRequest};
+use crate::output::Mode;
+use crate::session::{Session, print_note};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// How often and how long to look whether the writes after the restored moment reach the backup.
+const CATCH_UP_TRIES: u32 = 10;
+const CATCH_UP_PAUSE: Duration = Duration::from_secs(1);
+
+pub(crate) async fn verify_backup(session: &mut Session, args: &BackupVerify) -> Result<(), CliError> {
+    session.reject_curl("verifying a backup")?;
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let status: Value = session.send(&Request::new(Method::Get, "/v1/backups")).await?.json()?;
+    let from = args.from.as_deref().or(status["location"].as_str()).ok_or_else(|| {
+        CliError::other("this member has no continuous backup")
+            .with_hint("start all members with --backup-to, or name the location with --from".to_owned())
+    })?;
+    let running = RunningCluster::from_status(session, &status).await?;
+    let wanted = RebuildRequest {
+        place: open_location(from)?,
+        key_file: args.backup_key_file.clone(),
+        cluster: Some(running.id),
+        at_ms: None,
+        namespace: None,
+    };
+    let request = RestoreRequest { timeline: TimelineChoice::Exactly(running.timeline), ..(&wanted).into() };
+    let (scratch, tasks) = (TempDirGuard::new("verify"), TaskSet::new());
+    let [restored_dir, snapshot, history_dir] =
+        ["restored", "cluster.snap", "history"].map(|name| scratch.path().join(name));
+
+    print_note(&format!("restoring the newest state from {from}"));
+    let restored = show_progress(&request, RebuiltState::load(&request, &restored_dir, &tasks)).await;
+    let restored = restored.map_err(restore_error_to_cli)?;
+    print_note("taking a snapshot of the running cluster");
+    download_snapshot(session, &Request::new(Method::Get, "/v1/snapshot").streaming(), &snapshot).await?;
+    print_note("comparing the namespaces");
+    let compared = restored.compare_with_snapshot(&snapshot, &history_dir).map_err(restore_error_to_cli)?;
+    let stalled = find_stalled_groups(&wanted.place, &restored.summary, &compared).await?;
+
+    let results: Vec<_> =
+        compared.iter().map(|(name, found)| judge(&restored.summary, name, found, &stalled)).collect();
+    let failed = results.iter().filter(|result| result["ok"] != true).count();
+    if mode == Mode::Human {
+        let cell = |value: &Value| value.as_str().map_or_else(|| value.to_string().replace("null", "-"), str::to_owned);
+        let to_row =
+            |result: &Value| ["name", "backup_time", "revision", "keys", "result"].map(|of| cell(&result[of])).to_vec();
+        let header = ["NAMESPACE", "AS OF", "REVISION", "KEYS", "RESULT"];
+        session.out.print_table(&header, results.iter().map(to_row).collect::<Vec<_>>())?;
+    } else {
+        session.out.print_json(&json!({ "ok": failed == 0, "timeline": running.timeline, "namespaces": results }))?;
+    }
+    session.out.flush()?;
+    if failed > 0 {
+        let message = format!("the backup does not match the cluster in {failed} of {} namespaces", results.len());
+        return Err(
+            CliError::new(UNHEALTHY, message).with_hint("run `tenure doctor` and `tenure backup status`".to_owned())
+        );
+    }
+    print_note("the backup matches the cluster");
+    Ok(())
+}
+
+/// Returns the group whose log has a change that the restored state lacks, if there is such a change.
+fn find_changed_group(summary: &RestoreSummary, name: &str, found: &Comparison) -> Option<(u64, u64)> {
+    let name = match found {
+        Comparison::Compared { is_newest: false, .. } => name,
+        Comparison::OnlyInCluster | Comparison::OnlyInBackup => "default",
+        _ => return None,
+    };
+    summary.namespaces.iter().find(|of| of.name == name).map(|of| (of.moment.group, of.moment.as_of_ms))
+}
+
+/// Returns the groups that have changed since the restored moment, but whose backup does not follow.
+async fn find_stalled_groups(
+    place: &Place,
+    summary: &RestoreSummary,
+    compared: &[(String, Comparison)],
+) -> Result<Vec<(u64, u64)>, CliError> {
+    let mut waiting: Vec<_> =
+        compared.iter().filter_map(|(name, found)| find_changed_group(summary, name, found)).collect();
+    for _ in 0..CATCH_UP_TRIES {
+        if waiting.is_empty() {
+            break;
+        }
+        tokio::time::sleep(CATCH_UP_PAUSE).await;
+        let ends = fetch_group_ends(place, summary).await.map_err(|error| restore_error_to_cli(error.into()))?;
+        waiting.retain(|(group, as_of_ms)| ends.get(group) <= Some(as_of_ms));
+    }
+    Ok(waiting)
+}
+
+/// Returns one namespace's result as JSON.
+fn judge(summary: &RestoreSummary, name: &str, found: &Comparison, stalled: &[(u64, u64)]) -> Value {
+    let is_stalled = find_changed_group(summary, name, found).is_some_and(|group| stalled.contains(&group));
+    let (is_ok, text) = match found {
+        Comparison::Compared { differences, .. } if differences.count > 0 => {
+            let keys: Vec<String> = differences.first_keys.iter().map(|key| quote(key).to_string()).collect();
+            (false, format!("{} keys differ, such as {}", differences.count, keys.join(", ")))
+        }
+        Comparison::Compared { .. } if is_stalled => (false, "later writes are not in the backup".to_owned()),
+        Comparison::Compared { .. } => (true, "matches".to_owned()),
+        Comparison::NotComparable(why) => (false, format!("cannot be compared: {why}")),
+        Comparison::DataMissing => (false, "its data is not in the backup".to_owned()),
+        Comparison::OnlyInCluster if is_stalled => (false, "it is not in the backup".to_owned()),
+        Comparison::OnlyInBackup if is_stalled => (false, "its deletion is not in the backup".to_owned()),
+        Comparison::OnlyInCluster => (true, "created during the check".to_owned()),
+        Comparison::OnlyInBackup => (true, "deleted during the check".to_owned()),
+    };
+    let mut result = json!({ "name": name, "ok": is_ok, "result": text });
+    if let Some(restored) = summary.namespaces.iter().find(|of| of.name == name) {
+        result["backup_time"] = format_timestamp(restored.moment.as_of_ms).into();
+    }
+    if let Comparison::Compared { revision, differences, .. } = found {
+        (result["revision"], result["keys"]) = (json!(revision), json!(differences.keys_in_backup));
+        result["differing_keys"] = json!(differences.count);
+    }
+    result
+}

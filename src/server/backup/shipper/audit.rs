@@ -1,0 +1,81 @@
+//! Lists the location regularly, and raises the alarm from what a restore would find there.
+//!
+//! A group's leader does this. While there is none, every replica does, because the last writes may never have been shipped.
+
+use super::GroupShipper;
+use crate::backup::catalog::Catalog;
+use crate::backup::error::BackupError;
+use crate::backup::timeline::Timeline;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// With the delay of a listing, this must stay below the 30 s in which a lost object raises the alarm.
+const AUDIT_INTERVAL: Duration = Duration::from_secs(15);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a group may lack a leader before its replicas look at the backup themselves.
+const LEADERLESS_DELAY: Duration = Duration::from_secs(5);
+
+/// The newest objects of a group. Older segments may be missing.
+#[derive(Debug)]
+pub(super) struct Listing {
+    pub(super) timeline: Timeline,
+    pub(super) catalog: Catalog,
+}
+
+impl GroupShipper {
+    pub(super) async fn audit_location(&self) {
+        let mut is_responsible = self.is_responsible.subscribe();
+        loop {
+            if !self.lag.lock().is_end_unknown() && is_responsible.wait_for(|is| *is).await.is_err() {
+                return;
+            }
+            let listed = self.list_newest_objects().await;
+            self.record_attempt(&mut self.alarms.lock().listing, listed.as_ref().err());
+            let pause = if listed.is_ok() { AUDIT_INTERVAL } else { RETRY_PAUSE };
+            drop(tokio::time::timeout(pause, self.audit_wakeup.notified()).await);
+        }
+    }
+
+    async fn list_newest_objects(&self) -> Result<(), BackupError> {
+        let (timeline, previous) = (self.read_timeline(), self.listings.borrow().clone());
+        let (previous, empty) = (previous.filter(|previous| previous.timeline == timeline), Catalog::default());
+        self.lag.lock().begin_listing(self.clock.monotonic());
+        let known = previous.as_ref().map_or(&empty, |previous| &previous.catalog);
+        let mut catalog = known.refresh(&self.place, &timeline.group_folder(self.group)).await?;
+        let image_index = catalog.newest_verified_image().map_or(0, |image| image.index);
+        catalog.segments.retain(|segment| segment.last >= image_index);
+        self.lag.lock().finish_listing(catalog.newest_restorable_index());
+        self.listings.send_replace(Some(Arc::new(Listing { timeline, catalog })));
+        Ok(())
+    }
+
+    pub(super) async fn report_lag_and_alarm(&self) {
+        let (mut ticks, timeout) = (tokio::time::interval(REPORT_INTERVAL), self.place.timeout_error());
+        let (leadership, mut led_at) = (self.consensus.leader(), self.clock.monotonic());
+        loop {
+            ticks.tick().await;
+            let (now, is_leader) = (self.clock.monotonic(), leadership.watch_term().borrow().is_some());
+            if is_leader || leadership.name().is_some() {
+                led_at = now;
+            }
+            let is_responsible = is_leader || now.saturating_sub(led_at) >= LEADERLESS_DELAY;
+            if !self.is_responsible.send_replace(is_responsible) && is_responsible && !is_leader {
+                self.audit_wakeup.notify_one();
+            }
+            let (progress, mut lag) = (*self.consensus.reads().watch_applied().borrow(), self.lag.lock());
+            // There is nothing to back up before the first command.
+            if let Some(applied) = progress.applied.filter(|_| progress.now_ms > 0) {
+                lag.record_applied(applied.index, now);
+            }
+            if !is_responsible {
+                lag.stop_watching();
+            }
+            let behind = if is_responsible { lag.measure(now) } else { Duration::ZERO };
+            drop(lag);
+            let alarm = self.alarms.lock().most_urgent_alarm(now, behind, is_leader, &timeout);
+            self.metrics.backup_lag.set(behind.as_secs_f64());
+            (self.told)(alarm.filter(|_| is_responsible));
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Starts what a member does for the continuous backups. The simulation starts its members' backups here too.
+
+use crate::backup::{Place, Retention, Shipper};
+use crate::env::TaskSet;
+use crate::model::group::{GROUP_0, GroupId};
+use crate::node::data_dir::permissions::GROUPS_DIR;
+use crate::node::recovery::backup_reader::PlaceReader;
+use crate::node::recovery::backups::SCRATCH_DIR;
+use crate::raft::Consensus;
+use crate::service::groups::ReplicaBackups;
+use crate::service::{self, Service};
+use futures_util::future::BoxFuture;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Where a member writes the backups of the groups that it leads.
+#[derive(Debug)]
+pub struct BackupTarget {
+    pub place: Place,
+    pub key_file: Option<PathBuf>,
+    pub retention: Retention,
+    /// The settings for images and retention that are not at their defaults, with their values.
+    pub retention_flags: Vec<(&'static str, String)>,
+    pub cluster_id: u64,
+    pub data_dir: PathBuf,
+}
+
+struct GroupBackups {
+    target: BackupTarget,
+    cluster: Consensus,
+}
+
+/// Returns what backs up the groups other than 0. `cluster` is the member's replica of group 0.
+pub fn start_backup_tasks(
+    target: Option<BackupTarget>,
+    service: &Service,
+    cluster: &Consensus,
+    tasks: &TaskSet,
+) -> Option<Arc<dyn ReplicaBackups>> {
+    let backups = target.map(|target| {
+        let BackupTarget { place, key_file, retention_flags, cluster_id, data_dir, .. } = &target;
+        let reader = PlaceReader::new(place.clone(), key_file.clone(), retention_flags.clone(), *cluster_id, data_dir);
+        service.continuous_backup().set_reader(Arc::new(reader));
+        let backups: Arc<dyn ReplicaBackups> = Arc::new(GroupBackups { target, cluster: cluster.clone() });
+        tasks.spawn_until_stop("backup", service.groups().run_backups(&*backups));
+        tasks.spawn_until_stop("idle groups", service::backup::idle_groups::run(service.clone()));
+        backups
+    });
+    tasks.spawn_until_stop("backup policy", service::backup::policy::run(service.clone()));
+    backups
+}
+
+impl ReplicaBackups for GroupBackups {
+    fn run(&self, group: GroupId, service: &Service, parts: &service::Parts) -> BoxFuture<'static, ()> {
+        let (target, service) = (&self.target, service.clone());
+        let dir = match group {
+            GROUP_0 => target.data_dir.clone(),
+            group => target.data_dir.join(GROUPS_DIR).join(group.to_string()),
+        };
+        let shipper = Shipper {
+            place: target.place.clone(),
+            key_file: target.key_file.clone(),
+            cluster_id: target.cluster_id,
+            retention: target.retention,
+            scratch: dir.join(SCRATCH_DIR),
+            consensus: parts.consensus.clone(),
+            snapshots: parts.snapshots.clone(),
+            clock: parts.clock.clone(),
+            metrics: parts.metrics.clone(),
+            tasks: parts.tasks.clone(),
+            told: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
+        };
+        Box::pin(shipper.run_for_group(group, self.cluster.clone()))
+    }
+}

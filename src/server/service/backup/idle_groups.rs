@@ -1,0 +1,72 @@
+//! Advances the log time of a group that is idle while others are written to. Its backup then shows that it is current,
+//! so a backup that ends early is one that has stalled.
+//!
+//! Invariant: this does not count as a write, so an idle cluster proposes nothing. It must not know how backups are
+//! written.
+
+use crate::machine::FEATURE_LEVEL_0_4;
+use crate::model::group::{GroupCommand, GroupId};
+use crate::model::log::Command;
+use crate::model::namespace::DEFAULT_ID;
+use crate::service::{Context, ContinuousBackup, Service};
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// Well below the ten seconds after which a group counts as behind.
+const INTERVAL: Duration = Duration::from_secs(3);
+
+/// How far a group is, as its leader reports it.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct GroupProgress {
+    pub(in crate::service) group: GroupId,
+    pub(in crate::service) applied: u64,
+    /// The log time of the newest write to any of its namespaces.
+    last_write_ms: u64,
+}
+
+/// Runs on every member that has a backup location, until it is stopped.
+pub(crate) async fn run(service: Service) {
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let mut led = service.continuous_backup().list_led_groups();
+        led.retain(|replica| replica.core.view().feature_level() >= FEATURE_LEVEL_0_4);
+        if led.is_empty() || !service.groups().has_others() {
+            continue;
+        }
+        let groups = service.reports().collect_group_progress().await;
+        let newest_ms = groups.iter().map(|group| group.last_write_ms).max().unwrap_or(0);
+        led.retain(|replica| replica.core.view().now_ms() < newest_ms);
+        let advance = async |replica: &Service| {
+            let (context, command) = (Context::system(INTERVAL), Command::Group(GroupCommand::AdvanceTime));
+            if let Err(failure) = replica.core.propose(&context, command, None).await {
+                tracing::debug!(%failure, "failed to advance the time of an idle group, will retry");
+            }
+        };
+        join_all(led.iter().map(advance)).await;
+    }
+}
+
+impl ContinuousBackup<'_> {
+    /// Returns the handles on the root stores of the groups that this member leads.
+    fn list_led_groups(self) -> Vec<Service> {
+        let all = std::iter::once(self.service.clone()).chain(self.service.groups().list_running());
+        all.filter(|replica| replica.core.is_leader()).collect()
+    }
+
+    pub(in crate::service) fn list_own_progress(self) -> Vec<GroupProgress> {
+        self.list_led_groups().iter().map(measure_progress).collect()
+    }
+}
+
+fn measure_progress(replica: &Service) -> GroupProgress {
+    let (readers, root) = (replica.core.parts().consensus.readers(), replica.core.view());
+    // Every entry advances the time of the root store, but only its own commands that of any other.
+    let others = readers.ids().into_iter().filter(|id| *id != DEFAULT_ID).filter_map(|id| readers.get(id));
+    let in_root_ms = root.find_revision_time(root.revision()).ok().flatten().unwrap_or(0);
+    GroupProgress {
+        group: replica.core.group_id(),
+        applied: root.applied().map_or(0, |at| at.index),
+        last_write_ms: others.map(|reader| reader.view().now_ms()).fold(in_root_ms, u64::max),
+    }
+}
