@@ -76,7 +76,8 @@ pub(super) async fn inspect_images_in(
             },
         };
         let proof = fetch_proof(place, &seal, &group, image).await.inspect_err(warn).ok().flatten();
-        let proof = proof.map(|stored| stored.proof);
+        let proof =
+            proof.filter(|stored| stored.check_size(image).inspect_err(warn).is_ok()).map(|stored| stored.proof);
         all.push(ImageDetails { proof, covered_revision });
     }
     all

@@ -44,6 +44,18 @@ pub(super) struct StoredProof {
     /// The digest of the history that ends with the image, in hex. Releases up to 0.3.0 did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) history: Option<String>,
+    /// The size of the object that was verified. Releases up to 0.3.0 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) bytes: Option<u64>,
+}
+
+impl StoredProof {
+    /// Returns an error if the image no longer has the size that it was verified with.
+    pub(super) fn check_size(&self, image: &Image) -> Result<(), BackupError> {
+        let Some(bytes) = self.bytes.filter(|bytes| *bytes != image.bytes) else { return Ok(()) };
+        let why = format!("it has {} bytes, but had {bytes} when it was verified", image.bytes);
+        Err(BackupError::damaged(&image.object_name(), why))
+    }
 }
 
 /// Returns the history that ends with an image, if its proof says so and can be read.

@@ -6,7 +6,7 @@ use crate::support::members::Client;
 use crate::support::run::run_tenure;
 use crate::support::{Node, TempDataDir, eventually};
 use serde_json::{Value, json};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -125,6 +125,50 @@ async fn moment_after_the_end_of_a_backup_is_restored_only_if_nothing_was_writte
     assert!(drill.stdout.contains("later writes are not in the backup"), "{}", drill.stdout);
     restore(idle.as_str().unwrap()).assert_exit_code(0);
     assert_eq!(client.get("app/late").await, None);
+}
+
+fn list_images(location: &TempDir) -> Vec<PathBuf> {
+    let folder = std::fs::read_dir(location.path()).unwrap().next().unwrap().unwrap().path().join("0/image");
+    let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    files.filter(|file| file.extension().is_some_and(|kind| kind == "snap")).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_that_begins_a_term_can_be_undone_and_needs_only_one_image() {
+    let (location, data) = (TempDir::new().unwrap(), TempDataDir::new());
+    let from = location.path().to_str().unwrap();
+    let mut node = Node::start_with(&data, &["--backup-to", from]).await;
+    let first = write_keys(&node, "old", 1).await;
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    write_keys(&node, "new", 1).await;
+    node.stop().await;
+    let node = Node::start_with(&data, &["--backup-to", from]).await;
+    let client = Client::new(&node.url());
+    let idle = client.request("GET", "/v1/status", "").await.json::<Value>().await.unwrap()["time"].take();
+    for (at, kept) in [(first.as_str(), None), (idle.as_str().unwrap(), Some("v"))] {
+        run_tenure(&node.url(), &["restore", "--from", from, "--at", at, "--confirm", "tenure"]).assert_exit_code(0);
+        assert_eq!(client.get("new/0").await.as_deref(), kept);
+        write_keys(&node, "later", 1).await;
+    }
+    let images = list_images(&location).len();
+    for _ in 0..4 {
+        write_keys(&node, "later", 1).await;
+    }
+    assert!(list_images(&location).len() <= images + 1 && images <= 4, "{:?}", list_images(&location));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn truncated_image_is_reported_and_replaced() {
+    let (location, data) = (TempDir::new().unwrap(), TempDataDir::new());
+    let from = location.path().to_str().unwrap();
+    let mut node = Node::start_with(&data, &["--backup-to", from]).await;
+    write_keys(&node, "app", 2).await;
+    node.stop().await;
+    list_images(&location).iter().for_each(|image| std::fs::write(image, "").unwrap());
+    let status = run_tenure("", &["backup", "status", "--from", from]);
+    assert!(status.stderr.contains("it has 0 bytes"), "{}", status.stderr);
+    let _node = Node::start_with(&data, &["--backup-to", from]).await;
+    eventually("a new image restores all keys", TIMEOUT, async || restore(from, &[]) == Ok([2, 1])).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,7 +12,9 @@ use crate::args::BackupVerify;
 use crate::client::{Method, Request};
 use crate::env::{TaskSet, format_timestamp};
 use crate::exit::{CliError, UNHEALTHY};
-use crate::internal::{Comparison, RebuiltState, RestoreRequest, RestoreSummary, TimelineChoice, fetch_group_ends};
+use crate::internal::{
+    Comparison, Ending, RebuiltState, RestoreRequest, RestoreSummary, TimelineChoice, fetch_group_ends,
+};
 use crate::model::quote;
 use crate::node::backups::{Place, RebuildRequest};
 use crate::output::Mode;
@@ -42,12 +44,18 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &BackupVerify) ->
     };
     let request = RestoreRequest { timeline: TimelineChoice::Exactly(running.timeline), ..(&wanted).into() };
     let (scratch, tasks) = (TempDirGuard::new("verify"), TaskSet::new());
-    let [restored_dir, snapshot, history_dir] =
-        ["restored", "cluster.snap", "history"].map(|name| scratch.path().join(name));
+    let [restored_dir, retry_dir, snapshot, history_dir] =
+        ["restored", "retry", "cluster.snap", "history"].map(|name| scratch.path().join(name));
 
     print_note(&format!("restoring the newest state from {from}"));
     let restored = show_progress(&request, RebuiltState::load(&request, &restored_dir, &tasks)).await;
-    let restored = restored.map_err(restore_error_to_cli)?;
+    let mut restored = restored.map_err(restore_error_to_cli)?;
+    if restored.summary.namespaces.iter().any(|of| of.moment.ending == Ending::Gap) {
+        print_note("restoring again, because a listing can miss log objects while the leader merges them");
+        drop(restored);
+        let again = show_progress(&request, RebuiltState::load(&request, &retry_dir, &tasks)).await;
+        restored = again.map_err(restore_error_to_cli)?;
+    }
     print_note("taking a snapshot of the running cluster");
     download_snapshot(session, &Request::new(Method::Get, "/v1/snapshot").streaming(), &snapshot).await?;
     print_note("comparing the namespaces");
@@ -109,11 +117,14 @@ async fn find_stalled_groups(
 /// Returns one namespace's result as JSON.
 fn judge(summary: &RestoreSummary, name: &str, found: &Comparison, stalled: &[(u64, u64)]) -> Value {
     let is_stalled = find_changed_group(summary, name, found).is_some_and(|group| stalled.contains(&group));
+    let restored = summary.namespaces.iter().find(|of| of.name == name);
+    let is_cut_short = restored.is_some_and(|of| matches!(of.moment.ending, Ending::Gap | Ending::OtherHistory));
     let (is_ok, text) = match found {
         Comparison::Compared { differences, .. } if differences.count > 0 => {
             let keys: Vec<String> = differences.first_keys.iter().map(|key| quote(key).to_string()).collect();
             (false, format!("{} keys differ, such as {}", differences.count, keys.join(", ")))
         }
+        Comparison::Compared { .. } if is_cut_short => (false, "part of its log is missing".to_owned()),
         Comparison::Compared { .. } if is_stalled => (false, "later writes are not in the backup".to_owned()),
         Comparison::Compared { .. } => (true, "matches".to_owned()),
         Comparison::NotComparable(why) => (false, format!("cannot be compared: {why}")),
@@ -124,7 +135,7 @@ fn judge(summary: &RestoreSummary, name: &str, found: &Comparison, stalled: &[(u
         Comparison::OnlyInBackup => (true, "deleted during the check".to_owned()),
     };
     let mut result = json!({ "name": name, "ok": is_ok, "result": text });
-    if let Some(restored) = summary.namespaces.iter().find(|of| of.name == name) {
+    if let Some(restored) = restored {
         result["backup_time"] = format_timestamp(restored.moment.as_of_ms).into();
     }
     if let Comparison::Compared { revision, differences, .. } = found {

@@ -244,7 +244,9 @@ impl Rebuilder<'_> {
         if let Some(weakness) = seal.weak_key_warning.as_ref().filter(|_| id == GROUP_0) {
             place.warn(weakness);
         }
-        if let Some(gap) = describe_log_gap(catalog, image).filter(|_| at_ms.is_none()) {
+        let gap = describe_log_gap(catalog, image).filter(|_| at_ms.is_none());
+        let last_ending = if gap.is_some() { Ending::Gap } else { Ending::EndOfBackup };
+        if let Some(gap) = gap {
             place.warn(&if id == GROUP_0 { gap } else { format!("group {id}: {gap}") });
         }
         let file = verify::download_image(place, &seal, &group, image, dir, tasks).await?;
@@ -305,7 +307,7 @@ impl Rebuilder<'_> {
         let end_ms = catalog.last_restorable_entry(image).1.max(moment.at_ms);
         let (ending, as_of_ms) = stop.unwrap_or(match at_ms {
             Some(at_ms) if at_ms <= end_ms => (Ending::Reached, at_ms),
-            _ => (Ending::EndOfBackup, end_ms),
+            _ => (last_ending, end_ms),
         });
         let own = GroupMoment { group: id, as_of_ms, ending };
         Ok(GroupState { machines, moment, own, added: BTreeMap::new(), reached_ms: as_of_ms })
@@ -331,10 +333,10 @@ pub(crate) fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> Bac
         .map(|image| catalog.last_restorable_entry(image).1)
         .max();
     let after = catalog.images.iter().map(|image| image.at_ms).filter(|image_ms| *image_ms > at_ms).min();
-    let [before, after] = [before, after].map(|at_ms| at_ms.map_or("the end".to_owned(), format_timestamp));
-    BackupError::Wanted(format!(
-        "part of the log is missing at that time: choose {before} or earlier, or {after} or later"
-    ))
+    let choices = [(before, "earlier"), (after, "later")].into_iter();
+    let choices: Vec<_> =
+        choices.filter_map(|(at_ms, side)| Some(format!("{} or {side}", format_timestamp(at_ms?)))).collect();
+    BackupError::Wanted(format!("part of the log is missing at that time: choose {}", choices.join(", or ")))
 }
 
 /// Returns a warning if the log continues after a gap, at which a restore from this image would stop.

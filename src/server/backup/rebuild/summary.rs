@@ -11,6 +11,8 @@ pub enum Ending {
     /// It reached the wanted moment.
     Reached,
     EndOfBackup,
+    /// The newest state was wanted, and the log goes on after a part that is missing.
+    Gap,
     /// A namespace moved in, whose data is not in the log.
     Move,
     /// A backup was restored onto one of the group's namespaces.

@@ -133,7 +133,9 @@ impl GroupShipper {
             own.extend(segments.iter().map(|segment| (segment.last, segment.at_ms)));
             own.extend(images.iter().map(|image| (image.index, image.at_ms)));
             let image_index = listing.catalog.newest_verified_image().map_or(0, |image| image.index);
-            own.retain(|(index, _)| *index >= image_index);
+            // Older images stay in the listing. Judging one again would fail once the log is purged.
+            let listed_images = &listing.catalog.images;
+            own.retain(|(index, _)| *index >= image_index || listed_images.iter().any(|image| image.index == *index));
             drop(own);
             if self.lag.lock().restorable_index() < Some(work.shipped_index()) {
                 work.image_check_wakeup.notify_one();

@@ -24,6 +24,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// A new image is due once the log since the last one is as large as that image, and at least this large.
 const LOG_BYTES_MIN: u64 = 64 << 20;
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// The interval if images are due more often than every few minutes.
+const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(15);
 /// The first pause after a failure. It doubles with each further one, up to `CHECK_INTERVAL`.
 const RETRY_PAUSE_FIRST: Duration = Duration::from_secs(2);
 const CHUNK_BYTES: usize = 1 << 20;
@@ -42,7 +44,7 @@ impl GroupShipper {
             let pause = if let Ok((seal, catalog)) = looked {
                 self.merge_and_delete_objects(work, seal, &catalog).await;
                 backoff = RETRY_PAUSE_FIRST;
-                CHECK_INTERVAL
+                (self.retention.image_every / 4).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL)
             } else {
                 let pause = backoff;
                 backoff = CHECK_INTERVAL.min(pause * 2);
@@ -57,6 +59,10 @@ impl GroupShipper {
         let shipped = work.shipped_index();
         let mut catalog = Catalog::fetch(&self.place, &work.folder).await?;
         self.abort_abandoned_uploads(work, &catalog).await;
+        if work.has_seen_image.swap(!catalog.images.is_empty(), Ordering::Relaxed) && catalog.images.is_empty() {
+            let place = self.place.display_name();
+            tracing::warn!("all images are gone from {place}, so no earlier moment can be restored; adding a new one");
+        }
         let is_due = self.is_image_due(&catalog, shipped) || !self.check_newest_image_key(work, seal, &catalog).await?;
         let is_wanted = work.wants_image.swap(false, Ordering::Relaxed);
         if is_wanted || is_due {
@@ -66,6 +72,7 @@ impl GroupShipper {
                 return Err(error);
             }
             self.alarms.lock().is_adding_image = false;
+            work.has_seen_image.store(true, Ordering::Relaxed);
             self.audit_wakeup.notify_one();
             catalog.images = Catalog::fetch_images(&self.place, &work.folder).await?.images;
         }
@@ -92,7 +99,7 @@ impl GroupShipper {
     }
 
     /// Returns whether the current key decrypts the newest image. If so, makes sure that the image has its copy of the
-    /// key object.
+    /// key object. Fails if the image has changed its size.
     async fn check_newest_image_key(
         &self,
         work: &TermState,
@@ -105,7 +112,15 @@ impl GroupShipper {
             return Ok(false);
         };
         match verify::fetch_proof(&self.place, seal, &work.folder, newest).await {
-            Ok(Some(_)) => self.copy_key_object(work, seal, newest).await.map(|()| true),
+            Ok(Some(proof)) => {
+                if let Err(error) = proof.check_size(newest) {
+                    // Without its proof, the image no longer counts as restorable, and the next attempt replaces it.
+                    self.place.delete(&work.full_object_name(&newest.proof_object_name(), newest.is_sealed)).await?;
+                    work.request_image();
+                    return Err(error);
+                }
+                self.copy_key_object(work, seal, newest).await.map(|()| true)
+            }
             Err(error @ BackupError::Store { .. }) => Err(error),
             Ok(None) | Err(_) => Ok(false),
         }
@@ -139,7 +154,7 @@ impl GroupShipper {
         let proof = self.verify_uploaded_image(work, seal, &image, at, expected).await?;
         let history = last_write.map(|entry| HistoryDigest::from_entry(&entry).to_hex());
         let (keys, load_ms) = (proof.keys, proof.load_ms);
-        let text = serde_json::to_vec(&StoredProof { proof, history });
+        let text = serde_json::to_vec(&StoredProof { proof, history, bytes: Some(image.bytes) });
         let text = text.map_err(|error| BackupError::store("a proof", error))?;
         let text = if image.is_sealed { seal.encrypt(text)? } else { text.into() };
         self.place.put_if_absent(&work.full_object_name(&image.proof_object_name(), image.is_sealed), text).await?;

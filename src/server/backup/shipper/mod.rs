@@ -111,6 +111,7 @@ struct TermState {
     /// What the backup says about the other groups. The lock is held while that is brought up to date.
     markers: tokio::sync::Mutex<Markers>,
     has_logged_retention: AtomicBool,
+    has_seen_image: AtomicBool,
     wants_image: AtomicBool,
     image_check_wakeup: Notify,
 }
@@ -126,6 +127,7 @@ impl TermState {
             own_objects: Mutex::default(),
             markers: tokio::sync::Mutex::default(),
             has_logged_retention: AtomicBool::new(false),
+            has_seen_image: AtomicBool::new(false),
             wants_image: AtomicBool::new(false),
             image_check_wakeup: Notify::new(),
         }

@@ -9,7 +9,7 @@
 
 use crate::machine::{FEATURE_LEVEL_0_3, Machines};
 use crate::model::group::GroupId;
-use crate::model::log::{Batch, Command, LeasePolicy, Proposal, Reply, Restore, RestoreKind};
+use crate::model::log::{Batch, Command, LeasePolicy, Proposal, Reply, Restore, RestoreKind, Txn};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Caller, Failure, Fault, NamespaceId, Outcome, Rejection, Revision, Why};
 use crate::raft::handle::leadership::Leadership;
@@ -33,6 +33,8 @@ use std::time::Duration;
 
 /// The time limit for sending a backup to a member, and for verifying and loading it there.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long the first entry of a term may take, which a restore waits for.
+const CLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a trial-loaded state is kept if it is not activated. Its file stays after that.
 const PREPARED_STATE_TTL: Duration = Duration::from_secs(120);
 
@@ -264,6 +266,20 @@ impl Restores {
         self.propose_restore(namespace, Restore { digest, leases: policy, kind }, wall_ms).await
     }
 
+    /// Returns the current log time. A restore with an earlier one would hide the moments before it from later restores.
+    async fn find_log_time(&self, wall_ms: u64) -> Result<u64, Failure> {
+        let (applier, batcher) = (&self.replica.link.applier, &self.replica.batcher);
+        let term = self.leadership.watch_term().borrow().ok_or(Failure::not_proposed(Why::NoLeader))?;
+        let read_clock = || batcher.log_time(term, applier.progress().now_ms, wall_ms);
+        if let Some(now_ms) = read_clock() {
+            return Ok(now_ms);
+        }
+        let nothing = Proposal { caller: Caller::System, idempotency: None, command: Command::Txn(Txn::default()) };
+        // The empty transaction only starts the term's clock, so its outcome does not matter.
+        drop(batcher.propose(&nothing, applier.feature_level(), CLOCK_TIMEOUT).await);
+        read_clock().ok_or(Failure::not_proposed(Why::NoLeader))
+    }
+
     /// Writes the entry that activates a staged file.
     pub(super) async fn propose_restore(
         &self,
@@ -274,10 +290,7 @@ impl Restores {
         self.replica.ensure_writable()?;
         let command = Command::Restore(restore).in_namespace(namespace);
         let proposals = vec![Proposal { caller: Caller::System, idempotency: None, command }];
-        let (leading, applied_ms) =
-            (*self.leadership.watch_term().borrow(), self.replica.link.applier.progress().now_ms);
-        let proposed_at_ms =
-            leading.map_or(applied_ms, |term| self.replica.batcher.log_time(term, applied_ms, wall_ms));
+        let proposed_at_ms = self.find_log_time(wall_ms).await?;
         let bytes = Batch { proposed_at_ms, wall_ms, proposals }.encode(self.replica.link.applier.feature_level())?;
         // It bypasses the batcher, so that nothing else is in its entry.
         let write = self.replica.link.raft.client_write(LogBatch { bytes: bytes.into() });

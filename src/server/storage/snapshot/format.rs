@@ -40,6 +40,9 @@ pub(super) fn parse_meta_length(what: &str, fixed: &[u8]) -> Result<usize, Fault
     let (magic, rest) = fixed.split_first_chunk::<8>().ok_or_else(|| corrupt("it is too short"))?;
     let (format, rest) = rest.split_first_chunk::<4>().ok_or_else(|| corrupt("it is too short"))?;
     let (length, _) = rest.split_first_chunk::<4>().ok_or_else(|| corrupt("it is too short"))?;
+    if magic == b"age-encr" {
+        return Err(corrupt("it is encrypted: use `tenure restore --from` with --backup-key-file"));
+    }
     if *magic != MAGIC {
         return Err(corrupt("it is not a snapshot file"));
     }

@@ -110,14 +110,12 @@ impl Batcher {
         Self { queue, is_long: Arc::new(move |command| gauge.is_long_command(command)), clock, log_clock, metrics }
     }
 
-    /// Returns the current log time, for an entry of `term` that bypasses the batcher.
-    pub(crate) fn log_time(&self, term: u64, applied_ms: u64, wall_ms: u64) -> u64 {
+    /// Returns the current log time, for an entry of `term` that bypasses the batcher. It is `None` before the term's first
+    /// batch, whose timestamp must come from a quorum's wall clocks.
+    pub(crate) fn log_time(&self, term: u64, applied_ms: u64, wall_ms: u64) -> Option<u64> {
         let mut log_clock = self.log_clock.lock();
-        // The first timestamp of a term must come from a quorum's wall clocks.
-        if log_clock.is_new_term(term) {
-            return applied_ms;
-        }
-        log_clock.next_timestamp(term, applied_ms, self.clock.monotonic(), wall_ms)
+        (!log_clock.is_new_term(term))
+            .then(|| log_clock.next_timestamp(term, applied_ms, self.clock.monotonic(), wall_ms))
     }
 
     /// Refuses new and queued proposals, then waits up to `within` for the batches in flight.
