@@ -5866,7 +5866,7 @@ paths:
       tags: [users]
       summary: Delete a role
       description: |
-        Also removes the role from its users.
+        Also removes the role from its users and guests.
       x-curl: |
         curl -X DELETE localhost:2379/v1/roles/app   # → 200 {"deleted":1,…
       parameters:
@@ -5898,6 +5898,190 @@ paths:
         '404': { $ref: '#/components/responses/RoleNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '409': { $ref: '#/components/responses/AccountExists' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+  /v1/guests:
+    get:
+      operationId: guestList
+      tags: [users]
+      summary: List guests
+      description: |
+        A guest is a user of the cluster who has roles in a namespace. `default` has none, so the request must name another
+        namespace.
+      x-curl: |
+        curl 'localhost:2379/v1/guests?ns=nowhere'   # → 404 {…"code":"namespace-not-found"…
+      parameters:
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The guests.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/GuestList' }
+              examples:
+                one: { value: { guests: [{ name: ann, roles: [reader] }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
+  /v1/guests/{name}:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: The name of the cluster's user.
+        schema: { type: string, minLength: 1 }
+        example: ann
+      - $ref: '#/components/parameters/NameEncoding'
+    get:
+      operationId: guestGet
+      tags: [users]
+      summary: Get a guest
+      description: |
+        Returns a guest's roles in the namespace, and what they allow.
+      x-curl: |
+        curl 'localhost:2379/v1/guests/ann?ns=nowhere'   # → 404 {…"code":"namespace-not-found"…
+      parameters:
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The guest.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Guest' }
+              examples:
+                one: { value: { name: ann, roles: [reader], rules: [{ actions: [read], all: true }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/UserNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
+    put:
+      operationId: guestPut
+      tags: [users]
+      summary: Give a user of the cluster roles in a namespace
+      description: |
+        Replaces the roles that the user has in the namespace. The change is in effect on every member when it is answered.
+        It needs all members on 0.4.0.
+      x-curl: |
+        curl -X PUT --json '{"roles":["reader"]}' 'localhost:2379/v1/guests/ann?ns=nowhere'   # → 404 {…"code":"namespace-not-found"…
+      parameters:
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/GuestPut' }
+            examples:
+              one: { value: { roles: [reader] } }
+      responses:
+        '200':
+          description: The guest.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Guest' }
+              examples:
+                one: { value: { name: ann, roles: [reader] } }
+            application/vnd.tenure.dry-run+json:
+              schema: { $ref: '#/components/schemas/DryRun' }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/UserOrRoleNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
+    delete:
+      operationId: guestDelete
+      tags: [users]
+      summary: Remove a guest
+      description: |
+        Takes away all of the user's roles in the namespace. The account stays. Leases that the guest holds there stay until
+        they expire.
+      x-curl: |
+        curl -X DELETE 'localhost:2379/v1/guests/ann?ns=nowhere'   # → 404 {…"code":"namespace-not-found"…
+      parameters:
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The deletion succeeded.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/DeleteResult' }
+              examples:
+                one: { value: { deleted: 1, revision: 21 } }
+            application/vnd.tenure.dry-run+json:
+              schema: { $ref: '#/components/schemas/DryRun' }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/UserNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -6003,15 +6187,17 @@ paths:
       - name: id
         in: path
         required: true
-        description: The token's id, as shown in the token list.
+        description: |
+          The token's id, as the token list and the audit log show it. It is the first 16 hex digits of the SHA-256 of the
+          token's text.
         schema: { type: string, minLength: 1 }
         example: 3f9a5b0c1d2e4f60
     delete:
       operationId: tokenDelete
       tags: [users]
-      summary: Revoke a named token
+      summary: Revoke a token
       description: |
-        Takes effect immediately on every member.
+        Revokes a named token or a login token. Takes effect immediately on every member.
       x-curl: |
         curl -X DELETE localhost:2379/v1/tokens/3f9a5b0c1d2e4f60   # → 404 {…"code":"token-not-found"…
       parameters:
@@ -10929,6 +11115,10 @@ components:
           properties:
             issuer: { type: string, format: uri }
             client_id: { type: string, minLength: 1 }
+            scopes:
+              description: The scopes to ask for, if `oidc-scopes` is set.
+              type: array
+              items: { type: string }
           additionalProperties: false
       additionalProperties: false
     LoginResult:
@@ -10955,6 +11145,10 @@ components:
         user_namespace:
           description: The namespace that the user's account belongs to.
           type: string
+        is_guest:
+          description: The account belongs to the cluster, and `roles` are those that it was given in `namespace`.
+          type: boolean
+        namespace_roles: { $ref: '#/components/schemas/NamespaceRoles' }
         rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
       additionalProperties: false
     AuthCheck:
@@ -10997,7 +11191,32 @@ components:
           type: string
           format: date-time
         rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
+        namespace_roles: { $ref: '#/components/schemas/NamespaceRoles' }
         holdings: { $ref: '#/components/schemas/Holdings' }
+      additionalProperties: false
+    NamespaceRoles:
+      description: The roles that an account of the cluster has in each namespace. Missing if it has none.
+      type: object
+      additionalProperties: { type: array, items: { type: string } }
+    Guest:
+      type: object
+      required: [name, roles]
+      properties:
+        name: { type: string, minLength: 1 }
+        roles: { type: array, items: { type: string } }
+        rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
+      additionalProperties: false
+    GuestList:
+      type: object
+      required: [guests]
+      properties:
+        guests: { type: array, items: { $ref: '#/components/schemas/Guest' } }
+      additionalProperties: false
+    GuestPut:
+      type: object
+      required: [roles]
+      properties:
+        roles: { type: array, minItems: 1, items: { type: string, minLength: 1 } }
       additionalProperties: false
     UserList:
       type: object
@@ -11112,6 +11331,10 @@ components:
                 type: array
                 items: { type: string }
               oidc_claims: { type: array, items: { type: string } }
+              guests:
+                description: The cluster's users who have the role in its namespace. Missing if there are none.
+                type: array
+                items: { type: string }
             additionalProperties: false
       additionalProperties: false
     OidcLogin:

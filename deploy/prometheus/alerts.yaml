@@ -200,6 +200,22 @@ groups:
             At the quota, writes that make it grow are refused. Delete keys, keep less history (`tenure compact`,
             `--auto-compact`), or raise `--quota-bytes` on all members.
 
+      - alert: TenureNamespaceNearLimit
+        expr: max by (job, tenure_namespace, limit) (tenure_namespace_limit_reached) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The namespace {{ $labels.tenure_namespace }} has used 80 % of its limit of {{ $labels.limit }}
+          description: At the limit, writes that need more are refused. `tenure doctor` shows the numbers.
+
+      - alert: TenureNamespaceFull
+        expr: max by (job, tenure_namespace, limit) (tenure_namespace_limit_reached) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The namespace {{ $labels.tenure_namespace }} refuses writes at its limit of {{ $labels.limit }}
+          description: Reads and deletes go on. Ask its users to make room, or raise the limit with `tenure namespace set`.
+
       - alert: TenureStoreGrowing
         expr: predict_linear(tenure_store_logical_bytes[4h], 4 * 3600) > tenure_store_quota_bytes
         for: 10m

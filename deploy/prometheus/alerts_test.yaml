@@ -255,6 +255,21 @@ tests:
           - { labels: '{alertname="TenureStorageFull", severity="critical"}', value: 1 }
           - { labels: '{alertname="TenureSnapshotFailed", severity="warning", instance="n1"}', value: 1 }
 
+  - name: Namespaces fill up
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'tenure_namespace_limit_reached{instance="n1", tenure_namespace="a", limit="keys"}', values: 0x60 }
+      - { series: 'tenure_namespace_limit_reached{instance="n1", tenure_namespace="b", limit="bytes"}', values: 0x60 }
+      - { series: 'tenure_namespace_limit_reached{instance="n2", tenure_namespace="b", limit="bytes"}', values: 0x10 1x50 }
+    promql_expr_test:
+      - { eval_time: 5m, expr: *firing }
+      - eval_time: 20m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TenureNamespaceNearLimit", severity="warning"}', value: 1 }
+          - { labels: '{alertname="TenureNamespaceFull", severity="warning"}', value: 1 }
+
   - name: Watches and leases lag
     interval: 1m
     input_series:

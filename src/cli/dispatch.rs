@@ -135,6 +135,7 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
             commands::cluster::namespaces::run_namespace_command(&mut session, &command).await
         }
         Command::User(command) => commands::access::users::run_user_command(&mut session, &command).await,
+        Command::Guest(command) => commands::access::guests::run_guest_command(&mut session, &command).await,
         Command::Role(command) => commands::access::roles::run_role_command(&mut session, &command).await,
         Command::Token(command) => commands::access::tokens::run_token_command(&mut session, &command).await,
         Command::Passwd(passwd) => commands::access::users::change_own_password(&mut session, &passwd).await,

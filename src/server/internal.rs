@@ -11,6 +11,8 @@ pub use crate::node::config::settings::Settings;
 pub use crate::node::recovery::backup_diff::KeyDifferences;
 pub use crate::node::recovery::contents::{Comparison, NamespaceContents, RebuiltState, StoreContents};
 pub use crate::node::start::backup_tasks::{BackupTarget, start_backup_tasks};
+pub use crate::service::auth::jwt::device::ProofKey;
+pub use crate::service::auth::tokens::locate_token;
 
 use crate::backup::{Place, StoreHandle};
 use crate::node::config::ConfigError;

@@ -181,7 +181,8 @@ async fn rest_requests_never_read_or_change_another_namespace() {
         let claims = if waits { &[][..] } else { &CLAIM_PATHS[..] };
         let statuses = neighbours.send_and_check_isolation(claims, (&operation.method, target, body)).await;
         assert!(statuses.iter().all(|status| *status == statuses[0]), "{}: {statuses:?}", operation.id);
-        let is_of_accounts = ["auth", "user", "role", "token", "restore"].iter().any(|of| operation.id.starts_with(of));
+        let is_of_accounts =
+            ["auth", "user", "guest", "role", "token", "restore"].iter().any(|of| operation.id.starts_with(of));
         // This member has no backups. `backups::api` tests the isolation of a dry run.
         let may_fail = is_of_accounts || operation.id == "backupsDryRun";
         assert!(may_fail || statuses[0] < 300, "{} {target}: {statuses:?}", operation.id);

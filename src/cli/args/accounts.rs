@@ -143,6 +143,35 @@ pub(crate) struct Named {
 }
 
 #[derive(Debug, Subcommand)]
+pub(crate) enum GuestCommand {
+    /// List the namespace's guests and their roles
+    #[command(visible_alias = "list", name = "ls")]
+    List,
+    /// Show a guest's roles and permissions
+    Show(GuestName),
+    /// Give a user of the cluster these roles in the namespace, instead of those that the user has there
+    Set(GuestSet),
+    /// Take all roles in the namespace away from a guest; the account stays
+    #[command(visible_alias = "rm")]
+    Remove(GuestName),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct GuestName {
+    /// Name of the cluster's user
+    pub(crate) name: String,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct GuestSet {
+    /// Name of the cluster's user
+    pub(crate) name: String,
+    /// All roles of the namespace that the user should have
+    #[arg(required = true)]
+    pub(crate) roles: Vec<String>,
+}
+
+#[derive(Debug, Subcommand)]
 pub(crate) enum RoleCommand {
     /// List roles and their permissions
     #[command(visible_alias = "list", name = "ls")]
@@ -219,7 +248,7 @@ pub(crate) enum TokenCommand {
     List,
     /// Create a token for a program and print it; it cannot be shown again
     Add(TokenAdd),
-    /// Revoke a token immediately
+    /// Revoke a token immediately, by its id or by its text
     Revoke(TokenRevoke),
 }
 
@@ -240,6 +269,7 @@ pub(crate) struct TokenAdd {
 
 #[derive(Debug, Args)]
 pub(crate) struct TokenRevoke {
-    /// Id of the token, as shown by `tenure token ls`
-    pub(crate) id: String,
+    /// Id of the token, as shown by `tenure token ls` and the audit log, or the token's text. `-` reads that from
+    /// standard input. Only the id is sent to the cluster
+    pub(crate) id: Secret,
 }

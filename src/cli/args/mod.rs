@@ -209,6 +209,9 @@ pub(crate) enum Command {
     /// Manage users
     #[command(subcommand)]
     User(UserCommand),
+    /// Give the cluster's users roles in the namespace that --ns names
+    #[command(subcommand)]
+    Guest(GuestCommand),
     /// Manage roles and their permissions
     #[command(subcommand)]
     Role(RoleCommand),

@@ -41,6 +41,8 @@ struct Description {
     device_authorization_endpoint: Option<String>,
     #[serde(default)]
     scopes_supported: Vec<String>,
+    #[serde(default)]
+    code_challenge_methods_supported: Value,
 }
 
 /// A device code that the user has to confirm in a browser.
@@ -52,6 +54,9 @@ pub struct Device {
     pub verification_uri_complete: Option<String>,
     expires_in: u64,
     interval: Option<u64>,
+    /// The secret of PKCE, if the flow was started with its challenge.
+    #[serde(skip)]
+    pub(crate) code_verifier: Option<String>,
 }
 
 /// An ID token to log in with, and the refresh token that gets the next one.
@@ -142,13 +147,28 @@ impl Provider {
     /// # Errors
     /// The provider does not offer the device flow, or not to this client.
     pub async fn start_device_flow(&self) -> Result<Device, Error> {
+        self.start_device_flow_with(&[], &[]).await
+    }
+
+    pub(crate) fn list_pkce_methods(&self) -> &Value {
+        &self.discovery.code_challenge_methods_supported
+    }
+
+    /// Like `start_device_flow`. `wanted_scopes` replace the usual ones unless they are empty.
+    pub(crate) async fn start_device_flow_with(
+        &self,
+        wanted_scopes: &[String],
+        more_fields: &[(&str, &str)],
+    ) -> Result<Device, Error> {
         let Some(url) = &self.discovery.device_authorization_endpoint else {
             return Err(provider_error(&self.issuer, "it does not support login with a code (device flow)"));
         };
         let offered =
             |scope: &&str| *scope == "openid" || self.discovery.scopes_supported.iter().any(|has| has == scope);
         let scopes: Vec<&str> = SCOPES.into_iter().filter(|scope| offered(scope)).collect();
-        let answer = self.post_form(url, &[("client_id", &self.client_id), ("scope", &scopes.join(" "))]).await;
+        let scopes = if wanted_scopes.is_empty() { scopes.join(" ") } else { wanted_scopes.join(" ") };
+        let form = [&[("client_id", &*self.client_id), ("scope", &*scopes)], more_fields].concat();
+        let answer = self.post_form(url, &form).await;
         let device = answer.and_then(|(status, answer)| {
             Device::deserialize(&answer).map_err(|_| RequestError::from_response(status, &answer))
         });
@@ -160,7 +180,8 @@ impl Provider {
     /// # Errors
     /// The login was denied, or the code expired.
     pub async fn wait_for_confirmation(&self, device: &Device) -> Result<Tokens, Error> {
-        let form = [("grant_type", DEVICE_GRANT_TYPE), ("device_code", device.device_code.as_str())];
+        let mut form = vec![("grant_type", DEVICE_GRANT_TYPE), ("device_code", device.device_code.as_str())];
+        form.extend(device.code_verifier.as_deref().map(|verifier| ("code_verifier", verifier)));
         let tokens = poll_for_tokens(device, || self.request_tokens(&form)).await;
         tokens.map_err(|problem| provider_error(&self.issuer, &problem))
     }

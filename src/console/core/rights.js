@@ -9,8 +9,8 @@ export function isRoot() {
   return !me?.user || me.roles.includes("root");
 }
 
-/** Whether the user's account belongs to the cluster, and not to one of its namespaces. */
-export const isClusterUser = () => (identity.value?.user_namespace ?? "default") === "default";
+/** Whether the user's roles here are those of the cluster, and not those of a namespace's own user or guest. */
+export const isClusterUser = () => (identity.value?.user_namespace ?? "default") === "default" && !identity.value?.is_guest;
 
 /** Whether one of the user's rules has this action, such as `operate` or `backup`. @param {string} action */
 export const hasAction = (action) => isRoot() || rulesFor(action).length > 0;

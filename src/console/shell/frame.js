@@ -53,13 +53,14 @@ export function Frame({ page, me, children }) {
 /** @param {{ current: string }} props */
 function NamespaceChooser({ current }) {
   const canList = isRoot() && isClusterUser();
+  const visited = Object.keys(identity.value?.namespace_roles ?? {});
   const { data, reload } = useLoaded(async (signal) => canList && get("/v1/namespaces", {}, signal), [canList], { every: 10_000 });
   /** @type {string[]} */
-  const names = data ? data.namespaces.map((/** @type {{ name: string }} */ { name }) => name) : [];
+  const names = data ? data.namespaces.map((/** @type {{ name: string }} */ { name }) => name) : ["default", ...visited];
   const choose = (/** @type {{ currentTarget: HTMLSelectElement }} */ event) => chooseNamespace(event.currentTarget.value);
   return html`<span class="namespace" title="Namespace">
     <${Icon} name="layers" />
-    ${canList
+    ${canList || visited.length > 0
       ? html`<select aria-label="Current namespace" value=${current} onChange=${choose} onFocus=${reload}>
           ${[...new Set([...names, current])].map((name) => html`<option key=${name}>${name}</option>`)}
         </select>`

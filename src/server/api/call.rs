@@ -86,6 +86,7 @@ impl Call {
         self.pretty = query.get_flag("pretty")?;
         if query.get_flag("dry_run")? {
             self.dry_run = Some(Arc::default());
+            self.trail.iter().for_each(|trail| trail.mark_dry_run());
         }
         Ok(query)
     }

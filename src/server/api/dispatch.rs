@@ -11,11 +11,12 @@ use super::errors::status::{Applied, Code};
 use super::errors::{limits, refusal};
 use super::etcd::gateway::{self, Gateway};
 use super::etcd::{self, Etcd};
-use super::operation::OperationDef;
+use super::operation::{Effect, OperationDef};
 use super::relay::{self, Destination, Relay, Relayed, RepeatableRequest, Reroute, Route};
 use super::request_id::{self, X_REQUEST_ID};
 use super::routes::{Operation, ROUTES, RouteMatch};
 use super::{State, console, rest};
+use crate::model::group::GroupId;
 use crate::model::limits::CONNECTIONS_MAX;
 use crate::model::{AuthRefusal, Failure};
 use crate::net::relay::{RelayHandler, RelayTransport};
@@ -282,26 +283,24 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
     let started = state.clock.monotonic();
     let waits = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("wait=")));
     let (parts, body) = request.into_parts();
-    // The response headers depend on the request's Origin only if CORS origins are configured.
-    let origin = (!state.options.cors_origins.is_empty() && !is_relayed(&parts)).then(|| parts.headers.clone());
     let RouteDecision { operation, next } = precheck_request(&parts, found, state);
     if let (NextStep::Run { operation, rest }, Some(relay)) = (&next, &api.relay)
         && state.service.groups().has_others()
         && let Some(destination) =
             Box::pin(route_rest_request(&parts, *operation, *rest).find_destination(&parts, state)).await
     {
-        let mut response = Box::pin(relay_rest_request(state, relay, destination, *operation, parts, body)).await;
-        origin.inspect(|request| browser::add_cors_headers(request, &state.options, response.headers_mut()));
-        return response;
+        return Box::pin(relay_rest_request(state, relay, destination, *operation, parts, body)).await;
     }
+    // The response headers depend on the request's Origin only if CORS origins are configured.
+    let origin = (!state.options.cors_origins.is_empty() && !is_relayed(&parts)).then(|| parts.headers.clone());
     let head = parts.method == Method::HEAD;
     let request_id = request_id::find_or_generate(&parts.headers, state);
-    let mutates = operation.is_some_and(|operation| operation.def().effect.is_write());
+    let mutates = operation.is_some_and(|operation| operation.def().can_change_state());
     let trail = operation.and_then(|operation| begin_audit_trail(operation.def(), &parts, &request_id, state));
     let mut token = TokenLimits::default();
     let mut response = match next {
         NextStep::Run { operation, rest } => match identify_caller(&parts, operation, state, trail.as_deref()).await {
-            Ok(IdentifiedCaller { caller, service, token_limits, permission }) => {
+            Ok(IdentifiedCaller { caller, service, token_limits, permission, counted }) => {
                 token = token_limits;
                 let call = Call {
                     service,
@@ -317,9 +316,21 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
                     pretty: false,
                     dry_run: None,
                 };
-                run_operation(operation, call, permission, &token).await
+                let response = run_operation(operation, call, permission, &token).await;
+                if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+                    counted.refund();
+                }
+                response
             }
-            Err(problem) => error_response(&state.service, problem, &request_id, mutates, false),
+            Err(problem) => {
+                if let (Some(relay), Some(failure)) = (&api.relay, problem.cause())
+                    && let Some(destination) = Box::pin(relay::find_home_of_unknown_user(failure, &parts, state)).await
+                {
+                    trail.inspect(|trail| trail.suppress_line());
+                    return Box::pin(relay_rest_request(state, relay, destination, operation, parts, body)).await;
+                }
+                error_response(&state.service, problem, &request_id, mutates, false)
+            }
         },
         NextStep::AnswerPreflight(response) => response,
         NextStep::Reject(problem) => error_response(&state.service, problem, &request_id, mutates, false),
@@ -371,13 +382,23 @@ async fn relay_rest_request(
     body: axum::body::Body,
 ) -> Response {
     let (group, own_id) = (destination.group, request_id::find_in_headers(&parts.headers).map(str::to_owned));
-    let failure = match relay.pass_on(state, destination, parts, body).await {
-        Ok(response) => return response,
-        Err(failure) => failure,
-    };
+    let origin = (!state.options.cors_origins.is_empty()).then(|| parts.headers.clone());
+    let relayed = relay.pass_on(state, destination, parts, body).await;
+    let mut response = relayed.unwrap_or_else(|failure| relay_error_response(state, operation, group, own_id, failure));
+    origin.inspect(|request| browser::add_cors_headers(request, &state.options, response.headers_mut()));
+    response
+}
+
+fn relay_error_response(
+    state: &State,
+    operation: Operation,
+    group: GroupId,
+    own_id: Option<String>,
+    failure: Failure,
+) -> Response {
     let request_id = own_id.unwrap_or_else(|| request_id::find_or_generate(&HeaderMap::new(), state));
     let problem = Problem::from(failure).with_detail(format!("no answer came from the members of group {group}"));
-    let is_write = operation.def().effect.is_write();
+    let is_write = operation.def().can_change_state();
     let mut response =
         problem.into_response(ProblemContext { is_write, revision: None, request_id: &request_id, pretty: false });
     response.headers_mut().insert(TENURE_SERVED_BY, name_to_header_value(&state.service.header().member_name));
@@ -415,11 +436,12 @@ async fn identify_caller(
     guard.identify_and_authorize(state).await.map_err(|unidentified| match unidentified {
         IdentifyError::Namespace(failure) => failure.into(),
         IdentifyError::MalformedCredentials(refusal) => Failure::from(refusal).into(),
-        IdentifyError::Entry(refusal) => {
-            if let Some(trail) = trail {
-                trail.record_access_denial(&refusal.to_failure());
-            }
-            limits::explain_login_failure(refusal)
+        IdentifyError::Entry(failure) => {
+            trail.inspect(|trail| trail.record_access_denial(&failure));
+            limits::explain_login_failure(failure)
+        }
+        IdentifyError::Throttled(service, rejection) => {
+            limits::add_limit_details(Failure::from(rejection).into(), operation, &service)
         }
     })
 }
@@ -435,6 +457,9 @@ fn begin_audit_trail(operation: &OperationDef, parts: &Parts, request_id: &str, 
         is_public: operation.is_public(),
     })?;
     trail.record_action(operation.audit_name);
+    if operation.effect == Effect::Writes {
+        trail.expect_proposals();
+    }
     if operation.is_monitoring {
         trail.mark_monitoring();
     }
@@ -512,7 +537,7 @@ async fn run_operation(
     token: &TokenLimits,
 ) -> hyper::Response<Body> {
     let (state, service) = (Arc::clone(&call.state), call.service.clone());
-    let (mutates, request_id) = (call.operation.effect.is_write(), call.request_id.clone());
+    let (mutates, request_id) = (call.operation.can_change_state(), call.request_id.clone());
     if let Err(failure) = permission {
         // The caller may have no access to the namespace, so this response does not carry its revision.
         let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, failure.into())).await;

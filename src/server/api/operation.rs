@@ -64,6 +64,8 @@ pub(crate) struct OperationDef {
     pub(crate) is_monitoring: bool,
     /// The operation may wait for a claim. Unlike other writes, it is abandoned if the caller's token is revoked.
     pub(crate) waits_for_claim: bool,
+    /// The operation changes something outside the replicated state, so its errors say `applied` like those of a write.
+    pub(crate) has_side_effect: bool,
 }
 
 impl OperationDef {
@@ -79,11 +81,16 @@ impl OperationDef {
             is_always_audited: administers,
             is_monitoring: false,
             waits_for_claim: false,
+            has_side_effect: false,
         }
     }
 
     pub(super) fn required_access(&self) -> RequiredAccess {
         RequiredAccess { admits: self.admits, scope: self.scope, is_on_call_duty: self.is_on_call_duty }
+    }
+
+    pub(super) fn can_change_state(&self) -> bool {
+        self.effect.is_write() || self.has_side_effect
     }
 
     pub(super) fn is_public(&self) -> bool {
@@ -102,8 +109,15 @@ impl OperationDef {
 
     /// Whether the path holds a name that may be any text.
     pub(super) fn has_name_in_path(&self) -> bool {
-        const ROOTS: [&str; 6] =
-            ["/v1/locks/", "/v1/semaphores/", "/v1/elections/", "/v1/users/", "/v1/roles/", "/v1/cluster/members/"];
+        const ROOTS: [&str; 7] = [
+            "/v1/locks/",
+            "/v1/semaphores/",
+            "/v1/elections/",
+            "/v1/users/",
+            "/v1/roles/",
+            "/v1/guests/",
+            "/v1/cluster/members/",
+        ];
         ROOTS.iter().any(|root| self.route.path.starts_with(root))
     }
 }

@@ -7,7 +7,7 @@ use super::access::guard::Scope;
 use super::call::{Call, Outcome};
 use super::operation::{Effect, OperationDef, Route};
 use super::ops::{self, health, metrics, openapi};
-use super::rest::access::{accounts, auth, oidc};
+use super::rest::access::{accounts, auth, guests, oidc};
 use super::rest::cluster::{backups, groups, maintenance, members, namespaces, reports, top};
 use super::rest::leases::{self, hold};
 use super::rest::{changes, claims, counters, history, import, kv, list, ratelimits, revert, ttl, txn, watch};
@@ -168,7 +168,8 @@ operations! {
     AuthPut PUT "/v1/auth" "authPut": WritesUnfenced, Root, Namespace => auth::set_enabled;
     AuthWays GET "/v1/auth/login" "authWays": Reads, Anybody, Namespace => auth::list_login_methods;
     AuthLogin POST "/v1/auth/login" "authLogin": WritesUnfenced, Anybody, Namespace, is_always_audited = true => auth::login;
-    AuthOidc POST "/v1/auth/oidc" "authOidc": Reads, Anybody, Namespace, is_always_audited = true => oidc::start_or_poll_sign_in;
+    AuthOidc POST "/v1/auth/oidc" "authOidc":
+        Reads, Anybody, Namespace, is_always_audited = true, has_side_effect = true => oidc::start_or_poll_sign_in;
     AuthLogout POST "/v1/auth/logout" "authLogout":
         WritesUnfenced, Users, Namespace, is_always_audited = true => auth::logout;
     AuthWhoami GET "/v1/auth/whoami" "authWhoami": Reads, Users, Namespace => auth::whoami;
@@ -188,6 +189,10 @@ operations! {
     RolePut PUT "/v1/roles/{name}" "rolePut": WritesUnfenced, Root, Namespace => accounts::put_role;
     RolePatch PATCH "/v1/roles/{name}" "rolePatch": WritesUnfenced, Root, Namespace => accounts::patch_role;
     RoleDelete DELETE "/v1/roles/{name}" "roleDelete": WritesUnfenced, Root, Namespace => accounts::delete_role;
+    GuestList GET "/v1/guests" "guestList": Reads, Root, Namespace => guests::list_guests;
+    GuestGet GET "/v1/guests/{name}" "guestGet": Reads, Root, Namespace => guests::get_guest;
+    GuestPut PUT "/v1/guests/{name}" "guestPut": WritesUnfenced, Root, Namespace => guests::put_guest;
+    GuestDelete DELETE "/v1/guests/{name}" "guestDelete": WritesUnfenced, Root, Namespace => guests::delete_guest;
     TokenList GET "/v1/tokens" "tokenList": Reads, Root, Namespace => accounts::list_tokens;
     TokenAdd POST "/v1/tokens" "tokenAdd": WritesUnfenced, Root, Namespace => accounts::add_token;
     TokenDelete DELETE "/v1/tokens/{id}" "tokenDelete": WritesUnfenced, Root, Namespace => accounts::delete_token;
@@ -213,7 +218,7 @@ operations! {
     ConfigGet GET "/v1/config" "configGet":
         Reads, OperatorsHere, Cluster, is_on_call_duty = true => maintenance::get_config;
     LogLevelPut PUT "/v1/log-level" "logLevelPut":
-        Reads, OperatorsHere, Cluster, is_on_call_duty = true => maintenance::set_log_level;
+        Reads, OperatorsHere, Cluster, is_on_call_duty = true, has_side_effect = true => maintenance::set_log_level;
     SnapshotGet GET "/v1/snapshot" "snapshotGet":
         Streams, Backups, Namespace, is_always_audited = true => maintenance::download_snapshot;
     Restore POST "/v1/restore" "restore": WritesUnfenced, Root, Namespace => maintenance::restore_snapshot;

@@ -40,7 +40,8 @@ pub use namespaces::{Changes, DetachedEntry, Images, Machines, Readers};
 pub(crate) use namespaces::{EntryResult, FinishedEntry, SINGLE_GROUP, must_wait_for};
 pub use new_history::LeftOut;
 pub(crate) use read::{
-    AccountChange, Coverage, NeedsRights, QueueOrder, QueuedKey, RequiredRights, RoleCoverage, UserResources,
+    AccountChange, Coverage, LimitUsage, NeedsRights, QueueOrder, QueuedKey, RequiredRights, RoleCoverage,
+    UserResources,
 };
 pub use read::{
     Authorized, Credentials, LeaseInfo, NamedTokenInfo, NarrowRight, Reader, Stats, TokenInfo, TokenLife, UserInfo,

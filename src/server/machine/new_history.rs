@@ -6,9 +6,15 @@
 //! restart with their full TTL. Every remaining key keeps its value, revisions and version.
 
 use crate::machine::apply::AppliedBatch;
+use crate::machine::read::View;
+use crate::machine::state::root::Root;
+use crate::machine::state::scalars::logical_bytes;
 use crate::machine::writer::{LeaseChange, Machine};
+use crate::model::failure::TooMany;
 use crate::model::log::{Batch, Command, LeasePolicy, Op, Outcome, Proposal, Reply, Txn};
-use crate::model::{Caller, ClaimKind, DeleteReason, Fault, HIDDEN_PREFIX, KeyRange, LogPosition, Revision, limits};
+use crate::model::{
+    Caller, ClaimKind, DeleteReason, Fault, HIDDEN_PREFIX, KeyRange, LogPosition, Rejection, Revision, limits,
+};
 use bytes::Bytes;
 
 const CLAIM_KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
@@ -38,6 +44,35 @@ impl Machine {
                 }
             }
         }
+    }
+
+    /// Checks that a restore of this store keeps the namespace `target` within its limits. As with a write, what is over
+    /// its limit already may stay, but not grow.
+    pub(super) fn require_within_limits_of(&self, target: &View, policy: LeasePolicy) -> Result<(), Rejection> {
+        let Root { index, leases, attached, numbers, lease_bytes, auth, .. } = &self.root;
+        let is_kept = policy == LeasePolicy::Keep;
+        let claim_prefixes = CLAIM_KINDS.map(ClaimKind::key_prefix);
+        let is_dropped = |key: &&Bytes| !is_kept || claim_prefixes.iter().any(|prefix| key.starts_with(prefix));
+        let (mut keys, mut bytes) =
+            (index.live_key_count(), numbers.live_bytes + if is_kept { *lease_bytes } else { 0 });
+        for key in leases.ids().flat_map(|id| attached.keys(id)).filter(is_dropped).filter_map(|key| index.get(key)) {
+            let value_bytes = usize::try_from(key.head.value_size).unwrap_or(usize::MAX);
+            keys = keys.saturating_sub(1);
+            bytes = bytes.saturating_sub(logical_bytes(key.key.len(), value_bytes, key.head.content_type.as_deref()));
+        }
+        let leases = if is_kept { u64::try_from(leases.len()).unwrap_or(u64::MAX) } else { 0 };
+        let (now, limits) = (target.stats(), target.root.limits);
+        for (what, limit, before, after) in
+            [(TooMany::Keys, limits.keys, now.keys, keys), (TooMany::Leases, limits.leases, now.leases, leases)]
+        {
+            if let Some(limit) = limit.filter(|limit| after > before && after > *limit) {
+                return Err(Rejection::LimitReached { what, limit });
+            }
+        }
+        if bytes > now.quota_bytes.max(now.used_bytes) {
+            return Err(Rejection::QuotaExceeded { quota_bytes: now.quota_bytes });
+        }
+        Ok(auth.require_within_allowance(&target.root.auth, now.quota_bytes)?)
     }
 
     /// Starts a new history from this restored state: drops leases, idempotency records and login tokens, raises the

@@ -101,6 +101,9 @@ pub const IDEMPOTENCY_KEPT_MS: u64 = 660_000;
 pub const IDEMPOTENCY_RECORDS_MAX: usize = 1_000_000;
 pub const IDEMPOTENCY_REPLY_BYTES_MAX: usize = 4096;
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
+/// How far a store's idempotency records alone may exceed its quota. Deletes and failed comparisons store one even if the
+/// store is full.
+pub(crate) const IDEMPOTENCY_OVERDRAFT_BYTES: u64 = 1 << 20;
 /// Default quota on the store's logical bytes. Growth beyond it is refused (`storage-full`).
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
 /// How long, in log time, a write refused by the quota keeps the alarm on. After that it takes another refusal.
@@ -208,6 +211,10 @@ pub const MEMBER_NAME_BYTES_MAX: usize = 256;
 pub const AUTH_USERS_MAX: usize = 10_000;
 pub const AUTH_ROLES_MAX: usize = 10_000;
 pub const AUTH_USER_ROLES_MAX: usize = 256;
+/// Maximum roles that the guests of one namespace have in total. More are refused.
+pub(crate) const AUTH_GUEST_ROLES_MAX: usize = 1_000;
+/// A store's users and roles do not count against its quota. They may take as many bytes again, and at least this many.
+pub(crate) const AUTH_ALLOWANCE_BYTES_MIN: u64 = 1 << 20;
 /// Maximum permissions of one role, and maximum bytes of their keys. More are refused.
 pub const AUTH_ROLE_PERMISSIONS_MAX: usize = 4_096;
 pub const AUTH_ROLE_BYTES_MAX: usize = 1 << 20;

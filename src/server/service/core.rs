@@ -132,7 +132,7 @@ impl Core {
     }
 
     /// Returns the cluster's accounts, feature level and namespaces as this group knows them. In group 0 that is the
-    /// newest state of `default`. Another group has a copy that lists only the roots and its own namespaces.
+    /// newest state of `default`. Another group has a copy that lists only the roots, and its own namespaces and guests.
     pub(super) fn cluster_view(&self) -> View {
         self.parts().consensus.reader().view()
     }
@@ -310,7 +310,8 @@ impl Core {
         let revision = |reply: &Reply| reply_revision(reply).unwrap_or_else(|| self.view().revision());
         if let Some(trail) = &context.trail {
             let reply = outcome.as_ref().ok().and_then(|outcome| outcome.result.as_ref().ok());
-            trail.record_proposal(&proposal.command, reply, reply.map(revision));
+            let is_replayed = outcome.as_ref().is_ok_and(|outcome| outcome.replayed);
+            trail.record_proposal(&proposal.command, reply, reply.map(revision), is_replayed);
         }
         let outcome = outcome?;
         let reply = outcome.result?;
@@ -325,7 +326,7 @@ impl Core {
         dry_run: &DryRun,
     ) -> Result<Answer<Reply>, Failure> {
         if let Some(trail) = &context.trail {
-            trail.mark_dry_run();
+            trail.record_trial(&proposal.command);
         }
         self.read_barrier(context).await?;
         let view = self.view();

@@ -52,6 +52,7 @@ pub use leases::lessor;
 pub use leases::lessor::Lessor;
 pub use leases::{KeyTtl, LeaseGrant, LeaseList, LeasePage, LeaseState};
 pub use namespaces::NamespaceUsage;
+pub(crate) use namespaces::request_limit::{CountedRequest, Sender};
 pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails};
 pub use observe::certificates::{CERTIFICATE, CertificateEnd, Certificates};
 pub use observe::health::{BACKUP, NAMESPACE_STOPPED, SLOW_DISK, SNAPSHOT_FAILED};

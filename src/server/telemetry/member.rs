@@ -58,6 +58,23 @@ pub(crate) fn register_log_time_ahead(registry: &mut Registry, sample: impl Fn()
     register_gauges(registry, move || [("tenure_log_time_ahead_seconds", help, sample())]);
 }
 
+/// Registers the gauge of secrets that other users of the host can read. `sample` returns the names of their settings.
+pub(crate) fn register_exposed_secrets(
+    registry: &mut Registry,
+    sample: impl Fn() -> Vec<&'static str> + Send + Sync + 'static,
+) {
+    register_scrape_callback(registry, move |encoder| {
+        let (help, series) = ("Set if every user of the host can read this setting's file", sample().into_iter());
+        encode_labelled_series(
+            encoder,
+            "tenure_secret_file_exposed",
+            help,
+            "setting",
+            series.map(|name| (name, to_const_gauge(1))),
+        )
+    });
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

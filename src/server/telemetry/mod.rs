@@ -7,6 +7,7 @@ pub mod etcd;
 pub(crate) mod groups;
 pub mod grpc;
 pub mod http;
+pub(crate) mod limits;
 pub mod logs;
 pub mod member;
 pub mod metrics;

@@ -408,3 +408,51 @@ async fn rejection_is_logged_identically_for_rest_and_etcd_apis() {
         assert_eq!(json!([by_rest[0], by_rest[1], by_rest[2]["target"]]), json!(["ann", "refused", target]));
     }
 }
+
+#[tokio::test]
+async fn request_that_changed_nothing_says_so_and_a_comparison_is_a_read() {
+    let at = start_audited_node(&["--audit-reads", "prod/"]).await;
+    let compare = r#"{"if":[{"key":"prod/db","value":"guess"}],"then":[{"put":{"key":"x","value":"1"}}]}"#;
+    let only_compare =
+        json!({"compare": [{"key": b64("prod/db"), "target": "VALUE", "value": b64("guess")}]}).to_string();
+    let compared = json!([{"key": "prod/db"}]);
+    for (number, (request, expected)) in [
+        (("PUT", "/v1/kv/prod/db", "host"), json!([null, null, null])),
+        (("DELETE", "/v1/kv?prefix=prod/&dry_run", ""), json!([false, true, null])),
+        (("DELETE", "/v1/kv?prefix=none/", ""), json!([false, null, null])),
+        (("POST", "/v1/txn", compare), json!([false, null, compared])),
+        (("POST", "/v1/txn?dry_run", compare), json!([false, true, compared])),
+        (("POST", "/v3/kv/txn", &only_compare), json!([false, null, compared])),
+        (("PATCH", "/v1/users/root", r#"{"roles":["root"]}"#), json!([false, null, null])),
+        (("PUT", "/v1/auth", r#"{"enabled":true}"#), json!([false, null, null])),
+        (("POST", "/v1/roles", r#"{"name":"app"}"#), json!([null, null, null])),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        at.send_with_request_id(&at.root, &number.to_string(), request).await;
+        let line = at.wait_for_single_entry(&number.to_string()).await;
+        assert_eq!(line["result"], "done", "{line}");
+        assert_eq!(json!([line["changed"], line["dry_run"], line["compared"]]), expected, "{line}");
+    }
+    for (id, replayed) in [("first", json!(null)), ("again", json!(true))] {
+        let request = at.client.http.put(format!("{}/v1/kv/k", at.client.url)).header("idempotency-key", "once");
+        at.root.add_to_request(request.header("x-request-id", id)).send().await.unwrap();
+        let line = at.wait_for_single_entry(id).await;
+        assert_eq!((&line["replayed"], line["changed"] == false), (&replayed, replayed == true), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn waiter_writes_one_line_that_names_its_lock() {
+    let at = start_audited_node(&[]).await;
+    at.send_with_request_id(&at.root, "holder", ("PUT", "/v1/locks/deploy/claims/holder?ttl=1m", "")).await;
+    for _ in 0..3 {
+        let request = ("PUT", "/v1/locks/deploy/claims/waiter?ttl=1m&wait=10ms", "");
+        assert_eq!(at.send_with_request_id(&at.root, "waiter", request).await.status(), 202);
+    }
+    at.send_with_request_id(&at.root, "last", ("DELETE", "/v1/locks/deploy/claims/waiter", "")).await;
+    for id in ["last", "waiter"] {
+        assert_eq!(at.wait_for_single_entry(id).await["claim"], json!({"lock": "deploy"}));
+    }
+}

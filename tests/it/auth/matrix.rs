@@ -2,6 +2,8 @@
 //! operation without a row fails the test, and so does a row without an operation.
 
 use super::{Credentials, MemberClient, b64, start_node};
+use crate::groups::RelayPair;
+use crate::support::contract::CONTRACT;
 use crate::support::grpc::EtcdClient;
 use crate::support::{Node, eventually};
 use serde_json::{Value, json};
@@ -37,6 +39,16 @@ struct Principal {
 }
 
 impl Principal {
+    /// Adds the namespace `team` to a guest's request, if the operation takes one.
+    fn address(&self, operation: &str, target: &str) -> String {
+        let rest = CONTRACT.operations.iter().find(|found| found.id == operation);
+        let takes_namespace = rest.is_none_or(|rest| rest.parameters.iter().any(|known| known["name"] == "ns"));
+        if !takes_namespace || !["guest", "guest-root", "outsider"].contains(&self.kind) {
+            return target.to_owned();
+        }
+        format!("{target}{}ns=team", if target.contains('?') { '&' } else { '?' })
+    }
+
     fn find_mismatch(&self, operation: &str, found: &str) -> Option<String> {
         let expected = find_expected_access(operation, self.kind);
         (found != expected).then(|| format!("{operation} by {}: {found}, but the table says {expected}", self.name))
@@ -233,6 +245,8 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "userGet" | "userPatch" | "userDelete" => ("/v1/users/nobody", r#"{"roles":[]}"#),
         "roleList" | "roleAdd" => ("/v1/roles", "{}"),
         "roleGet" | "rolePut" | "rolePatch" | "roleDelete" => ("/v1/roles/nobody", r#"{"rules":[{}]}"#),
+        "guestList" => ("/v1/guests", ""),
+        "guestGet" | "guestPut" | "guestDelete" => ("/v1/guests/nobody", r#"{"roles":["reader"]}"#),
         "tokenList" | "tokenAdd" => ("/v1/tokens", "{}"),
         "tokenDelete" => ("/v1/tokens/0000000000000001", ""),
         "namespaceList" => ("/v1/namespaces", ""),
@@ -269,42 +283,90 @@ async fn every_rest_route_enforces_the_rights_table() {
     let (_node, door, expired) = start_with_expired_token().await;
     let root = door.log_in("root", "rootpw").await;
     let principals = create_principals(&door, root.clone(), expired).await;
+    let wrong = check_rest_routes(&door, &root, &principals).await;
+    assert!(wrong.is_empty(), "{} cells:\n{}", wrong.len(), wrong.join("\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn guests_have_their_rights_directly_and_through_a_relay() {
+    let pair = RelayPair::start(&[], &[]).await;
+    let [relay, holder] = pair.client_urls().map(MemberClient::new);
+    let root = relay.enable_auth().await;
+    assert_eq!(relay.send_for_status(&root, "POST", "/v1/namespaces", r#"{"name":"other","group":1}"#).await, 201);
+    let mut principals = Vec::new();
+    for (kind, role, namespace) in
+        [("guest", "reader", "team"), ("guest-root", "root", "team"), ("outsider", "root", "other")]
+    {
+        relay.add_user(&root, kind, "pw", None).await;
+        let (target, body) = (format!("/v1/guests/{kind}?ns={namespace}"), json!({"roles": [role]}).to_string());
+        assert_eq!(relay.send_for_status(&root, "PUT", &target, &body).await, 200);
+        principals.push(Principal { kind, name: kind, credentials: relay.log_in(kind, "pw").await });
+    }
+    for (door, name) in [(&relay, "through a relay"), (&holder, "directly")] {
+        let mut wrong = check_rest_routes(door, &root, &principals).await;
+        for method in list_grpc_methods().iter().filter(|method| !GRPC_ONLY.contains(&method.as_str())) {
+            wrong.extend(check_etcd_method(door, &principals, method).await);
+        }
+        assert!(wrong.is_empty(), "{name}, {} cells:\n{}", wrong.len(), wrong.join("\n"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_member_calls_the_right_password_of_a_namespaces_user_wrong() {
+    let pair = RelayPair::start(&[], &[]).await;
+    let [relay, holder] = pair.client_urls().map(MemberClient::new);
+    let root = relay.enable_auth().await;
+    let user = r#"{"name":"tom","password":"tompw"}"#;
+    assert_eq!(relay.send_for_status(&root, "POST", "/v1/users?ns=team", user).await, 201);
+    let tom = [Principal { kind: "ns-user", name: "tom", credentials: Credentials::InTeam("tom", "tompw") }];
+    for door in [&relay, &holder] {
+        let wrong = check_rest_routes(door, &root, &tom).await;
+        assert!(wrong.is_empty(), "{}:\n{}", door.url, wrong.join("\n"));
+        assert_eq!(door.send_for_status(&Credentials::InTeam("tom", "wrong"), "GET", "/v1/namespaces", "").await, 401);
+    }
+}
+
+/// Calls every REST operation as every principal, and returns the mismatches with `rights.txt`.
+async fn check_rest_routes(door: &MemberClient, root: &Credentials, principals: &[Principal]) -> Vec<String> {
     let mut wrong = Vec::new();
     for route in tenure::api::ROUTES {
         let (target, body) = sample_rest_request(route.operation_id);
-        for principal in &principals {
+        for principal in principals {
+            let target = &principal.address(route.operation_id, target);
             if matches!(route.operation_id, "leaseRevoke" | "kvPatch" | "ttlGet" | "leaseKeepalive" | "leaseHold") {
-                put_fixture_keys_and_lease(&door, &root).await;
+                put_fixture_keys_and_lease(door, root).await;
             }
             if let Some(kind) = route.operation_id.strip_suffix("Break") {
                 let limit = if kind == "semaphore" { "&limit=2" } else { "" };
-                while door.send_for_status(&root, "DELETE", target, "").await == 200 {}
-                door.send_request(&root, "POST", &format!("{target}?ttl=60s{limit}"), "").await;
+                while door.send_for_status(root, "DELETE", target, "").await == 200 {}
+                let separator = if target.contains('?') { '&' } else { '?' };
+                door.send_request(root, "POST", &format!("{target}{separator}ttl=60s{limit}"), "").await;
             }
             let status = door.send_for_status(&principal.credentials, route.method, target, body).await;
             if (route.operation_id, status) == ("leaseHold", 200) {
                 // The connection has closed, which revokes the lease. Wait for that before `put_fixture_keys_and_lease`
                 // recreates it.
                 eventually("the held lease has gone", Duration::from_secs(20), async || {
-                    door.send_for_status(&principal.credentials, "GET", "/v1/leases/0000000000000077", "").await == 404
+                    let lease = principal.address("leaseGet", "/v1/leases/0000000000000077");
+                    door.send_for_status(&principal.credentials, "GET", &lease, "").await == 404
                 })
                 .await;
             }
             if route.operation_id.ends_with("ClaimPut") {
-                release_claim(&door, principal, target).await;
+                release_claim(door, principal, target).await;
             }
             wrong.extend(principal.find_mismatch(route.operation_id, status_to_access(status)));
         }
     }
     // With `ttl`, `electionProclaim` campaigns, so it needs the rights of a campaign.
-    let target = "/v1/elections/m/claims/sample?ttl=1s";
-    for principal in &principals {
+    for principal in principals {
+        let target = &principal.address("electionProclaim", "/v1/elections/m/claims/sample?ttl=1s");
         let status = door.send_for_status(&principal.credentials, "PUT", target, "v").await;
-        release_claim(&door, principal, target).await;
+        release_claim(door, principal, target).await;
         let mismatch = principal.find_mismatch("electionCampaign", status_to_access(status));
         wrong.extend(mismatch.map(|mismatch| format!("PUT {target} as {mismatch}")));
     }
-    assert!(wrong.is_empty(), "{} cells:\n{}", wrong.len(), wrong.join("\n"));
+    wrong
 }
 
 fn status_to_access(status: u16) -> &'static str {
@@ -320,7 +382,7 @@ fn status_to_access(status: u16) -> &'static str {
 /// claim under the same id.
 async fn release_claim(door: &MemberClient, principal: &Principal, target: &str) {
     let path = target.split('?').next().unwrap_or(target);
-    door.send_for_status(&principal.credentials, "DELETE", path, "").await;
+    door.send_for_status(&principal.credentials, "DELETE", &principal.address("lockRelease", path), "").await;
 }
 
 const AUTH_DISABLE_METHOD: &str = "Auth.AuthDisable";
@@ -456,7 +518,7 @@ async fn check_etcd_method(door: &MemberClient, principals: &[Principal], method
         if method.starts_with("Lease.") {
             put_fixture_keys_and_lease(door, &Credentials::Basic("root", "rootpw")).await;
         }
-        let refused = call_for_auth_error(door, &principal.credentials, path, &body).await;
+        let refused = call_for_auth_error(door, &principal.credentials, &principal.address(method, path), &body).await;
         let found = match refused.as_deref() {
             None => "yes",
             Some("permission denied") => "-",

@@ -8,6 +8,7 @@ mod audit;
 mod claims;
 mod cli;
 mod flood;
+mod limits;
 pub(crate) mod matrix;
 mod signed;
 pub(crate) mod tls;
@@ -31,6 +32,8 @@ enum Credentials {
     Anonymous,
     Token(String),
     Basic(&'static str, &'static str),
+    /// A user of the namespace `team`, which only the header `Tenure-User-Namespace` names.
+    InTeam(&'static str, &'static str),
 }
 
 impl Credentials {
@@ -39,6 +42,9 @@ impl Credentials {
             Self::Anonymous => request,
             Self::Token(token) => request.header("authorization", format!("Bearer {token}")),
             Self::Basic(user, password) => request.basic_auth(user, Some(password)),
+            Self::InTeam(user, password) => {
+                request.basic_auth(user, Some(password)).header("tenure-user-namespace", "team")
+            }
         }
     }
 }

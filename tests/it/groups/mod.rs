@@ -2,6 +2,7 @@
 //!
 //! - A member that holds nothing relays every operation (`operations`), bodies and streams (`relay`), gRPC (`grpc`),
 //!   holds (`holds`) and the caller's identity (`auth`). A revoked token's requests end there too (`revocation`).
+//! - The cluster's users have roles in a namespace, wherever it is: `guests`.
 //! - Two groups on six members, through failures and changes: `six_members`.
 //! - A namespace moves to another group: `moves`.
 //! - Backups, restores and recovery, probes and metrics: `backups`.
@@ -10,6 +11,7 @@
 mod auth;
 mod backups;
 mod grpc;
+mod guests;
 mod holds;
 mod moves;
 mod operations;
@@ -31,14 +33,14 @@ const HOLDER_NAME: &str = "n2";
 
 /// Two members. `n1` is the only voter of group 0 and holds nothing else. `n2` is the only member of group 1, which has
 /// the namespace `team`. Each group has one voter, so a busy machine cannot cause an election.
-struct RelayPair {
+pub(crate) struct RelayPair {
     cluster: Cluster,
     relay: Api,
     holder: Api,
 }
 
 impl RelayPair {
-    async fn start(arguments: &[&str], relay_arguments: &[&str]) -> Self {
+    pub(crate) async fn start(arguments: &[&str], relay_arguments: &[&str]) -> Self {
         let mut cluster = Cluster::start(1, &[arguments, relay_arguments].concat()).await;
         cluster.set_common_arguments(arguments);
         cluster.join_new_member().await;
@@ -46,6 +48,11 @@ impl RelayPair {
         assert_eq!(add_group(&relay, &[HOLDER_NAME]).await, 1);
         create_namespace(&relay, "team", Some(1)).await;
         Self { cluster, relay, holder }
+    }
+
+    /// Returns the URLs of the relay and of the holder.
+    pub(crate) fn client_urls(&self) -> [String; 2] {
+        [RELAY, HOLDER].map(|member| format!("http://{}", self.cluster.client_address(member)))
     }
 
     /// Returns the holder's id as etcd's API reports it.

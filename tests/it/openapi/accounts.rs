@@ -22,6 +22,7 @@ pub(super) async fn check_all_operations(run: &mut ContractChecker) {
     check_role_operations(run).await;
     check_user_operations(run).await;
     check_token_operations(run).await;
+    check_guest_operations(run).await;
     run.call_and_check("authPut", "/v1/auth", JSON, r#"{"enabled":true}"#, 200).await;
     let login = r#"{"user":"root","password":"rootpw","cookie":true,"ttl":"1h"}"#;
     let token = run.call_and_check("authLogin", "/v1/auth/login", JSON, login, 200).await;
@@ -90,6 +91,25 @@ async fn check_user_operations(run: &mut ContractChecker) {
     run.call_and_check("userList", "/v1/users", NO_HEADERS, "", 200).await;
     run.call_and_check("userDelete", "/v1/users/ann%2Fb", NO_HEADERS, "", 200).await;
     run.call_and_check("userDelete", "/v1/users/ann%2Fb", NO_HEADERS, "", 404).await;
+}
+
+async fn check_guest_operations(run: &mut ContractChecker) {
+    let (guest, roles) = ("/v1/guests/ci?ns=host", r#"{"roles":["reader"]}"#);
+    run.call_and_check("namespaceAdd", "/v1/namespaces", JSON, r#"{"name":"host"}"#, 201).await;
+    run.call_and_check("guestPut", "/v1/guests/ci?ns=host&dry_run", JSON, roles, 200).await;
+    run.call_and_check("guestGet", guest, NO_HEADERS, "", 404).await;
+    run.call_and_check("guestPut", guest, JSON, roles, 200).await;
+    run.call_and_check("guestPut", guest, JSON, r#"{"roles":["no"]}"#, 404).await;
+    run.call_and_check("guestPut", guest, JSON, r#"{"roles":[]}"#, 400).await;
+    run.call_and_check("guestPut", "/v1/guests/no?ns=host", JSON, roles, 404).await;
+    run.call_and_check("guestGet", guest, NO_HEADERS, "", 200).await;
+    run.call_and_check("guestList", "/v1/guests?ns=host", NO_HEADERS, "", 200).await;
+    run.call_and_check("guestList", "/v1/guests", NO_HEADERS, "", 400).await;
+    run.call_and_check("userGet", "/v1/users/ci", NO_HEADERS, "", 200).await;
+    run.call_and_check("authWho", "/v1/auth/who?ns=host", JSON, r#"{"action":"read","prefix":"a"}"#, 200).await;
+    run.call_and_check("guestDelete", guest, NO_HEADERS, "", 200).await;
+    run.call_and_check("guestDelete", guest, NO_HEADERS, "", 404).await;
+    run.call_and_check("namespaceDelete", "/v1/namespaces/host?confirm=host", NO_HEADERS, "", 200).await;
 }
 
 async fn check_token_operations(run: &mut ContractChecker) {

@@ -56,9 +56,15 @@ pub(super) async fn check_fenced_writes(run: &mut ContractChecker) {
     let is_elsewhere = |operation: &Operation| {
         let id = operation.id.as_str();
         matches!(id, "leaseKeepalive" | "leaseHold" | "leaderMove" | "restore" | "lockClaimPut" | "semaphoreClaimPut")
-            || ["member", "group", "auth", "user", "role", "token", "namespace"].iter().any(|of| id.starts_with(of))
+            || ["member", "group", "auth", "user", "guest", "role", "token", "namespace"]
+                .iter()
+                .any(|of| id.starts_with(of))
     };
-    for operation in CONTRACT.operations.iter().filter(|operation| super::is_mutating(operation)) {
+    // These change nothing in the cluster.
+    let is_local = |operation: &Operation| ["logLevelPut", "authOidc"].contains(&operation.id.as_str());
+    for operation in
+        CONTRACT.operations.iter().filter(|operation| super::is_mutating(operation) && !is_local(operation))
+    {
         let fenced = operation.parameters.iter().any(|parameter| parameter["name"] == json!("Tenure-Fence"));
         assert_eq!(fenced, !is_elsewhere(operation), "{}", operation.id);
         if !fenced {

@@ -308,11 +308,13 @@ fn is_mutating(operation: &Operation) -> bool {
             | "revert"
     ) || matches!(
         operation.id.as_str(),
-        "authPut" | "authLogin" | "authLogout" | "userAdd" | "userPatch" | "userDelete"
-    ) || matches!(
-        operation.id.as_str(),
-        "roleAdd" | "rolePut" | "rolePatch" | "roleDelete" | "tokenAdd" | "tokenDelete"
-    ) || matches!(operation.id.as_str(), "namespaceAdd" | "namespacePatch" | "namespaceDelete" | "namespaceMove")
+        "authPut" | "authLogin" | "authOidc" | "authLogout" | "userAdd" | "userPatch" | "userDelete"
+    ) || matches!(operation.id.as_str(), "guestPut" | "guestDelete" | "logLevelPut")
+        || matches!(
+            operation.id.as_str(),
+            "roleAdd" | "rolePut" | "rolePatch" | "roleDelete" | "tokenAdd" | "tokenDelete"
+        )
+        || matches!(operation.id.as_str(), "namespaceAdd" | "namespacePatch" | "namespaceDelete" | "namespaceMove")
         || matches!(operation.id.as_str(), "groupAdd" | "groupPatch" | "groupDelete" | "groupLeaderMove")
         || coordination::is_claim_mutation(operation)
 }

@@ -4,7 +4,9 @@ use super::tokens::{json_request, resource_path, send_and_print};
 use crate::args::{Global, Login, ResetRoot};
 use crate::client::{Credentials, Error, Method, Request, format_api_duration, oidc};
 use crate::commands::listing::{format_cell, join_cells};
+use crate::env::SystemEntropy;
 use crate::exit::CliError;
+use crate::internal::ProofKey;
 use crate::node::rescue;
 use crate::runtime::block_on;
 use crate::session::credentials::{self, read_login, read_new_login};
@@ -144,7 +146,11 @@ async fn log_in_with_oidc(session: &mut Session, global: &Global) -> Result<(), 
         return Err(CliError::other("this cluster has no identity provider".to_owned()).with_hint(hint));
     };
     let provider = oidc::Provider::discover(issuer, client_id).await?;
-    let device = provider.start_device_flow().await?;
+    let scopes: Vec<String> = serde_json::from_value(ways["oidc"]["scopes"].clone()).unwrap_or_default();
+    let proof = ProofKey::generate(provider.list_pkce_methods(), &SystemEntropy);
+    let challenge: Vec<_> = proof.iter().flat_map(ProofKey::to_form_fields).collect();
+    let mut device = provider.start_device_flow_with(&scopes, &challenge).await?;
+    device.code_verifier = proof.map(|proof| proof.verifier);
     match &device.verification_uri_complete {
         Some(uri) => print_note(&format!("open {uri} and confirm the code {}", device.user_code)),
         None => print_note(&format!("open {} and enter the code {}", device.verification_uri, device.user_code)),

@@ -2,6 +2,7 @@
 
 pub(crate) mod auth;
 pub(crate) mod cert;
+pub(crate) mod guests;
 pub(crate) mod rights;
 pub(crate) mod roles;
 mod rules;

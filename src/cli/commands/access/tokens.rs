@@ -4,13 +4,18 @@ use crate::args::{TokenAdd, TokenCommand};
 use crate::client::{Method, Request, encode_component, format_api_duration};
 use crate::commands::listing::{fetch_and_print_list, format_cell};
 use crate::exit::CliError;
+use crate::internal::locate_token;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
+use std::io::Read as _;
 
 pub(super) const USERS: &str = "/v1/users";
 pub(super) const ROLES: &str = "/v1/roles";
 const TOKENS: &str = "/v1/tokens";
+/// Every token is at least this long, and every id is shorter.
+const TOKEN_TEXT_BYTES_MIN: usize = 32;
+const TOKEN_INPUT_BYTES_MAX: u64 = 64 << 10;
 
 pub(in crate::commands) fn resource_path(root: &str, name: &str) -> String {
     format!("{root}/{}", encode_component(name.as_bytes()))
@@ -35,11 +40,33 @@ pub(crate) async fn run_token_command(session: &mut Session, command: &TokenComm
             .await
         }
         TokenCommand::Add(add) => add_token(session, add).await,
-        TokenCommand::Revoke(revoke) => {
-            let request = Request::new(Method::Delete, resource_path(TOKENS, &revoke.id));
-            send_and_report(session, &request, &format!("token {} has ended", revoke.id)).await
-        }
+        TokenCommand::Revoke(revoke) => revoke_token(session, &revoke.id.0).await,
     }
+}
+
+/// `given` is an id, a token's text or `-`. The text must not appear in a request or a message.
+async fn revoke_token(session: &mut Session, given: &str) -> Result<(), CliError> {
+    let mut text = given.to_owned();
+    if given == "-" {
+        text.clear();
+        let read = std::io::stdin().take(TOKEN_INPUT_BYTES_MAX).read_to_string(&mut text);
+        read.map_err(|error| CliError::io("standard input", &error))?;
+    }
+    let text = text.trim_start_matches('\u{feff}').trim();
+    let text = text.strip_prefix("Bearer ").unwrap_or(text);
+    let delete = |id: &str| Request::new(Method::Delete, resource_path(TOKENS, id));
+    if text.is_empty() {
+        return Err(CliError::Usage("give the token's id or its text".to_owned()));
+    }
+    if text.len() < TOKEN_TEXT_BYTES_MIN {
+        return send_and_report(session, &delete(text), &format!("token {text} has ended")).await;
+    }
+    let Some((id, namespace)) = locate_token(text) else {
+        let hint = "it ends when it expires. If this cluster issued it, a new password for its user ends it now";
+        return Err(CliError::other("this is a signed token (JWT), which cannot be revoked").with_hint(hint.to_owned()));
+    };
+    let said = format!("token {id:016x} of the namespace {namespace} has ended");
+    send_and_report(session, &delete(&format!("{id:016x}")).with("ns", namespace), &said).await
 }
 
 async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError> {

@@ -3,6 +3,7 @@
 //! Invariants: a command that takes roles away says on standard error how to put them back; no output shows a password.
 
 use super::auth::WHOAMI;
+use super::guests::list_namespace_roles;
 use super::rules::describe_rights;
 use super::tokens::{USERS, fetch_or_null, json_request, send_and_print, send_and_report, warn_about_operator_role};
 use crate::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
@@ -59,7 +60,9 @@ pub(crate) async fn run_user_command(session: &mut Session, command: &UserComman
 
 fn describe_user(user: &Value) -> [String; 4] {
     let password = if user["has_password"] == true { "yes" } else { "no" };
-    [format_cell(&user["name"]), join_cells(&user["roles"]), password.to_owned(), format_cell(&user["last_login_at"])]
+    let roles =
+        array_items(&user["roles"]).iter().cloned().chain(list_namespace_roles(user).into_iter().map(Value::from));
+    [format_cell(&user["name"]), join_cells(&roles.collect()), password.to_owned(), format_cell(&user["last_login_at"])]
 }
 
 fn describe_tokens(holdings: &Value) -> Vec<String> {

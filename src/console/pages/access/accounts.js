@@ -1,15 +1,16 @@
-// Requests about users, roles and tokens.
-import { ask, get, jsonBody, problemOf, rephrase } from "../../core/api.js";
+// Requests about users, guests, roles and tokens.
+import { ask, get, hasCode, jsonBody, problemOf, rephrase } from "../../core/api.js";
 import { nameAddress } from "../../core/entries.js";
 import { identity } from "../../core/session.js";
 import { checkSession } from "../../shell/monitor.js";
 
 /**
  * @typedef {import("../../core/session.js").Rule} Rule
- * @typedef {{ name: string, roles: string[], has_password: boolean, last_login_at?: string }} User
+ * @typedef {{ name: string, roles: string[], has_password: boolean, last_login_at?: string, namespace_roles?: Record<string, string[]> }} User
+ * @typedef {{ name: string, roles: string[] }} Guest
  * @typedef {{ name: string, rules: Rule[], builtin: boolean }} Role
  * @typedef {{ id: string, name: string, user: string, created_at: string, expires_at: string | null, last_used_at: string | null }} Token
- * @typedef {{ users: User[], roles: Role[], tokens: Token[] }} Accounts
+ * @typedef {{ users: User[], guests: Guest[], roles: Role[], tokens: Token[] }} Accounts
  */
 
 const MESSAGES = {
@@ -23,19 +24,29 @@ const MESSAGES = {
 
 /** @param {AbortSignal} signal @returns {Promise<Accounts>} */
 export async function loadAccounts(signal) {
-  const [{ users }, { roles }, { tokens }] = await Promise.all(["users", "roles", "tokens"].map((list) => get(`/v1/${list}`, {}, signal)));
-  return { users, roles, tokens };
+  const load = async (/** @type {string} */ list) => (await get(`/v1/${list}`, {}, signal))[list];
+  // A member of 0.3.0 has no such list.
+  const loadGuests = () => load("guests").catch((error) => (hasCode(error, "no-such-route") ? [] : Promise.reject(error)));
+  const [users, guests, roles, tokens] = await Promise.all([load("users"), canHaveGuests() ? loadGuests() : [], load("roles"), load("tokens")]);
+  return { users, guests, roles, tokens };
 }
+
+export const canHaveGuests = () => identity.value?.namespace !== "default";
+
+/** Returns an account's roles in namespaces, each as `ROLE@NAMESPACE`. @param {{ namespace_roles?: Record<string, string[]> }} account */
+export const listNamespaceRoles = ({ namespace_roles = {} }) =>
+  Object.entries(namespace_roles).flatMap(([namespace, roles]) => roles.map((role) => `${role}@${namespace}`));
 
 /**
  * Sends a request about a list, or about the item that `name` names.
  * @param {string} method
- * @param {"users" | "roles" | "tokens"} list
- * @param {{ name?: string, body?: object, query?: import("../../core/api.js").Query, signal?: AbortSignal }} request
+ * @param {"users" | "guests" | "roles" | "tokens"} list
+ * @param {{ name?: string, body?: object, query?: import("../../core/api.js").Query, signal?: AbortSignal,
+ *   messages?: Record<string, string> }} request
  */
-export function send(method, list, { name, body, query, signal }) {
+export function send(method, list, { name, body, query, signal, messages }) {
   const address = name === undefined ? { path: `/v1/${list}`, query: {} } : nameAddress(`/v1/${list}`, name);
-  return rephrase(ask(method, address.path, { ...(body && jsonBody(body)), query: { ...address.query, ...query }, signal }), MESSAGES);
+  return rephrase(ask(method, address.path, { ...(body && jsonBody(body)), query: { ...address.query, ...query }, signal }), { ...MESSAGES, ...messages });
 }
 
 /** @param {Token} token */

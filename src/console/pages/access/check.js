@@ -15,7 +15,8 @@ import { Name, listNames } from "./shared.js";
 
 /**
  * @typedef {{ user?: string, action: string }} Question
- * @typedef {{ role: string, namespace: string, covers: keyof typeof COVERAGE, users?: string[], oidc_claims?: string[] }} Grant
+ * @typedef {{ role: string, namespace: string, covers: keyof typeof COVERAGE, users?: string[], guests?: string[],
+ *   oidc_claims?: string[] }} Grant
  * @typedef {{ allowed: boolean, because: string, grants?: Grant[] }} Answer
  */
 
@@ -59,7 +60,7 @@ function Verdict({ question, accounts }) {
     return { ...verdict, ...(accounts && (await post("who", { ...question, user: undefined }))) };
   };
   // The answer changes only with users and roles, which the page keeps current.
-  const rights = JSON.stringify([accounts?.roles, accounts?.users.map(({ name, roles }) => [name, roles])]);
+  const rights = JSON.stringify([accounts?.roles, accounts?.guests, accounts?.users.map(({ name, roles }) => [name, roles])]);
   const state = useLoaded(load, [rights]);
   /** @type {{ title: string, cell: (grant: Grant) => import("./shared.js").Children }[]} */
   const columns = [
@@ -67,8 +68,9 @@ function Verdict({ question, accounts }) {
       ${namespace !== identity.value?.namespace && html`<${Badge} icon="layers">${namespace}<//>`}
     <//>` },
     { title: "Reaches", cell: ({ covers }) => COVERAGE[covers] },
-    { title: "Users", cell: ({ users, oidc_claims = [] }) =>
-      listNames([...(users ?? []), ...oidc_claims]) || html`<span class="dim">${users ? "none" : "shown only to the cluster's root"}</span>` },
+    { title: "Users", cell: ({ users, guests = [], oidc_claims = [] }) =>
+      listNames([...(users ?? []), ...guests.map((name) => `${name} (guest)`), ...oidc_claims]) ||
+      html`<span class="dim">${users ? "none" : "shown only to the cluster's root"}</span>` },
   ];
   return html`<${Loaded} state=${state}>${(/** @type {Answer} */ { allowed, because, grants }) => html`
     <${Notice} tone=${allowed ? "good" : "warn"} title=${`${allowed ? "Yes" : "No"}, ${question.user ?? "you"} may${allowed ? "" : " not"}`}>

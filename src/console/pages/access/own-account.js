@@ -8,19 +8,20 @@ import { Field, Form } from "../../parts/controls.js";
 import { CopyAsCurl } from "../../parts/copy.js";
 import { Empty, Loaded } from "../../parts/feedback.js";
 import { Card, Facts } from "../../parts/layout.js";
-import { logInAgain, rephraseField, send } from "./accounts.js";
+import { listNamespaceRoles, logInAgain, rephraseField, send } from "./accounts.js";
 import { RuleList } from "./rule-editor.js";
 import { RoleBadges, useNewPassword } from "./shared.js";
 
 /** @param {{ me: import("../../core/session.js").Identity }} props */
-export function OwnAccount({ me: { user, user_namespace, roles, rules = [] } }) {
+export function OwnAccount({ me: { user, user_namespace, roles, namespace_roles, rules = [] } }) {
   if (!user) {
     return html`<${Card} flush><${Empty} icon="lock-open" title="You have no account"><p>Nobody has to log in while authentication is off.</p><//><//>`;
   }
   return html`<div class="own-account">
     <${Card} title="Your permissions" icon="shield-check" actions=${html`<${CopyAsCurl} path="/v1/auth/whoami" />`}>
       <${Facts} items=${{ User: user, "Belongs to": user_namespace === "default" ? "the cluster" : `the namespace ${user_namespace}`,
-        Roles: html`<${RoleBadges} roles=${roles} />` }} />
+        Roles: html`<${RoleBadges} roles=${roles} />`,
+        ...(namespace_roles && { "In namespaces": html`<${RoleBadges} roles=${listNamespaceRoles({ namespace_roles })} />` }) }} />
       <h3>You may</h3>
       ${rules.length > 0
         ? html`<${RuleList} label="Your permissions" rules=${rules} max=${50} />`

@@ -9,9 +9,10 @@ import { identity } from "../../core/session.js";
 import { useStore } from "../../core/store.js";
 import { Empty, Loaded } from "../../parts/feedback.js";
 import { Card, PageHeader, Tabs } from "../../parts/layout.js";
-import { loadAccounts } from "./accounts.js";
+import { canHaveGuests, loadAccounts } from "./accounts.js";
 import { Check } from "./check.js";
 import { AuthenticationOff } from "./enable.js";
+import { Guests } from "./guests.js";
 import { OwnAccount } from "./own-account.js";
 import { Roles } from "./roles.js";
 import { Tokens } from "./tokens.js";
@@ -24,6 +25,7 @@ const EVERY_MS = 2000;
 
 const LISTS = /** @type {const} */ ([
   { id: "users", title: "Users", Content: Users },
+  { id: "guests", title: "Guests", Content: Guests },
   { id: "roles", title: "Roles", Content: Roles },
   { id: "tokens", title: "Tokens", Content: Tokens },
 ]);
@@ -37,7 +39,7 @@ export default function Access({ rest }) {
   if (!me) return null;
   const accounts = state.data;
   const tabs = [
-    ...LISTS.map(({ id, title }) => ({ id, title, count: accounts?.[id].length })),
+    ...LISTS.filter(({ id }) => id !== "guests" || canHaveGuests()).map(({ id, title }) => ({ id, title, count: accounts?.[id].length })),
     { id: "check", title: "Check" },
     { id: "account", title: "Your account" },
   ];

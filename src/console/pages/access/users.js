@@ -9,7 +9,7 @@ import { Button, Checkbox, Field, FormDialog } from "../../parts/controls.js";
 import { Command } from "../../parts/copy.js";
 import { Empty, Loaded, Notice } from "../../parts/feedback.js";
 import { Ago, Badge } from "../../parts/figures.js";
-import { isMe, logInAgain, send } from "./accounts.js";
+import { isMe, listNamespaceRoles, logInAgain, send } from "./accounts.js";
 import { List, Name, RoleBadges, RoleChooser, keepExisting, listNames, useNewPassword } from "./shared.js";
 
 /**
@@ -31,7 +31,7 @@ export function Users({ accounts: { users, tokens }, open }) {
   /** @type {{ title: string, cell: (user: User) => import("./shared.js").Children }[]} */
   const columns = [
     { title: "Name", cell: ({ name }) => html`<${Name} icon="user" name=${name}>${isMe(name) && html`<${Badge}>you<//>`}<//>` },
-    { title: "Roles", cell: ({ roles }) => html`<${RoleBadges} roles=${roles} />` },
+    { title: "Roles", cell: (user) => html`<${RoleBadges} roles=${[...user.roles, ...listNamespaceRoles(user)]} />` },
     { title: "Logs in with", cell: describeLogin },
     { title: "Last log-in", cell: ({ last_login_at: at }) => (at ? html`<${Ago} at=${at} />` : html`<span class="dim">not recorded</span>`) },
     { title: "", cell: (user) => html`
@@ -41,7 +41,8 @@ export function Users({ accounts: { users, tokens }, open }) {
     ` },
   ];
   return html`<${List} list="users" rows=${users} columns=${columns} rowKey=${(/** @type {User} */ { name }) => name}
-    textOf=${(/** @type {User} */ { name, roles }) => [name, ...roles]} add="New user" onAdd=${() => open((props) => html`<${NewUser} ...${props} />`)}>
+    textOf=${(/** @type {User} */ user) => [user.name, ...user.roles, ...listNamespaceRoles(user)]}
+    add="New user" onAdd=${() => open((props) => html`<${NewUser} ...${props} />`)}>
     <${Empty} icon="users" title="No users yet">
       <p>A user is a person or a program. Its roles say what it may do.</p>
       <${Command} text=${tenureCommand("user add ann --role reader")} />

@@ -10,10 +10,12 @@ import { Empty, Loaded, Notice } from "../../parts/feedback.js";
 import { Badge } from "../../parts/figures.js";
 import { Card, PageHeader, Table } from "../../parts/layout.js";
 import { Bounded } from "../../parts/lists.js";
+import { describeOperation } from "./sentences.js";
 
 /**
  * @typedef {{ time: string, member: string, user?: string, by: string, address?: string, operation: string, namespace?: string,
  *   on?: Record<string, unknown>[], result: "done" | "refused" | "failed" | "unknown", request_id?: string,
+ *   claim?: Record<string, unknown>, compared?: Record<string, unknown>[], dry_run?: boolean, replayed?: boolean, changed?: boolean,
  *   refusal?: { reason: string } }} Line
  * @typedef {{ members: { name: string, enabled?: boolean, problem?: string }[], items: Line[] }} Audit
  */
@@ -46,7 +48,8 @@ function Log({ audit: { members, items } }) {
   }
   const gaps = members.filter(({ enabled }) => !enabled);
   const wanted = search.trim().toLowerCase();
-  const matches = items.filter((line) => (!result || line.result === result) && (!wanted || JSON.stringify(line).toLowerCase().includes(wanted)));
+  const isWanted = (/** @type {Line} */ line) => `${describeOperation(line)} ${JSON.stringify(line)}`.toLowerCase().includes(wanted);
+  const matches = items.filter((line) => (!result || line.result === result) && isWanted(line));
   const columns = [
     ...COLUMNS,
     { title: "", cell: (/** @type {Line} */ line) => html`<${Button} kind="quiet" onClick=${() => setOpened(line)}>Details<//>` },
@@ -68,7 +71,7 @@ function Log({ audit: { members, items } }) {
     <p class="dim small">
       ${matches.length < items.length ? `${count(matches.length)} of the` : "The"} newest ${plural(items.length, "line")}. The members' files have the whole log.
     </p>
-    ${opened && html`<${Dialog} title=${`${opened.operation} at ${time(opened.time)}`} wide onClose=${() => setOpened(null)}>
+    ${opened && html`<${Dialog} title=${`${describeOperation(opened)} at ${time(opened.time)}`} wide onClose=${() => setOpened(null)}>
       <div class="row"><${CopyButton} text=${JSON.stringify(opened)}>Copy as JSON<//></div>
       <pre>${JSON.stringify(opened, null, 2)}</pre>
     <//>`}
@@ -79,7 +82,9 @@ function Log({ audit: { members, items } }) {
 const keyOf = (line) => `${line.member} ${line.time} ${line.request_id || JSON.stringify(line.on)}`;
 
 /** @param {Line} line */
-function describeTargets({ on = [], namespace, refusal }) {
+function describeTargets({ on: touched = [], claim, compared = [], namespace, refusal }) {
+  // A claim's key and lease say less than its name.
+  const on = claim ? [claim] : [...touched, ...compared];
   const [[kind, name] = []] = Object.entries(on[0] ?? {});
   return html`
     ${namespace && html`<${Badge} icon="layers">${namespace}<//> `}
@@ -93,7 +98,7 @@ function describeTargets({ on = [], namespace, refusal }) {
 const COLUMNS = [
   { title: "Time", cell: (line) => html`<time datetime=${line.time}>${time(line.time)}</time>` },
   { title: "User", cell: ({ user, by }) => user ?? html`<span class="dim">${by === "lease" ? "expiry" : by}</span>` },
-  { title: "Operation", cell: ({ operation }) => html`<span class="numeric">${operation}</span>` },
+  { title: "Operation", cell: describeOperation },
   { title: "On", cell: describeTargets },
   { title: "Result", cell: ({ result }) => html`<span class="numeric"><${Badge} tone=${TONES[result]} dot>${result}<//></span>` },
   { title: "From", cell: ({ address, member }) => html`<span class="dim numeric">${address ? `${address} → ${member}` : member}</span>` },

@@ -53,7 +53,7 @@ const Health = ({ verdicts: [worst, ...others] }) =>
   html`<${Notice} tone=${worst.tone} title=${worst.sentence}>${others.map(({ sentence }) => html`<p>${sentence}.</p>`)}<//>`;
 
 const MissingRights = () => html`<${Notice} title="You do not have permission to see more">
-  ${!isClusterUser() && html`<p>Uptime, disk, memory and alarms of all members need a user of the namespace default. Your account belongs to another namespace.</p>`}
+  ${!isClusterUser() && html`<p>Uptime, disk, memory and alarms of all members show only in the namespace default, to its users.</p>`}
   <p>The doctor's advice and moving leadership need the cluster's role on-call, operator or root. Adding a member needs operator or root.</p>
 <//>`;
 

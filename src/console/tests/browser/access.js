@@ -174,6 +174,29 @@ test("a namespace's own user learns her rights and which one is missing, and cha
   await page.getByText("You need the role root to see and change users").waitFor();
 });
 
+test("a namespace's root makes a user of the cluster a guest, who can then choose that namespace", async () => {
+  await suite.api("POST", "/v1/users", { name: "gina", password: "ginapw" });
+  const page = await suite.open("access/guests", { user: "boss", userNs: "team" });
+  await button(page, "New guest").click();
+  await page.getByRole("dialog").getByRole("checkbox", { name: "root" }).check();
+  await field(page, "Name").fill("nobody");
+  await button(page.getByRole("dialog"), "Save").click();
+  await page.getByText("The cluster has no user nobody").waitFor();
+  await field(page, "Name").fill("gina");
+  await checkAccessibility(page);
+  await submit(page, "Save");
+  await row(page, "gina").getByText("root").waitFor();
+
+  const guest = await suite.open("access/account", { user: "gina" });
+  await guest.getByText("root@team").waitFor();
+  await guest.getByLabel("Current namespace").selectOption("team");
+  await guest.getByRole("tab", { name: "Guests" }).click();
+  await row(guest, "gina").getByText("you").waitFor();
+  await button(page, "Remove gina").click();
+  await submit(page, "Remove guest");
+  await assert.rejects(whoami(basic("gina", "ginapw"), "?ns=team"), /forbidden/);
+});
+
 test("authentication is turned on for the whole cluster, from within a namespace too", async (context) => {
   const cluster = await startCluster();
   context.after(cluster.stop);

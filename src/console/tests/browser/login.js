@@ -10,7 +10,7 @@ const provider = await startIdentityProvider();
 after(provider.close);
 
 const suite = setUpConsole({
-  flags: () => ["--oidc-issuer", provider.issuer, "--oidc-client-id", CLIENT_ID, "--oidc-roles", "groups=team:reader@team"],
+  flags: () => ["--oidc-issuer", provider.issuer, "--oidc-client-id", CLIENT_ID, "--oidc-roles", "groups=team:reader@team", "--oidc-scopes", "email,teams"],
   async prepare({ api, enableAuth }) {
     await api("POST", "/v1/namespaces", { name: "team" });
     await api("PUT", "/v1/kv/app/color", "blue");
@@ -119,6 +119,18 @@ test("the identity provider signs a user in, even across a broken connection", a
   await expectSession(page, "oidc:olga", "team");
   await page.getByText("You have no password here").waitFor();
   assert.equal(await page.evaluate(() => document.cookie), "");
+});
+
+test("a user in 200 groups signs in with the configured scopes, and out again", async () => {
+  const page = await suite.open("access/account");
+  await page.getByLabel("Namespace", { exact: true }).fill("team");
+  const code = await startSignIn(page);
+  assert.equal(provider.findScope(code), "openid email teams");
+  provider.confirm(code, { sub: "max", groups: [...Array.from({ length: 199 }, () => crypto.randomUUID()), "team"] });
+  await expectSession(page, "oidc:max", "team");
+  await button(page, "Log out").click();
+  await button(page, "Use a token").waitFor();
+  assert.deepEqual(await page.context().cookies(), []);
 });
 
 test("a sign-in can be cancelled or denied, and only web addresses become links", async (context) => {

@@ -19,7 +19,7 @@ describe("with an audit log and a backup", () => {
 
   test("the audit log shows what another client does, also during a break", async () => {
     const page = await open("audit", { user: "root" });
-    await page.getByRole("cell", { name: "userAdd" }).first().waitFor();
+    await page.getByRole("cell", { name: "Created a user" }).first().waitFor();
     page.proxy.cut();
     await page.getByText("The connection is lost").waitFor();
     await api("PUT", `/v1/kv/${encodeURIComponent("<b>bold")}`, "1");

@@ -1,5 +1,5 @@
-// A small OpenID Connect provider on loopback that offers the device flow. A test decides how each code ends.
-import { generateKeyPairSync, sign } from "node:crypto";
+// A small OpenID Connect provider on loopback that offers the device flow, and requires PKCE. A test decides how each code ends.
+import { createHash, generateKeyPairSync, sign } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
@@ -29,6 +29,7 @@ export async function startIdentityProvider() {
     /** The page that the user is told to open. */
     link: `${issuer}/activate`,
     countPolls: (code) => flows.get(code).polls,
+    findScope: (code) => flows.get(code).scope,
     confirm: (code, claims) => (flows.get(code).answer = { id_token: signToken(claims) }),
     answerWithError: (code, error, description) => (flows.get(code).answer = { error, error_description: description }),
     close: () => server.close().closeAllConnections(),
@@ -39,17 +40,20 @@ export async function startIdentityProvider() {
       jwks_uri: `${issuer}/keys`,
       token_endpoint: `${issuer}/token`,
       device_authorization_endpoint: `${issuer}/device`,
+      code_challenge_methods_supported: ["S256"],
     }),
     "/keys": () => ({ keys: [{ ...publicKey.export({ format: "jwk" }), kid: "one", alg: "ES256", use: "sig" }] }),
-    "/device": () => {
+    "/device": (form) => {
+      if (form.get("code_challenge_method") !== "S256") return { error: "invalid_request" };
       const code = `WDJB-${1000 + flows.size}`;
-      flows.set(code, { polls: 0, answer: { error: "authorization_pending" } });
+      flows.set(code, { polls: 0, scope: form.get("scope"), challenge: form.get("code_challenge"), answer: { error: "authorization_pending" } });
       return { device_code: code, user_code: code, verification_uri: provider.link, expires_in: 600, interval: 1 };
     },
     "/token": (form) => {
       const flow = flows.get(form.get("device_code"));
       flow.polls++;
-      return flow.answer;
+      const challenge = createHash("sha256").update(form.get("code_verifier") ?? "").digest("base64url");
+      return challenge === flow.challenge ? flow.answer : { error: "invalid_grant" };
     },
   };
   return provider;

@@ -2,6 +2,7 @@
 //!
 //! It only reads credentials and must not check them.
 
+use super::session_cookie;
 use crate::api::relay::Relayed;
 use crate::model::AuthRefusal;
 use crate::net::Client;
@@ -10,7 +11,7 @@ use crate::service::PresentedCredentials;
 use crate::service::audit::{AuthMethod, Trail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hyper::header::{AUTHORIZATION, COOKIE, HeaderMap};
+use hyper::header::{AUTHORIZATION, HeaderMap};
 use hyper::http::Extensions;
 use std::net::IpAddr;
 
@@ -26,9 +27,6 @@ pub(in crate::api) fn find_certified_name(extensions: &Extensions, naming: Namin
         None => extensions.get::<Certificate>()?.name(naming),
     }
 }
-
-/// The cookie that holds a browser's token.
-pub(in crate::api) const SESSION_COOKIE: &str = "tenure_session";
 
 /// A request's credentials. They own the text that `PresentedCredentials` borrows.
 pub(in crate::api) enum Credentials {
@@ -84,16 +82,9 @@ impl Credentials {
     /// back to a browser's cookie.
     pub(in crate::api) fn from_rest(headers: &HeaderMap) -> Result<Self, AuthRefusal> {
         match Self::from_header(headers, AUTHORIZATION.as_str())? {
-            Self::Nothing => Ok(Self::from_cookie(headers)),
+            Self::Nothing => Ok(session_cookie::read_token(headers).map_or(Self::Nothing, Self::Cookie)),
             found => Ok(found),
         }
-    }
-
-    fn from_cookie(headers: &HeaderMap) -> Self {
-        let pairs = headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
-        let mut pairs = pairs.flat_map(|cookies| cookies.split(';')).filter_map(|pair| pair.trim().split_once('='));
-        let session = pairs.find(|(name, token)| *name == SESSION_COOKIE && !token.is_empty());
-        session.map_or(Self::Nothing, |(_, token)| Self::Cookie(token.to_owned()))
     }
 
     /// Reads metadata as etcd does: `token` comes first.
@@ -126,7 +117,7 @@ impl Credentials {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hyper::header::HeaderValue;
+    use hyper::header::{COOKIE, HeaderValue};
     use proptest::prelude::*;
 
     fn parse_authorization(value: &[u8]) -> Option<(String, String)> {

@@ -1,5 +1,5 @@
-//! The access check that REST, gRPC and the JSON gateway share: it identifies the caller and the namespace, and
-//! authorizes the operation.
+//! The access check that REST, gRPC and the JSON gateway share: it identifies the caller and the namespace,
+//! authorizes the operation, and counts the request against its namespace's limit.
 //!
 //! Invariants: it decides only whether a caller may request an operation at all. Rights to keys are checked where the
 //! keys are read or written. A public operation never looks at credentials, and must reveal no stored data. It must not
@@ -12,9 +12,8 @@ use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS};
 use crate::model::namespace::USER_NAMESPACE_HEADER;
 use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
 use crate::service::audit::Trail;
-use crate::service::auth::EntryRefusal;
 use crate::service::auth::jwt::Bearer;
-use crate::service::{Admits, Service};
+use crate::service::{Admits, CountedRequest, Sender, Service};
 use hyper::header::HeaderMap;
 use hyper::http::Extensions;
 use std::time::Duration;
@@ -65,6 +64,7 @@ pub(in crate::api) struct IdentifiedCaller {
     pub(in crate::api) token_limits: TokenLimits,
     /// Whether the caller may request the operation. A denial still identifies the caller, so that REST can explain it.
     pub(in crate::api) permission: Result<(), Failure>,
+    pub(in crate::api) counted: CountedRequest,
 }
 
 /// Why the caller or the namespace could not be identified.
@@ -73,7 +73,9 @@ pub(in crate::api) enum IdentifyError {
     /// The namespace of a public operation could not be opened.
     Namespace(Failure),
     MalformedCredentials(AuthRefusal),
-    Entry(EntryRefusal),
+    Entry(Failure),
+    /// The request exceeds this namespace's limit per second.
+    Throttled(Service, Rejection),
 }
 
 impl Guard<'_> {
@@ -93,6 +95,7 @@ impl Guard<'_> {
                 service,
                 token_limits: TokenLimits::default(),
                 permission: Ok(()),
+                counted: CountedRequest::default(),
             });
         }
         let (credentials, home) = match self.protocol {
@@ -105,26 +108,34 @@ impl Guard<'_> {
             credentials.record_in_audit_trail(trail);
         }
         let home = home.and_then(|name| name.to_str().ok());
-        let entered = state
-            .service
-            .login()
-            .identify_and_route(named, home, credentials.as_borrowed(), client_ip(self.extensions))
-            .await;
-        let (Bearer { caller, ends_ms }, entered) = entered.map_err(IdentifyError::Entry)?;
+        let (login, shown, from) = (state.service.login(), credentials.as_borrowed(), client_ip(self.extensions));
+        let (Bearer { caller, ends_ms }, entered) = match login.identify_and_route(named, home, shown, from).await {
+            Ok(found) => found,
+            Err(failure) => {
+                if let Some(meant) =
+                    login.find_claimed_namespace(named.or(home), shown).filter(|_| failure.is_access_denied())
+                {
+                    count_request(&meant, || Sender::Unidentified(from), false)?;
+                }
+                return Err(IdentifyError::Entry(failure));
+            }
+        };
         if let Some(trail) = self.trail {
-            entered.login().audit_caller(trail, &caller, credentials.as_borrowed());
+            entered.login().audit_caller(trail, &caller, shown);
         }
-        let revocable = entered.tokens().track(&caller, credentials.as_borrowed());
-        let service = if is_in_namespace { entered } else { state.service.clone() };
+        let revocable = entered.tokens().track(&caller, shown);
+        let service = if is_in_namespace { &entered } else { &state.service };
         if let (Some(trail), Some(name)) = (self.trail, service.namespace()) {
             trail.record_namespace(name);
         }
-        let permission = self.authorize(&service, &caller).await;
+        let permission = self.authorize(service, &caller).await;
+        let counted = count_request(&entered, || Sender::from(&caller), permission.is_ok())?;
         Ok(IdentifiedCaller {
             caller,
-            service,
+            service: if is_in_namespace { entered } else { state.service.clone() },
             token_limits: TokenLimits { expires_ms: ends_ms, revocable },
             permission,
+            counted,
         })
     }
 
@@ -144,4 +155,13 @@ impl Guard<'_> {
         }
         Ok(())
     }
+}
+
+fn count_request(
+    service: &Service,
+    sender: impl FnOnce() -> Sender,
+    is_admitted: bool,
+) -> Result<CountedRequest, IdentifyError> {
+    let counted = service.namespace_table().count_request(sender, is_admitted);
+    counted.map_err(|rejection| IdentifyError::Throttled(service.clone(), rejection))
 }

@@ -5,4 +5,5 @@ pub(super) mod browser;
 pub(super) mod credentials;
 pub(super) mod guard;
 pub(super) mod resolve_namespace;
+pub(super) mod session_cookie;
 pub(super) mod token_expiry;

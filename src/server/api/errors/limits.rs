@@ -4,38 +4,25 @@
 //! This module distinguishes them by operation and namespace. It must not change a refusal's status or code.
 
 use super::problem::Problem;
-use super::status::Code;
 use crate::api::receive::SMALLER_VALUE_HINT;
 use crate::api::routes::Operation;
+use crate::model::auth::ACCOUNT_BYTES;
 use crate::model::failure::TooMany;
 use crate::model::limits::{
     AUTH_HASHES_PER_SOURCE_MAX, AUTH_HASHES_WAITING_MAX, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_RECORDS_MAX,
     NAMESPACE_WATCH_STREAMS_MAX, PROPOSAL_QUEUE_MAX, REVERT_BYTES_MAX, TOP_REQUESTS_MAX, TXN_OPS_MAX,
     WATCH_BUFFERED_BYTES_MAX, WATCH_STREAMS_MAX,
 };
-use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
+use crate::model::{AuthRefusal, Failure, Outcome, Rejection, RejectionKind, Why};
 use crate::service::Service;
-use crate::service::auth::EntryRefusal;
 
 const SMALLER_REVERT_HINT: &str = "revert the prefixes below this one, one at a time";
 
 /// Converts a failure to identify the caller into a problem.
-pub(in crate::api) fn explain_login_failure(refusal: EntryRefusal) -> Problem {
-    match refusal {
-        EntryRefusal::RateLimited(service) => {
-            let (name, limit) = (
-                service.namespace().map_or("", |name| name),
-                service.namespace_table().own_limits().requests.unwrap_or(0),
-            );
-            let detail =
-                format!("namespace {name} has reached its limit of {limit} requests per second on this member");
-            Problem::new(Code::Throttled, detail)
-                .with_hint(format!("slow down, or {}", format_raise_limit_hint(&service, "requests")))
-        }
-        EntryRefusal::Failed(failure @ Failure::Unavailable { why: Why::Overloaded, .. }) => {
-            explain_password_overload(failure.into())
-        }
-        EntryRefusal::Failed(failure) => failure.into(),
+pub(in crate::api) fn explain_login_failure(failure: Failure) -> Problem {
+    match failure {
+        Failure::Unavailable { why: Why::Overloaded, .. } => explain_password_overload(failure.into()),
+        _ => failure.into(),
     }
 }
 
@@ -55,6 +42,15 @@ pub(in crate::api) fn add_limit_details(mut problem: Problem, operation: Operati
 
 fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operation, service: &Service) -> Problem {
     match rejection {
+        _ if rejection.kind() == Some(RejectionKind::TooManyRequests) => {
+            problem.with_hint(format!("slow down, or {}", format_raise_limit_hint(service, "requests")))
+        }
+        Rejection::QuotaExceeded { quota_bytes: limit } if operation == Operation::Restore => {
+            explain_large_backup(problem, service, "bytes", *limit)
+        }
+        Rejection::LimitReached { what, limit } if operation == Operation::Restore => {
+            explain_large_backup(problem, service, &what.to_string(), *limit)
+        }
         Rejection::KeyTooLong { .. } => problem.with_hint("use a shorter key; this limit is fixed"),
         Rejection::TooLarge { bytes, limit } if operation == Operation::Revert && *limit == REVERT_BYTES_MAX as u64 => {
             problem
@@ -108,15 +104,24 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
         }
         Rejection::IdempotencyTableFull => problem
             .with_detail(format!(
-                "{rejection}: it holds {IDEMPOTENCY_RECORDS_MAX}, each for {} minutes",
+                "{rejection}: it holds {IDEMPOTENCY_RECORDS_MAX} or about as many bytes as the quota, each for {} minutes",
                 IDEMPOTENCY_KEPT_MS / 60_000
             ))
             .with_hint("retry later, or write without an idempotency key"),
-        Rejection::Auth(AuthRefusal::TooMany { what, of, limit }) => problem
-            .with_detail(format!("{what} would exceed the limit of {limit} {of}"))
-            .with_hint("remove some that you no longer need; this limit is fixed"),
+        Rejection::Auth(AuthRefusal::TooMany { what, of, limit }) => {
+            let rule = if of == ACCOUNT_BYTES { "they may take as many bytes as the quota" } else { "this limit is fixed" };
+            problem
+                .with_detail(format!("{what} would exceed the limit of {limit} {of}"))
+                .with_hint(format!("remove some that you no longer need; {rule}"))
+        }
         _ => problem,
     }
+}
+
+fn explain_large_backup(problem: Problem, service: &Service, what: &str, limit: u64) -> Problem {
+    problem
+        .with_detail(format!("the backup exceeds the limit of {limit} {what}, so nothing was restored"))
+        .with_hint(format!("restore a smaller backup, or {}", format_raise_limit_hint(service, what)))
 }
 
 /// The byte budget is never the cause here, because `reserve_byte_budget` writes its own error messages.

@@ -7,11 +7,12 @@ use super::problem::Problem;
 use super::status::Code;
 use crate::api::call::Call;
 use crate::api::receive;
+use crate::model::Need;
 use serde::Deserialize;
 use std::time::Duration;
 
 /// For a refused request to one of these collections, the audit log records the name of the item.
-const COLLECTIONS: [&str; 5] = ["users", "roles", "tokens", "members", "namespaces"];
+const COLLECTIONS: [&str; 6] = ["users", "guests", "roles", "tokens", "members", "namespaces"];
 const RULES_SHOWN_MAX: usize = 8;
 /// How long a refusal waits for a body that names its target.
 const BODY_WAIT: Duration = Duration::from_secs(1);
@@ -36,6 +37,13 @@ pub(in crate::api) async fn audit_and_explain_forbidden(call: &mut Call, problem
         return problem.with_hint(format!(
             "you are a user of the namespace {home}, but this request requires a user of the cluster"
         ));
+    }
+    if call.service.accounts().is_guest(&call.caller)
+        && call.caller.account().is_some()
+        && call.service.auth().authorize(&call.caller, &Need::Grant).is_err()
+    {
+        return problem
+            .with_hint("you have no role in this namespace: its root can give you one with `tenure guest set`");
     }
     let roles = call.service.rbac().list_caller_roles(&call.caller);
     let mut rules = call.service.rbac().list_rules(&roles);

@@ -435,6 +435,7 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
             Some(RejectionKind::MemberHoldsReplica) => Code::MemberHoldsReplica,
             Some(RejectionKind::MoveUndone) => Code::MoveUndone,
             Some(RejectionKind::NamespaceClosed) => Code::ChangeInProgress,
+            Some(RejectionKind::TooManyRequests) => Code::Throttled,
             None => {
                 members.write_string("parameter", field);
                 Code::InvalidParameter

@@ -34,16 +34,26 @@ pub(super) fn begin_audit_trail(service: &Service, method: &MethodDef, request: 
 
 /// Ends the trail with the `grpc-status` of the response headers, which is where a failed call reports it.
 pub(super) fn end_trail_from_headers(trail: &Trail, headers: &HeaderMap) {
-    let code = headers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse::<i32>().ok());
-    end_trail_with_code(trail, code.map_or(Code::Ok, Code::from));
+    end_trail_with_code(trail, read_code(headers));
+}
+
+pub(super) fn is_access_denied(headers: &HeaderMap) -> bool {
+    code_to_ending(read_code(headers)) == Ending::Refused
+}
+
+fn read_code(headers: &HeaderMap) -> Code {
+    headers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse::<i32>().ok()).map_or(Code::Ok, Code::from)
 }
 
 pub(super) fn end_trail_with_code(trail: &Trail, code: Code) {
-    let ending = match code {
+    trail.finish(code_to_ending(code), &format!("{code:?}"));
+}
+
+fn code_to_ending(code: Code) -> Ending {
+    match code {
         Code::Ok => Ending::Done,
         Code::PermissionDenied | Code::Unauthenticated => Ending::Refused,
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown => Ending::Unknown,
         _ => Ending::Failed,
-    };
-    trail.finish(ending, &format!("{code:?}"));
+    }
 }

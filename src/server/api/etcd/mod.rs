@@ -38,7 +38,7 @@ use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::{AuthRefusal, Caller, Failure, Rejection, Why};
 use crate::net::{Encrypted, OverCapacity};
 use crate::service::audit::Trail;
-use crate::service::{Admission, Context, Service};
+use crate::service::{Admission, Context, CountedRequest, Service};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -160,16 +160,21 @@ impl Etcd {
             Guard { protocol: Protocol::Etcd, required_access: right, namespace: named, headers, extensions, trail };
         let checked = guard.identify_and_authorize(&self.handler.state).await;
         let failure = match checked {
-            Ok(IdentifiedCaller { permission: Ok(()), caller, service, token_limits }) => {
+            Ok(IdentifiedCaller { permission: Ok(()), caller, service, token_limits, counted }) => {
                 request.extensions_mut().insert(Identity(Ok(caller)));
-                return Ok(AuthorizedCall { handler: self.handler.for_request(service, request), token_limits });
+                return Ok(AuthorizedCall {
+                    handler: self.handler.for_request(service, request),
+                    token_limits,
+                    counted,
+                });
             }
             Ok(IdentifiedCaller { permission: Err(failure), .. }) => failure,
             Err(IdentifyError::Namespace(failure)) => {
                 return Err(missing_namespace_status(named, &failure).unwrap_or_else(|| failure_to_status(&failure)));
             }
             Err(IdentifyError::MalformedCredentials(refusal)) => refusal.into(),
-            Err(IdentifyError::Entry(refusal)) => refusal.to_failure(),
+            Err(IdentifyError::Entry(failure)) => failure,
+            Err(IdentifyError::Throttled(_, rejection)) => rejection.into(),
         };
         if let Some(trail) = trail {
             trail.record_access_denial(&failure);
@@ -186,6 +191,7 @@ impl Etcd {
         Ok(AuthorizedCall {
             handler: self.handler.for_request(self.handler.service.clone(), request),
             token_limits: TokenLimits::default(),
+            counted: CountedRequest::default(),
         })
     }
 
@@ -213,10 +219,11 @@ impl Etcd {
     }
 
     async fn dispatch_to_service(&self, mut request: Request, right: RequiredAccess) -> Response {
-        let AuthorizedCall { handler: door, token_limits } = match self.identify_caller(&mut request, right).await {
-            Ok(admitted) => admitted,
-            Err(status) => return status_response(status),
-        };
+        let AuthorizedCall { handler: door, token_limits, counted } =
+            match self.identify_caller(&mut request, right).await {
+                Ok(admitted) => admitted,
+                Err(status) => return status_response(status),
+            };
         let answer = match fast_path::try_serve_directly(&door, request, self.message_bytes_max).await {
             ControlFlow::Break(answer) => answer,
             ControlFlow::Continue(request) if matches!(request.uri().path(), LOCK | CAMPAIGN) => {
@@ -226,6 +233,9 @@ impl Etcd {
             }
             ControlFlow::Continue(request) => Box::pin(self.serve_with_tonic(door, request)).await,
         };
+        if audit::is_access_denied(answer.headers()) {
+            counted.refund();
+        }
         token_limits
             .limit_stream(answer, &*self.handler.state.clock, |end| Ok(Frame::trailers(token_end_trailers(end))))
     }
@@ -273,6 +283,7 @@ impl Etcd {
 struct AuthorizedCall {
     handler: GrpcHandler,
     token_limits: TokenLimits,
+    counted: CountedRequest,
 }
 
 /// A revocation is reported as unavailable. Only then does etcd's client open its streams again, with a new token if it

@@ -16,5 +16,5 @@ pub(super) use holder::{Relayed, serve_relayed};
 pub(super) use holds::HoldTtl;
 pub(super) use reroute::{RepeatableRequest, Reroute};
 pub(super) use resume::{ResumeParams, append_resume_trailer, resume_after_moves};
-pub(super) use route::{Destination, Route};
+pub(super) use route::{Destination, Route, find_home_of_unknown_user};
 pub(super) use sender::Relay;

@@ -10,6 +10,7 @@ use crate::api::access::guard::{Protocol, RequiredAccess, Scope};
 use crate::api::access::resolve_namespace;
 use crate::model::group::GroupId;
 use crate::model::namespace::{DEFAULT_NAME, USER_NAMESPACE_HEADER};
+use crate::model::{AuthRefusal, Failure, Rejection};
 use crate::net::OverCapacity;
 use crate::service::Admits;
 use hyper::http::request::Parts;
@@ -82,4 +83,23 @@ impl Route<'_> {
             None => self.group_in_path,
         }
     }
+}
+
+/// Returns the holders of the namespace in `Tenure-User-Namespace`, if the cluster has refused a user whom only they can
+/// know. Requests that need a user of the cluster stay on this member, so this is how a namespace's user hears that.
+pub(in crate::api) async fn find_home_of_unknown_user(
+    failure: &Failure,
+    parts: &Parts,
+    state: &State,
+) -> Option<Destination> {
+    let Parts { uri, headers, extensions, .. } = parts;
+    let is_unknown =
+        matches!(failure, Failure::Rejected(Rejection::Auth(AuthRefusal::Failed | AuthRefusal::NobodyCertified(_))));
+    if !is_unknown || extensions.get::<Relayed>().is_some() || !state.service.groups().has_others() {
+        return None;
+    }
+    let namespace = resolve_namespace::resolve_namespace(uri, headers, extensions, state).ok()?;
+    let home = headers.get(USER_NAMESPACE_HEADER).filter(|_| namespace.is_none())?.to_str().ok()?;
+    let group = state.service.groups().find_group_of(home).await?;
+    Some(Destination { group, holders: state.service.groups().find_other_holders(group)?, namespace })
 }

@@ -3,7 +3,7 @@
 
 use crate::machine::error::MachineError;
 use crate::machine::state::leases::owner_hash;
-use crate::machine::state::scalars::{AUTH_FEATURE_LEVEL, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
+use crate::machine::state::scalars::{AUTH_FEATURE_LEVEL, FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, OWNERS_FEATURE_LEVEL};
 use crate::machine::writer::Machine;
 use crate::model::auth::qualified_names::format_deleted_owner;
 use crate::model::log::{AuthCommand, Reply};
@@ -34,9 +34,23 @@ impl Machine {
         if is_login && !root.auth.is_enabled() && !self.is_cluster_auth_enabled {
             return Err(Rejection::from(AuthRefusal::NotEnabled).into());
         }
-        let before = root.auth.clone();
+        let (before, sum_before) = (root.auth.clone(), root.sum);
         root.auth.apply_command(command, numbers, &mut root.sum).map_err(Rejection::from)?;
-        if !root.namespaces.groups().groups.is_empty() && root.auth.has_changed_root_access(&before, command) {
+        if numbers.feature_level >= FEATURE_LEVEL_0_4
+            && let Err(refusal) = root.auth.require_within_allowance(&before, numbers.quota_bytes)
+        {
+            (root.auth, root.sum) = (before, sum_before);
+            return Err(Rejection::from(refusal).into());
+        }
+        for change in command.list_changes() {
+            // A user gets a first password by being deleted and added in one command, and stays a guest.
+            if let AuthCommand::UserDelete { name } = change
+                && root.auth.user(name).is_none()
+            {
+                root.auth.remove_guests_if(|guest| guest.user == *name, &mut root.sum);
+            }
+        }
+        if !root.namespaces.groups().groups.is_empty() && root.auth.has_changed_namespace_access(&before, command) {
             root.namespaces.mark_all_groups_changed(true, &mut root.sum);
         }
         for change in command.list_changes() {

@@ -56,8 +56,8 @@ impl Machine {
             GroupCommand::CreateNamespace { name, hosts, placement } => {
                 check_name(&name).and_then(|()| check_hosts(&hosts))?;
                 require_formed(namespaces.groups(), placement.group)?;
-                let id = namespaces.create(&name, &hosts, sum)?;
-                namespaces.set_placement(id, placement, sum);
+                let id = self.root.create_namespace(&name, &hosts)?;
+                self.root.namespaces.set_placement(id, placement, &mut self.root.sum);
                 id
             }
             GroupCommand::BeginMove { namespace, to, max_pause_ms } => {

@@ -10,6 +10,7 @@ mod fence;
 mod groups;
 mod guard;
 mod lease;
+mod namespaces;
 mod ops;
 mod patch;
 mod precheck;
@@ -26,11 +27,11 @@ use crate::machine::error::MachineError;
 use crate::machine::read::ReadSource;
 use crate::machine::read::authority::{Authorized, Authorizer};
 use crate::machine::state::cluster::NamespaceScope;
-use crate::machine::state::idempotency::Lookup;
+use crate::machine::state::idempotency::{Lookup, ScopedRequest};
 use crate::machine::state::root::{Limits, QuotaRejection, Root};
-use crate::machine::state::scalars::{FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
+use crate::machine::state::scalars::FEATURE_LEVEL_MAX;
 use crate::machine::writer::{LeaseChange, Machine};
-use crate::model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Outcome, Proposal, Reply};
+use crate::model::log::{Batch, Command, NamespaceLimits, Outcome, Proposal, Reply};
 use crate::model::{Fault, LogPosition, Rejection, Revision, RevisionEvents};
 use txn_in_progress::OpenTxn;
 use validate::reject_cluster_command;
@@ -89,6 +90,8 @@ impl Machine {
     ) -> Result<Outcome, Fault> {
         let tables = Authorizer::new(&self.root, scope);
         let author = tables.resolve_author_name(caller);
+        let idempotency =
+            idempotency.as_ref().map(|asked| ScopedRequest::new(caller, tables.find_creation_revision(caller), asked));
         let command = match (scope, command) {
             (None, _) => tables.authorize(caller, command),
             (Some(_), command) => {
@@ -104,11 +107,11 @@ impl Machine {
             Ok(command) => command,
             Err(rejection) => return Ok(fresh(Err(rejection))),
         };
-        if let Some(asked) = idempotency {
-            match self.root.idempotency.find_outcome(caller, asked, now_ms)? {
+        if let Some(asked) = &idempotency {
+            match self.root.idempotency.find_outcome(asked, now_ms)? {
                 Lookup::Outcome(result) => return Ok(Outcome { result, replayed: true }),
                 Lookup::OtherRequest => return Ok(fresh(Err(Rejection::IdempotencyKeyReused))),
-                Lookup::Nothing if self.root.idempotency.is_full() => {
+                Lookup::Nothing if self.root.idempotency.is_full(self.root.numbers) => {
                     return Ok(fresh(Err(Rejection::IdempotencyTableFull)));
                 }
                 Lookup::Nothing => {}
@@ -126,7 +129,7 @@ impl Machine {
         }
         if let Some(asked) = idempotency {
             let root = &mut self.root;
-            root.idempotency.store_outcome(caller, asked, &result, root.numbers.revision, now_ms, &mut root.sum)?;
+            root.idempotency.store_outcome(asked, &result, root.numbers.revision, now_ms, &mut root.sum)?;
         }
         Ok(fresh(result))
     }
@@ -205,29 +208,6 @@ impl Machine {
         numbers.compacted = revision;
         self.root.timeline.release_compacted(revision, current);
         Ok(Reply::Compact { compacted_revision: revision, revision: current })
-    }
-
-    /// Updates the table of namespaces. `Machines` creates, changes and deletes the stores themselves.
-    fn apply_namespace_command(&mut self, command: &NamespaceCommand) -> Result<Reply, MachineError> {
-        let Root { numbers, namespaces, sum, .. } = &mut self.root;
-        if numbers.feature_level < OWNERS_FEATURE_LEVEL {
-            let problem = "there are no namespaces until all members are of a release that knows them".to_owned();
-            return Err(Rejection::Invalid { field: "feature_level".into(), problem }.into());
-        }
-        let id = match command {
-            NamespaceCommand::Create { name, hosts, .. } => namespaces.create(name, hosts, sum)?,
-            NamespaceCommand::Set { id, limits, hosts } if namespaces.find_name(*id).is_some() => {
-                namespaces.set_hosts(*id, hosts, sum)?;
-                namespaces.set_placed_limits(*id, *limits, sum);
-                *id
-            }
-            NamespaceCommand::Set { id, .. } => return Err(Rejection::NamespaceNotFound(id.to_string()).into()),
-            NamespaceCommand::Delete { id } => {
-                namespaces.delete(*id, sum)?;
-                *id
-            }
-        };
-        Ok(Reply::TableChanged { id })
     }
 
     pub(in crate::machine) fn set_limits(

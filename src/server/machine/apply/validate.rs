@@ -49,6 +49,16 @@ pub(crate) fn validate_command(command: &Command) -> Result<(), Rejection> {
             check_hosts(hosts)
         }
         Command::Namespace(NamespaceCommand::Set { hosts, .. }) => check_hosts(hosts),
+        Command::Namespace(NamespaceCommand::SetGuest { user, roles, .. }) => {
+            validate_auth_name("name", user, AuthRefusal::UserNameEmpty)?;
+            if !roles.is_sorted_by(|one, next| one < next) {
+                return Err(invalid_field_error("roles", "they are not in order, or one is there twice"));
+            }
+            roles.iter().try_for_each(|role| validate_auth_name("role", role, AuthRefusal::RoleNameEmpty))
+        }
+        Command::Namespace(NamespaceCommand::ReassignGuestRole { role, .. }) => {
+            validate_auth_name("role", role, AuthRefusal::RoleNameEmpty)
+        }
         Command::Namespace(NamespaceCommand::Delete { .. })
         | Command::Group(_)
         | Command::SetLimits(_)

@@ -5,7 +5,7 @@ use super::{Changes, EntryResult, Machines, default_detached_error};
 use crate::machine::image::Image;
 use crate::machine::image::restore::RestoredMachines;
 use crate::machine::new_history::LeftOut;
-use crate::machine::read::Reader;
+use crate::machine::read::{Reader, View};
 use crate::machine::state::root::{Limits, Root};
 use crate::machine::writer::{Machine, Options};
 use crate::model::group::moves::MoveId;
@@ -224,6 +224,11 @@ impl Machines {
             store.machine.count_dropped_by_restore(policy, &mut total);
         }
         total
+    }
+
+    /// Checks that restoring this backup into the namespace `name`, whose state is `target`, respects its limits.
+    pub(crate) fn check_fits_namespace(&self, name: &str, target: &View, policy: LeasePolicy) -> Result<(), Rejection> {
+        self.get(self.find_store(name)?).map_or(Ok(()), |store| store.require_within_limits_of(target, policy))
     }
 
     /// The salted hash of root's password. No API but a backup reveals it.

@@ -24,6 +24,8 @@ impl Readers {
                 && self.get(id).is_some_and(|reader| reader.view().namespace_limits() == limits);
             (!is_current).then_some(HostedNamespace { id, name: wanted.find_name(id)?.to_string(), limits })
         });
+        let is_hosted =
+            |name: &str| wanted.find_id(name).is_some_and(|id| wanted.groups().group_of_namespace(id) == group);
         Some(GroupUpdate {
             group,
             from_version,
@@ -31,7 +33,7 @@ impl Readers {
             feature_level: cluster.feature_level(),
             value_bytes_max: cluster.value_bytes_max(),
             revision_floor: wanted.revision_floor(),
-            rights: cluster.root.auth.to_root_rights(),
+            rights: cluster.root.auth.to_root_rights(is_hosted),
             deleted: deleted.map(|(_, id)| id).collect(),
             hosted: hosted.collect(),
             current_move: wanted.groups().current_move.filter(|current| [current.from, current.to].contains(&group)),

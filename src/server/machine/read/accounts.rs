@@ -8,11 +8,13 @@ use super::authority::{AccessLevel, NeedsRights, RequiredRights};
 use super::rights::UserRights;
 use super::{NamedTokenInfo, View};
 use crate::machine::state::auth::{AuthState, User};
+use crate::machine::state::cluster::NamespaceScope;
 use crate::model::auth::ON_CALL;
+use crate::model::auth::guest::Guest;
 use crate::model::auth::qualified_names::{SEPARATOR, format_deleted_owner};
 use crate::model::auth::rule::{Action, CLAIM_KINDS, Rule, Target, list_rules};
 use crate::model::log::AuthCommand;
-use crate::model::{Access, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, Need, ROOT, TokenHash};
+use crate::model::{Access, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, NamedTokenId, Need, ROOT, TokenHash};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,11 +45,12 @@ pub(crate) struct UserResources {
     pub(crate) claims: Vec<ClaimName>,
 }
 
-/// One effect of a command. `None` means that the user or role does not exist.
+/// One effect of a command. `None` means that the user, role or guest does not exist.
 #[derive(Debug, Clone)]
 pub(crate) enum AccountChange {
     Role { name: String, before: Option<Vec<Rule>>, after: Option<Vec<Rule>> },
     User { name: String, before: Option<Vec<Arc<str>>>, after: Option<Vec<Arc<str>>>, has_new_password: bool },
+    Guest { name: String, before: Option<Vec<String>>, after: Option<Vec<String>> },
     TokenCreated(NamedTokenInfo),
     TokenRevoked(NamedTokenInfo),
 }
@@ -86,6 +89,19 @@ impl View {
 
     pub(crate) fn list_role_holders(&self, role: &str) -> Vec<String> {
         self.root.auth.list_users_with_role(role).map(ToString::to_string).collect()
+    }
+
+    /// Returns this namespace's guests, ordered by name.
+    pub(crate) fn list_guests(&self) -> impl Iterator<Item = &Guest> {
+        self.scope.iter().flat_map(|NamespaceScope { namespace, cluster }| {
+            cluster.namespaces.find_name(*namespace).into_iter().flat_map(|name| cluster.auth.list_guests_of(name))
+        })
+    }
+
+    /// Returns the roles that a user of this store has in namespaces. Only `default` has such users.
+    pub(crate) fn list_guest_entries(&self, user: &str) -> Vec<Guest> {
+        let entries = self.root.auth.list_guest_entries(user);
+        entries.filter(|guest| self.find_namespace_id(&guest.namespace).is_some()).cloned().collect()
     }
 
     /// Returns the roles that apply to a caller in this namespace.
@@ -173,6 +189,10 @@ impl View {
 
     pub(crate) fn find_named_token(&self, hash: &TokenHash) -> Option<NamedTokenInfo> {
         self.root.auth.find_named_token(hash, 0).map(|key| NamedTokenInfo::new(hash.id(), key))
+    }
+
+    pub(crate) fn find_login_token_hash(&self, id: NamedTokenId) -> Option<TokenHash> {
+        self.root.auth.find_login_token_hash(id)
     }
 
     pub(crate) fn is_lease_owner(&self, caller: &Caller, id: LeaseId) -> bool {

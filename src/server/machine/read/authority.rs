@@ -159,7 +159,7 @@ impl ClusterState {
             (Caller::System, _) => Ok(true),
             (Caller::Anonymous, _) => Err(AuthRefusal::NobodyGiven),
             (Caller::External { roles, .. }, _) => Ok(User::from_external_roles(roles).is_root()),
-            // A group's copy lists only the roots.
+            // A group's copy lists only the roots and its guests.
             (_, Some(account)) if self.namespaces.is_group_copy() && self.auth.user(account.name).is_none() => {
                 Ok(false)
             }
@@ -247,7 +247,7 @@ impl<'a> Authorizer<'a> {
                 if cluster.is_root(caller)? {
                     return Ok(AccessLevel::Everything);
                 }
-                let roles = self.list_provider_roles(caller);
+                let roles = self.list_guest_roles(caller);
                 if roles.is_empty() {
                     return Err(Rejection::PermissionDenied(Need::Namespace(*namespace)));
                 }
@@ -261,14 +261,30 @@ impl<'a> Authorizer<'a> {
         })
     }
 
-    /// The roles that the identity provider gives a caller in this namespace, unless that is `default`.
-    fn list_provider_roles(self, caller: &Caller) -> Vec<String> {
-        let (Caller::External { roles, .. }, Some(NamespaceScope { namespace, cluster })) = (caller, self.scope) else {
-            return Vec::new();
+    /// The roles that a user of the cluster or of the identity provider has in this namespace, unless that is `default`.
+    fn list_guest_roles(self, caller: &Caller) -> Vec<String> {
+        let Some(NamespaceScope { namespace, cluster }) = self.scope else { return Vec::new() };
+        let Some(here) = cluster.namespaces.find_name(*namespace) else { return Vec::new() };
+        match caller {
+            Caller::User { name, .. } => {
+                cluster.auth.find_guest(name, here).map(|guest| guest.roles.clone()).unwrap_or_default()
+            }
+            Caller::External { roles, .. } if cluster.feature_level >= FEATURE_LEVEL_0_3 => {
+                let roles = roles.iter().filter_map(|role| role.strip_suffix(&**here)?.strip_suffix(SEPARATOR));
+                roles.map(str::to_owned).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the auth revision at which the caller's account was created, or 0 if that is not recorded.
+    pub(crate) fn find_creation_revision(self, caller: &Caller) -> i64 {
+        let Some(account) = caller.account() else { return 0 };
+        let auth = match self.scope {
+            Some(scope) if account.namespace == DEFAULT_ID => &scope.cluster.auth,
+            _ => &self.own.auth,
         };
-        let here = cluster.namespaces.find_name(*namespace).filter(|_| cluster.feature_level >= FEATURE_LEVEL_0_3);
-        let roles = roles.iter().filter_map(|role| role.strip_suffix(&**here?)?.strip_suffix(SEPARATOR));
-        roles.map(str::to_owned).collect()
+        auth.user(account.name).map_or(0, |user| user.created)
     }
 
     /// Returns the name to record as the owner of the caller's leases and the author of its writes.

@@ -16,6 +16,7 @@ mod queue;
 mod range;
 mod revision_at_time;
 mod rights;
+mod usage;
 mod view;
 
 pub(crate) use accounts::{AccountChange, Coverage, RoleCoverage, UserResources};
@@ -26,6 +27,7 @@ pub(crate) use events::build_event;
 pub(crate) use queue::{QueueOrder, QueuedKey};
 pub(crate) use range::{LiveKey, iter_live_keys};
 pub use rights::NarrowRight;
+pub(crate) use usage::LimitUsage;
 pub use view::{Credentials, LeaseInfo, NamedTokenInfo, Reader, Stats, TokenInfo, TokenLife, UserInfo, View};
 
 use crate::machine::error::MachineError;

@@ -18,7 +18,8 @@ pub(crate) struct ClusterState {
     pub(crate) now_ms: u64,
     pub(crate) feature_level: u32,
     pub(crate) value_bytes_max: Option<u64>,
-    /// The users and roles of `default`. Those with the role `root` may do anything in every namespace.
+    /// The users and roles of `default`. Those with the role `root` may do anything in every namespace, and guests
+    /// have roles in some.
     pub(crate) auth: AuthState,
     pub(crate) namespaces: Namespaces,
 }

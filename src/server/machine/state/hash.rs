@@ -56,6 +56,7 @@ pub(in crate::machine) enum ItemKind {
     Login,
     Groups,
     Closed,
+    Guest,
 }
 
 /// The encoding of one hashed item. Each table defines the hash of its own entries.
@@ -89,6 +90,7 @@ impl ItemHasher {
             ItemKind::Login => 16,
             ItemKind::Groups => 17,
             ItemKind::Closed => 18,
+            ItemKind::Guest => 19,
         };
         let mut bytes = Vec::with_capacity(1 + room);
         bytes.push(kind);

@@ -9,6 +9,7 @@
 //! batched.
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
+use super::scalars::{FEATURE_LEVEL_0_4, Numbers};
 use crate::model::log::Reply;
 use crate::model::{Caller, Fault, Idempotency, Rejection, Revision, codec, limits};
 use crate::storage::mutant::{self, Mutant};
@@ -23,6 +24,12 @@ const RECORD_OVERHEAD_BYTES: u64 = 128;
 
 /// An idempotency key, prefixed with its caller's identity.
 type ScopedKey = Arc<[u8]>;
+
+/// A request with an idempotency key, and who made it.
+pub(crate) struct ScopedRequest {
+    scope: ScopedKey,
+    fingerprint: [u8; 16],
+}
 
 #[derive(Debug, Clone)]
 pub(crate) struct Table {
@@ -115,8 +122,9 @@ impl Table {
         self.max_records
     }
 
-    pub(crate) fn is_full(&self) -> bool {
-        self.records.len() >= self.max_records
+    pub(crate) fn is_full(&self, Numbers { feature_level, quota_bytes, .. }: Numbers) -> bool {
+        let bytes_max = quota_bytes.saturating_add(limits::IDEMPOTENCY_OVERDRAFT_BYTES);
+        self.records.len() >= self.max_records || (feature_level >= FEATURE_LEVEL_0_4 && self.bytes >= bytes_max)
     }
 
     /// Excludes the jump in log time from the records' clock if `term` is new. Call it before each batch's proposals,
@@ -167,9 +175,9 @@ impl Table {
         }
     }
 
-    pub(crate) fn find_outcome(&self, caller: &Caller, asked: &Idempotency, now_ms: u64) -> Result<Lookup, Fault> {
+    pub(crate) fn find_outcome(&self, asked: &ScopedRequest, now_ms: u64) -> Result<Lookup, Fault> {
         let clock_ms = self.to_record_clock_ms(now_ms);
-        match self.records.get(&build_scoped_key(caller, &asked.key)).filter(|kept| !is_expired(kept, clock_ms)) {
+        match self.records.get(&asked.scope).filter(|kept| !is_expired(kept, clock_ms)) {
             None => Ok(Lookup::Nothing),
             Some(kept) if kept.fingerprint != asked.fingerprint => Ok(Lookup::OtherRequest),
             Some(kept) => codec::decode("an idempotency record", &kept.outcome).map(Lookup::Outcome),
@@ -180,8 +188,7 @@ impl Table {
     /// retry may succeed. Also skips a rejection that is too large to store, since it had no effect.
     pub(crate) fn store_outcome(
         &mut self,
-        caller: &Caller,
-        asked: &Idempotency,
+        ScopedRequest { scope, fingerprint }: ScopedRequest,
         outcome: &Result<Reply, Rejection>,
         revision: Revision,
         now_ms: u64,
@@ -196,11 +203,10 @@ impl Table {
             let succeeded = !matches!(reply, Reply::Txn(txn) if !txn.succeeded);
             bytes = codec::encode(&Ok::<Reply, Rejection>(Reply::Outcome { succeeded, revision }))?;
         }
-        let scope = build_scoped_key(caller, &asked.key);
         self.remove(&scope, sum);
         let kept = Kept {
             sequence: self.next_sequence,
-            fingerprint: asked.fingerprint,
+            fingerprint,
             revision,
             at_ms: self.to_record_clock_ms(now_ms),
             outcome: bytes.into(),
@@ -277,17 +283,21 @@ fn record_bytes(scope: &[u8], kept: &Kept) -> u64 {
     RECORD_OVERHEAD_BYTES + u64::try_from(scope.len() + kept.outcome.len()).unwrap_or(u64::MAX / 2)
 }
 
-fn build_scoped_key(caller: &Caller, key: &str) -> ScopedKey {
-    let (kind, name) = match caller {
-        Caller::Anonymous => (0, ""),
-        Caller::System => (1, ""),
-        Caller::User { name, .. } => (2, name.as_str()),
-        Caller::External { name, .. } => (3, name.as_str()),
-        Caller::Tenant { name, .. } => (4, name.as_str()),
-    };
-    let mut scope = vec![kind];
-    scope.extend_from_slice(&u64::try_from(name.len()).unwrap_or(u64::MAX).to_le_bytes());
-    scope.extend_from_slice(name.as_bytes());
-    scope.extend_from_slice(key.as_bytes());
-    scope.into()
+impl ScopedRequest {
+    /// `created` is that of the caller's account, or 0. It keeps a user from finding the records of an earlier one.
+    pub(crate) fn new(caller: &Caller, created: i64, asked: &Idempotency) -> Self {
+        let (kind, name) = match caller {
+            Caller::Anonymous => (0, ""),
+            Caller::System => (1, ""),
+            Caller::User { name, .. } => (2, name.as_str()),
+            Caller::External { name, .. } => (3, name.as_str()),
+            Caller::Tenant { name, .. } => (4, name.as_str()),
+        };
+        let mut scope = if created == 0 { Vec::new() } else { [&[5][..], &created.to_le_bytes()].concat() };
+        scope.push(kind);
+        scope.extend_from_slice(&u64::try_from(name.len()).unwrap_or(u64::MAX).to_le_bytes());
+        scope.extend_from_slice(name.as_bytes());
+        scope.extend_from_slice(asked.key.as_bytes());
+        Self { scope: scope.into(), fingerprint: asked.fingerprint }
+    }
 }

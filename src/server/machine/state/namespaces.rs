@@ -312,6 +312,13 @@ impl Namespaces {
         self.set_groups(table, sum);
     }
 
+    /// Gives the group of a namespace a new version to follow, unless that is group 0.
+    pub(crate) fn mark_group_changed(&mut self, namespace: NamespaceId, sum: &mut HashSum) {
+        if let Some(placement) = self.groups.placements.get(&namespace).copied() {
+            self.set_placement(namespace, placement, sum);
+        }
+    }
+
     /// Gives a namespace to group 0, and has its former group drop it.
     pub(crate) fn clear_placement(&mut self, id: NamespaceId, sum: &mut HashSum) -> Option<Placement> {
         let mut table = GroupTable::clone(&self.groups);

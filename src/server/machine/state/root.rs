@@ -141,10 +141,11 @@ impl Root {
         set_flag(&mut self.is_closed, is_closed, ItemKind::Closed, &mut self.sum);
     }
 
-    /// Clears the table of namespaces, which belongs to the cluster and not to a single namespace.
+    /// Clears the table of namespaces and their guests, which belong to the cluster and not to a single namespace.
     pub(crate) fn clear_namespaces(&mut self) {
         let namespaces = std::mem::take(&mut self.namespaces);
         self.sum.remove(namespaces.hash());
+        self.auth.remove_guests_if(|_| true, &mut self.sum);
     }
 
     /// Returns this namespace's limits, including its quota.

@@ -7,6 +7,7 @@
 )]
 
 mod against_model;
+mod allowances;
 mod auth;
 mod cases;
 mod compaction;

@@ -163,6 +163,7 @@ impl Fixture {
                 machine.publish();
             }
             NamespaceCommand::Delete { id } => drop(self.references.remove(&id)),
+            NamespaceCommand::SetGuest { .. } | NamespaceCommand::ReassignGuestRole { .. } => {}
         }
         Ok(id)
     }

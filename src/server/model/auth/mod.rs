@@ -5,6 +5,7 @@
 //!   even those.
 //! - Keys and permissions use the same range type.
 
+pub(crate) mod guest;
 pub(crate) mod qualified_names;
 pub(crate) mod rule;
 
@@ -20,6 +21,8 @@ use thiserror::Error;
 pub const ROOT: &str = "root";
 /// A built-in role from feature level 4 on: `operator` without the rights to add members or change their addresses.
 pub(crate) const ON_CALL: &str = "on-call";
+/// What `AuthRefusal::TooMany` counts if users and roles outgrow their allowance.
+pub(crate) const ACCOUNT_BYTES: &str = "bytes of users and roles";
 
 /// Built-in roles. Each exists from its feature level on, unless a role with that name had already been created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

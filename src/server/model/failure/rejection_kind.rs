@@ -15,14 +15,17 @@ pub(crate) enum RejectionKind {
     NamespaceClosed,
     MemberHoldsReplica,
     MoveUndone,
+    /// The request exceeds a namespace's limit per second.
+    TooManyRequests,
 }
 
-const RESERVED_FIELDS: [(RejectionKind, &str); 5] = [
+const RESERVED_FIELDS: [(RejectionKind, &str); 6] = [
     (RejectionKind::FenceRequired, "Tenure-Fence"),
     (RejectionKind::GroupNotFound, "group_id"),
     (RejectionKind::NamespaceClosed, "moving_namespace"),
     (RejectionKind::MemberHoldsReplica, "the member is in use"),
     (RejectionKind::MoveUndone, "the move failed"),
+    (RejectionKind::TooManyRequests, "too many requests"),
 ];
 
 impl RejectionKind {

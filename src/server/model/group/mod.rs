@@ -5,6 +5,7 @@
 
 pub(crate) mod moves;
 
+use super::auth::guest::Guest;
 use super::backup_policy::{BackupPolicy, FIRST_TIMELINE};
 use super::codec::Since;
 use super::log::NamespaceLimits;
@@ -34,7 +35,7 @@ pub(crate) struct GroupTable {
     pub(crate) replicas_issued: u64,
     /// Counts the changes that concern a group. All versions are values of this counter.
     pub(crate) last_version: u64,
-    /// The version of the last change to who is root.
+    /// The version of the last change to who is root, or to a guest's account.
     pub(crate) rights_version: u64,
     /// Set only in the state of a group other than 0, which has no table: the version that the group has applied.
     pub(crate) copied_version: u64,
@@ -268,12 +269,25 @@ pub(crate) struct GroupUpdate {
 }
 
 /// What a group needs to know of the cluster's users.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RootRights {
     pub(crate) is_auth_enabled: bool,
     pub(crate) auth_revision: i64,
     /// The users with the role `root`, each with the auth revision at which its password was set.
     pub(crate) roots: BTreeMap<String, i64>,
+    /// The guests of the group's namespaces.
+    #[serde(with = "Since::<5>")]
+    pub(crate) guests: Vec<Guest>,
+    /// The accounts of those guests, and of the roots that were created at feature level 5.
+    #[serde(with = "Since::<5>")]
+    pub(crate) accounts: BTreeMap<String, AccountRevisions>,
+}
+
+/// The auth revisions that identify an account and its password.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AccountRevisions {
+    pub(crate) created: i64,
+    pub(crate) since: i64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

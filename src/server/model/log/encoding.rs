@@ -139,7 +139,7 @@ mod tests {
             feature_level: 5,
             value_bytes_max: None,
             revision_floor: 0,
-            rights: RootRights { is_auth_enabled: false, auth_revision: 1, roots: [].into() },
+            rights: RootRights::default(),
             deleted: Vec::new(),
             hosted: Vec::new(),
             current_move: None,

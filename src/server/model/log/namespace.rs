@@ -1,4 +1,4 @@
-//! The commands that change the set of namespaces, and a namespace's limits.
+//! The commands that change the set of namespaces and their guests, and a namespace's limits.
 
 use crate::model::NamespaceId;
 use serde::{Deserialize, Serialize};
@@ -33,5 +33,18 @@ pub(crate) enum NamespaceCommand {
     },
     Delete {
         id: NamespaceId,
+    },
+    /// Replaces the roles that a user of the cluster has in a namespace. Without roles, the user is no longer a guest.
+    /// Needs feature level 5.
+    SetGuest {
+        id: NamespaceId,
+        user: String,
+        roles: Vec<String>,
+    },
+    /// Gives `role` to exactly the guests who have the role `like`, or to none. Needs feature level 5.
+    ReassignGuestRole {
+        id: NamespaceId,
+        role: String,
+        like: Option<String>,
     },
 }

@@ -76,9 +76,22 @@ fn parse_issuer_url(text: &str) -> Result<String, String> {
     }
 }
 
+/// Parses `oidc-scopes`, and adds `openid`, without which the provider issues no ID token.
+pub(super) fn parse_scopes(text: &str) -> Result<Vec<String>, String> {
+    let mut scopes: Vec<String> = text.split([',', ' ']).filter(|scope| !scope.is_empty()).map(str::to_owned).collect();
+    if let Some(wrong) = scopes.iter().find(|scope| scope.chars().any(|c| !c.is_ascii_graphic() || "\"\\".contains(c)))
+    {
+        return Err(format!("{wrong:?} is not a scope; expected names such as openid,email,groups"));
+    }
+    if !scopes.is_empty() && !scopes.iter().any(|scope| scope == "openid") {
+        scopes.insert(0, "openid".to_owned());
+    }
+    Ok(scopes)
+}
+
 impl SettingsParser<'_> {
     pub(super) fn parse_oidc(&mut self) -> Option<Oidc> {
-        const DEPENDENT_SETTINGS: [&str; 4] = ["oidc-client-id", "oidc-roles", "oidc-keys", "oidc-ca"];
+        const DEPENDENT_SETTINGS: [&str; 5] = ["oidc-client-id", "oidc-roles", "oidc-scopes", "oidc-keys", "oidc-ca"];
         if self.setting_text("oidc-issuer").is_empty() {
             for name in DEPENDENT_SETTINGS {
                 if self.is_set(name) {

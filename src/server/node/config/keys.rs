@@ -258,6 +258,13 @@ pub const KEYS: &[KeyDef] = &[
          groups=ops:root; separate rules with semicolons. A * in VALUE matches any text, and a * in ROLE inserts that \
          text",
     ),
+    key(
+        "oidc-scopes",
+        "SCOPES",
+        "",
+        "Scopes to ask for when a user logs in with OIDC, separated by commas [default: openid, and those of profile, \
+         email, groups and offline_access that the provider lists]",
+    ),
     key("oidc-user-claim", "CLAIM", "sub", "Field (claim) of an OIDC token to use as the user name"),
     key("oidc-user-prefix", "TEXT", "oidc:", "Prefix to add to user names from OIDC tokens"),
     key(

@@ -10,6 +10,7 @@ mod etcd;
 mod jwt;
 mod keys;
 pub mod parse;
+pub(super) mod secret_files;
 pub(crate) mod settings;
 #[cfg(test)]
 mod tests;
@@ -391,6 +392,7 @@ impl SettingsParser<'_> {
             auth_token_ttl: self.parse_auth_token_ttl(),
             auth_token: self.parse_setting("auth-token", jwt::parse_auth_token, None),
             oidc: self.parse_oidc(),
+            oidc_scopes: self.parse_setting("oidc-scopes", jwt::parse_scopes, Vec::new()),
             password_min_length: self.parse_password_min_length(),
             password_retry_delay: self.parse_password_retry_delay(),
             shutdown_timeout: self.parse_duration("shutdown-timeout", Duration::from_millis(100)),

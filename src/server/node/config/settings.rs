@@ -60,6 +60,7 @@ pub struct Settings {
     pub(crate) auth_token_ttl: Duration,
     pub(crate) auth_token: Option<OwnTokenFiles>,
     pub(crate) oidc: Option<Oidc>,
+    pub(crate) oidc_scopes: Vec<String>,
     pub(crate) password_min_length: usize,
     pub(crate) password_retry_delay: Duration,
     pub(crate) shutdown_timeout: Duration,

@@ -17,10 +17,22 @@ impl Metrics {
         self.0.get(name).copied().unwrap_or(0.0)
     }
 
+    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
+    pub(super) fn whole_value(&self, name: &str) -> u64 {
+        self.value(name) as u64
+    }
+
     /// Sums the samples of a metric that have all of these labels.
     pub(super) fn sum(&self, name: &str, labels: &[&str]) -> f64 {
         let of_name = self.0.range(name.to_owned()..).take_while(|(sample, _)| sample.starts_with(name));
         of_name.filter(|(sample, _)| labels.iter().all(|label| sample.contains(label))).map(|(_, value)| value).sum()
+    }
+
+    /// Returns the labels of each sample of a metric, with their braces, and the values of those labels.
+    pub(super) fn list_labels<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, Vec<&'a str>)> {
+        let of_name = self.0.range(format!("{name}{{")..).map_while(move |(sample, _)| sample.strip_prefix(name));
+        let of_name = of_name.take_while(|labels| labels.starts_with('{'));
+        of_name.map(|labels| (labels, labels.split('"').skip(1).step_by(2).collect()))
     }
 
     /// Returns the number of observations in a histogram.

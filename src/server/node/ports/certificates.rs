@@ -25,7 +25,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MISMATCH_POLLS_MAX: u32 = 8;
 const SELF_SIGNED_VALIDITY: Duration = Duration::from_secs(365 * 24 * 3_600);
 const SELF_SIGNED_RENEW_BEFORE: Duration = Duration::from_secs(30 * 24 * 3_600);
-const OTHERS_MAY_READ: u32 = 0o004;
 
 type TlsLoader = Box<dyn Fn(&ServerFiles) -> Result<LoadedTls, TlsError> + Send + Sync>;
 
@@ -259,7 +258,7 @@ fn log_if_expired_or_not_yet_valid(about: &CertificateInfo, clock: &dyn Clock) {
 }
 
 fn warn_if_world_readable(key: &Path) {
-    if std::fs::metadata(key).is_ok_and(|file| file.mode() & OTHERS_MAY_READ != 0) {
+    if crate::node::config::secret_files::is_world_readable(key) {
         let path = key.display();
         tracing::warn!(%path, "the private key is world-readable: run `chmod o-r` on it");
     }

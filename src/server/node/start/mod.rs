@@ -106,8 +106,11 @@ pub(super) async fn open_configured_files(Node { config, clock, .. }: &Node) -> 
         config.audit.as_ref().map(|(target, _)| audit_writer::AuditWriter::open(target.clone())).transpose();
     let audit_log = audit_log.map_err(io_error("write the audit log".to_owned(), "--audit-log"))?;
     let own_tokens = config.auth_token.as_ref().map(jwt_keys::load_jwt_keys).transpose()?;
-    let lookup =
-        config.oidc.clone().map(|oidc| OidcKeyFetcher::new(oidc, &config.data_dir, clock.clone())).transpose()?;
+    let lookup = config
+        .oidc
+        .clone()
+        .map(|oidc| OidcKeyFetcher::new(oidc, &config.oidc_scopes, &config.data_dir, clock.clone()))
+        .transpose()?;
     let backup_place = config.backup.as_ref().map(|backup| Place::create(&backup.to)).transpose();
     let backup_place = backup_place.map_err(|error| setting_error(format!("--backup-to {error}")))?;
     let key_file = config.backup.as_ref().and_then(|backup| backup.key_file.as_ref());

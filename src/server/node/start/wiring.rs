@@ -4,6 +4,7 @@ use super::backup_tasks::{BackupTarget, start_backup_tasks};
 use super::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
 use crate::api;
 use crate::env::TaskSet;
+use crate::node::config::secret_files::is_world_readable;
 use crate::node::data_dir::replica_dirs::ReplicaDirs;
 use crate::node::join::wrong_cluster;
 use crate::node::recovery::backup_reader::list_retention_flags;
@@ -233,6 +234,12 @@ fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Se
     telemetry::process::register(registry);
     let timed = service.clone();
     telemetry::member::register_log_time_ahead(registry, move || timed.health().log_time_ahead().as_secs());
+    let secrets = config.list_secret_files();
+    telemetry::member::register_exposed_secrets(registry, move || {
+        secrets.iter().filter(|(_, file)| is_world_readable(file)).map(|(setting, _)| *setting).collect()
+    });
+    let limited = service.clone();
+    telemetry::limits::register(registry, move || limited.health().list_near_limits());
     let serving = service.clone();
     telemetry::certificates::register(registry, move || {
         let ends = serving.health().certificates().ends;

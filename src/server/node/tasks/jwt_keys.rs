@@ -68,7 +68,12 @@ impl OidcKeyFetcher {
     ///
     /// # Errors
     /// If a configured file cannot be read or has invalid content.
-    pub(in crate::node) fn new(oidc: Oidc, data_dir: &Path, clock: Arc<dyn Clock>) -> Result<Self, NodeError> {
+    pub(in crate::node) fn new(
+        oidc: Oidc,
+        scopes: &[String],
+        data_dir: &Path,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, NodeError> {
         let Oidc { settings, keys: file, authorities } = oidc;
         let failed = |error: TlsError| setting_error(error.to_string());
         let tls = ClientTls::load(&ClientFiles { authorities, ..ClientFiles::default() }).map_err(failed)?;
@@ -83,7 +88,9 @@ impl OidcKeyFetcher {
             discovery_url: build_discovery_url(&settings.issuer),
             permits: Semaphore::new(RELAYED_CALLS_MAX),
         };
-        let provider = Arc::new(Provider::new(settings));
+        let mut provider = Provider::new(settings);
+        provider.scopes = scopes.to_vec();
+        let provider = Arc::new(provider);
         provider.set_http_client(Box::new(relay));
         let lookup = Self { provider, file, cache_path: data_dir.join(KEY_CACHE_FILE), http, clock };
         if let Some(path) = &lookup.file {

@@ -8,6 +8,7 @@
 //! Live statistics (`observations`) are collected from the same requests at the same point, with or without a log.
 
 mod accounts;
+mod effect;
 mod frequent_items;
 mod latency;
 mod observations;
@@ -17,11 +18,11 @@ mod trail;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::service_audit::*;
+pub(super) use effect::is_mutating;
 pub use frequent_items::{FrequentItem, FrequentItems};
 pub use observations::{Observation, OperationStats, RequestStats};
 pub(crate) use recent::RECENT_LINES_MAX;
 pub use request_summary::Ending;
-pub(super) use trail::is_mutating;
 pub use trail::{AuthMethod, Request, Trail};
 
 use crate::env::{Clock, format_timestamp};

@@ -1,13 +1,14 @@
 //! The audit trail of one request. The code that handles the request adds notes to it along the way.
 
 use super::accounts::describe_change;
+use super::effect::{find_compared_range, is_mutating, may_have_changed};
 use super::observations::{self, Recorder};
 use super::request_summary::{AuditTarget, Ending};
 use super::{AuditedReads, Line, Log};
 use crate::env::host_time;
 use crate::machine::AccountChange;
 use crate::model::log::{AuthCommand, Command, Op, Reply, Txn};
-use crate::model::{Caller, Failure, KeyRange, LeaseId, NamedTokenId, Rejection, Revision, Why};
+use crate::model::{Caller, ClaimName, Failure, KeyRange, LeaseId, NamedTokenId, Rejection, Revision, Why};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::net::IpAddr;
@@ -96,8 +97,18 @@ struct Notes {
     observed_reads: Vec<AuditTarget>,
     target_bytes: usize,
     omitted_targets: u64,
+    /// Audited keys that a transaction has compared. They count against the same size as `targets`.
+    compared: Vec<AuditTarget>,
+    /// The lock, semaphore or election that the request is about.
+    claim: Option<AuditTarget>,
     /// A change was proposed, whatever its outcome.
     has_proposed_change: bool,
+    /// Whether the request has changed anything. `None` if the trail would not hear of a change.
+    has_changed: Option<bool>,
+    /// The answer was that of an earlier request with the same idempotency key.
+    is_replayed: bool,
+    /// Clients repeat the request in a loop, so it is a change only if it changes something.
+    is_polling: bool,
     refusal: Option<Failure>,
     account_changes: Vec<AccountChange>,
     /// Users or roles were changed by somebody else at the same moment.
@@ -190,10 +201,23 @@ impl Trail {
         self.notes.lock().is_monitoring = true;
     }
 
+    /// Notes that the operation changes something only through proposals.
+    pub(crate) fn expect_proposals(&self) {
+        self.notes.lock().has_changed.get_or_insert(false);
+    }
+
+    pub(crate) fn record_claim(&self, ClaimName { kind, name }: &ClaimName) {
+        self.notes.lock().claim = Some(AuditTarget::Claims { kind: kind.singular(), name: name.to_string() });
+    }
+
+    pub(in crate::service) fn mark_polling(&self) {
+        self.notes.lock().is_polling = true;
+    }
+
     /// Notes what a request is about, unless something is noted already. `kind` is a plural, such as `users`.
     pub(crate) fn record_target(&self, kind: &str, name: &str) {
         let make = match kind {
-            "users" => AuditTarget::User,
+            "users" | "guests" => AuditTarget::User,
             "roles" => AuditTarget::Role,
             "tokens" => AuditTarget::Token,
             "members" => AuditTarget::Member,
@@ -210,6 +234,11 @@ impl Trail {
         let mut notes = self.notes.lock();
         notes.has_raced |= !is_exact;
         notes.account_changes.extend(changes);
+    }
+
+    /// Notes that a proposal whose reply cannot show it has changed nothing.
+    pub(in crate::service) fn record_no_change(&self) {
+        self.notes.lock().has_changed = Some(false);
     }
 
     pub(in crate::service) fn record_read(&self, range: &KeyRange) {
@@ -250,6 +279,7 @@ impl Trail {
         command: &Command,
         reply: Option<&Reply>,
         revision: Option<Revision>,
+        is_replayed: bool,
     ) {
         let mut notes = self.notes.lock();
         let mut later = notes.has_ended.then(|| Notes { has_ended: true, ..notes.copy_caller() });
@@ -260,17 +290,30 @@ impl Trail {
             Some(Reply::Outcome { succeeded, .. }) => Some(*succeeded),
             _ => None,
         };
-        noted.has_proposed_change |= is_mutating(command);
-        noted.add_command_targets(command, succeeded);
+        let has_changed = is_mutating(command) && !is_replayed && reply.is_none_or(may_have_changed);
+        noted.has_proposed_change |= is_mutating(command) && (has_changed || !noted.is_polling);
+        noted.has_changed = Some(has_changed || noted.has_changed == Some(true));
+        noted.is_replayed |= is_replayed;
+        noted.add_command_targets(command, succeeded, self.audited_reads());
         drop(notes);
         if let Some(later) = later.filter(|later| later.has_proposed_change) {
             self.write_line(&later, if reply.is_some() { Ending::Done } else { Ending::Unknown }, "");
         }
     }
 
-    /// Marks the request as a dry run.
-    pub(in crate::service) fn mark_dry_run(&self) {
+    pub(crate) fn mark_dry_run(&self) {
         self.notes.lock().is_dry_run = true;
+    }
+
+    /// Records a command that was only tried. Its answer can reveal as much as that of a real one.
+    pub(in crate::service) fn record_trial(&self, command: &Command) {
+        let mut notes = self.notes.lock();
+        notes.is_dry_run = true;
+        notes.add_command_targets(command, None, self.audited_reads());
+    }
+
+    fn audited_reads(&self) -> &AuditedReads {
+        self.log.as_ref().map_or(&AuditedReads::None, |log| &log.options.reads)
     }
 
     pub(super) fn record_lease_expiry(
@@ -341,6 +384,12 @@ impl Trail {
         if !notes.targets.is_empty() {
             line.add_json_field("on", &notes.targets);
         }
+        if !notes.compared.is_empty() {
+            line.add_json_field("compared", &notes.compared);
+        }
+        if let Some(claim) = &notes.claim {
+            line.add_json_field("claim", claim);
+        }
         if notes.omitted_targets > 0 {
             line.add_json_field("more", &notes.omitted_targets);
         }
@@ -349,6 +398,12 @@ impl Trail {
         }
         if notes.is_dry_run {
             line.add_json_field("dry_run", &true);
+        }
+        if notes.is_replayed {
+            line.add_json_field("replayed", &true);
+        }
+        if ending == Ending::Done && (notes.is_dry_run || notes.has_changed == Some(false)) {
+            line.add_json_field("changed", &false);
         }
         line.add_string_field("result", ending.name());
         for (name, text) in [("status", status), ("request_id", &self.request_id)] {
@@ -399,6 +454,7 @@ impl Trail {
             AuditedReads::All => !self.is_public,
             AuditedReads::Below(prefixes) => {
                 notes.omitted_targets > 0
+                    || !notes.compared.is_empty()
                     || notes.targets.iter().any(|on| prefixes.iter().any(|prefix| on.overlaps(prefix)))
             }
         }
@@ -420,8 +476,19 @@ impl Drop for Trail {
 impl Notes {
     /// Returns fresh notes about the same caller.
     fn copy_caller(&self) -> Self {
-        let Self { auth_method: by, user, user_namespace, token_id, token_name, action, namespace, .. } = self.clone();
-        Self { auth_method: by, user, user_namespace, token_id, token_name, action, namespace, ..Self::default() }
+        let Self { auth_method: by, user, user_namespace, token_id, token_name, action, namespace, claim, .. } =
+            self.clone();
+        Self {
+            auth_method: by,
+            user,
+            user_namespace,
+            token_id,
+            token_name,
+            action,
+            namespace,
+            claim,
+            ..Self::default()
+        }
     }
 
     fn add_target(&mut self, on: AuditTarget) {
@@ -429,16 +496,35 @@ impl Notes {
         if self.targets.last() == Some(&on) {
             return;
         }
+        if self.reserve_room(&on) {
+            self.targets.push(on);
+        }
+    }
+
+    /// Returns whether the line has room for another object. If not, the object is counted.
+    fn reserve_room(&mut self, on: &AuditTarget) -> bool {
         self.target_bytes += on.size_bytes() + size_of::<AuditTarget>();
-        if self.target_bytes > TARGET_BYTES_MAX { self.omitted_targets += 1 } else { self.targets.push(on) }
+        let has_room = self.target_bytes <= TARGET_BYTES_MAX;
+        self.omitted_targets += u64::from(!has_room);
+        has_room
+    }
+
+    fn add_compared(&mut self, on: AuditTarget, reads: &AuditedReads) {
+        let is_audited = match reads {
+            AuditedReads::Below(prefixes) => prefixes.iter().any(|prefix| on.overlaps(prefix)),
+            _ => *reads == AuditedReads::All,
+        };
+        if is_audited && !self.compared.contains(&on) && self.reserve_room(&on) {
+            self.compared.push(on);
+        }
     }
 
     /// Records the objects that a command touches.
-    fn add_command_targets(&mut self, command: &Command, succeeded: Option<bool>) {
+    fn add_command_targets(&mut self, command: &Command, succeeded: Option<bool>, reads: &AuditedReads) {
         match command {
-            Command::Txn(txn) => self.add_txn_targets(txn, succeeded),
+            Command::Txn(txn) => self.add_txn_targets(txn, succeeded, reads),
             Command::Fenced { command, .. } | Command::In { command, .. } => {
-                self.add_command_targets(command, succeeded)
+                self.add_command_targets(command, succeeded, reads)
             }
             Command::LeaseGrant { id, .. }
             | Command::LeaseGrantLabelled { id, .. }
@@ -463,12 +549,16 @@ impl Notes {
     }
 
     /// Records the objects of the branch that was taken, or of both if that is not known.
-    fn add_txn_targets(&mut self, txn: &Txn, succeeded: Option<bool>) {
+    fn add_txn_targets(&mut self, txn: &Txn, succeeded: Option<bool>, reads: &AuditedReads) {
+        if *reads != AuditedReads::None {
+            let compared = txn.compares.iter().map(|compare| AuditTarget::from_range(&find_compared_range(compare)));
+            compared.for_each(|on| self.add_compared(on, reads));
+        }
         let branches = [(&txn.success, succeeded != Some(false)), (&txn.failure, succeeded != Some(true))];
         for op in branches.iter().filter(|(_, is_taken)| *is_taken).flat_map(|(ops, _)| *ops) {
             match op {
                 Op::Range(read) => self.add_target(AuditTarget::from_range(&read.range)),
-                Op::Txn(inner) => self.add_txn_targets(inner, None),
+                Op::Txn(inner) => self.add_txn_targets(inner, None, reads),
                 Op::Put(put) => self.add_target(AuditTarget::Key(put.key.clone())),
                 Op::Add { key, .. } | Op::MergePatch { key, .. } | Op::RateTake { key, .. } => {
                     self.add_target(AuditTarget::Key(key.clone()));
@@ -513,41 +603,5 @@ impl Notes {
             | AuthCommand::KeyDelete { .. }
             | AuthCommand::TokenEnd { .. } => {}
         }
-    }
-}
-
-/// Whether the command could change something. A write whose condition fails changes nothing, but is still audited.
-pub(in crate::service) fn is_mutating(command: &Command) -> bool {
-    match command {
-        Command::Txn(txn) => has_writes(txn),
-        Command::Fenced { command, .. } | Command::In { command, .. } => is_mutating(command),
-        Command::LeaseRenew { .. } => false,
-        _ => true,
-    }
-}
-
-fn has_writes(txn: &Txn) -> bool {
-    txn.success.iter().chain(&txn.failure).any(|op| match op {
-        Op::Range(_) => false,
-        Op::Txn(inner) => has_writes(inner),
-        _ => true,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_renewal_and_a_read_change_nothing() {
-        let read = Txn {
-            success: vec![Op::Range(crate::model::RangeOp::at_latest_revision(KeyRange::all()))],
-            ..Txn::default()
-        };
-        let delete = Op::Delete { range: KeyRange::all(), prev_kv: false };
-        let write =
-            Txn { failure: vec![Op::Txn(Box::new(Txn { success: vec![delete], ..Txn::default() }))], ..read.clone() };
-        assert!(!is_mutating(&Command::LeaseRenew { id: 1 }) && !is_mutating(&Command::Txn(read)));
-        assert!(is_mutating(&Command::Fenced { fences: Vec::new(), command: Box::new(Command::Txn(write)) }));
     }
 }

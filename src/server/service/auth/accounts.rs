@@ -3,6 +3,7 @@
 //! Invariants: a change is one proposal, so it is atomic; if a user was changed concurrently, the user is read again; a
 //! failure after a change never claims that nothing was changed.
 
+use super::guests::GuestChanges;
 use super::password::Attempt;
 use super::{Password, names, reject_auth};
 use crate::machine::{
@@ -297,6 +298,7 @@ impl Accounts<'_> {
     ) -> Result<Answer<i64>, Failure> {
         self.core.view().require_access(&context.caller, &Need::Administer)?;
         if changes.is_empty() {
+            context.trail.iter().for_each(|trail| trail.record_no_change());
             self.wait_for_groups(context).await?;
             return Ok(Answer::new(self.core.header(), self.core.view().auth_status().1));
         }
@@ -319,11 +321,16 @@ impl Accounts<'_> {
         self.core.read_barrier(context).await?;
         let view = self.core.view();
         // Only administrators may learn which names exist. Other callers are refused at apply time.
+        let ((was_enabled, old_revision), mut guests) = (view.auth_status(), GuestChanges::default());
         if view.require_access(&context.caller, &Need::Administer).is_ok() {
             names::check_new_names(&view, &change)?;
+            guests = self.plan_guest_changes(&view, &change);
         }
         let preview = self.core.parts().audit.is_on().then(|| view.preview_auth_change(&change)).flatten();
         drop(view);
+        for command in guests.before {
+            Box::pin(self.change_guests(context, command)).await?;
+        }
         let answer = match self.core.propose(context, command, None).await {
             Err(refusal @ Failure::Rejected(Rejection::Auth(_))) if !refusal.is_access_denied() => {
                 self.wait_for_groups(context).await?;
@@ -335,13 +342,22 @@ impl Accounts<'_> {
             return Err(Failure::Fault(format!("a change of users was answered with {:?}", answer.body)));
         };
         if let (Some(trail), Some((changes, expected_revision))) = (&context.trail, preview) {
+            // These change neither the revision nor anything that the preview lists.
+            let is_unlisted =
+                matches!(change, AuthCommand::TokenEnd { .. }) || (change == AuthCommand::Enable && !was_enabled);
+            if changes.is_empty() && auth_revision == old_revision && !is_unlisted {
+                trail.record_no_change();
+            }
             trail.record_account_changes(changes, expected_revision == auth_revision);
+        }
+        for command in guests.after {
+            Box::pin(self.change_guests(context, command)).await.map_err(mark_outcome_unknown)?;
         }
         self.wait_for_groups(context).await?;
         Ok(Answer::new(answer.header, auth_revision))
     }
 
-    /// In `default`, waits until the other groups know who is root. A change that turns out to be made already waits
+    /// In `default`, waits until the other groups know the roots' and guests' accounts. A change that turns out to be made already waits
     /// too, because it may repeat one whose outcome was unknown.
     async fn wait_for_groups(self, context: &Context) -> Result<(), Failure> {
         if !self.core.is_default() {
@@ -377,7 +393,7 @@ impl Accounts<'_> {
 }
 
 /// Sorts and deduplicates roles, as the tables store them.
-fn sort_and_dedup(mut roles: Vec<String>) -> Vec<String> {
+pub(super) fn sort_and_dedup(mut roles: Vec<String>) -> Vec<String> {
     roles.sort();
     roles.dedup();
     roles

@@ -2,7 +2,7 @@
 //!
 //! Invariants: a token names its namespace, so it is never valid in another and its requests never end up in another; a
 //! namespace's own users are tried first, and the cluster's only if none matches. The cluster's root may enter every
-//! namespace.
+//! namespace, and its other users those in which they are guests.
 
 use super::jwt::{Bearer, TokenNamespace};
 use super::password::{Attempt, Password};
@@ -13,7 +13,7 @@ use crate::model::group::{GROUP_0, GroupId};
 use crate::model::log::{AuthCommand, Command};
 use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, Why};
 use crate::service::audit::{AuthMethod, Trail};
-use crate::service::{Answer, Context, Login, Service, to_millis};
+use crate::service::{Answer, Context, Login, Sender, Service, to_millis};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -28,29 +28,6 @@ fn parse_token_namespace(token: &str) -> Option<TokenNamespace<'_>> {
     token.strip_prefix(TOKEN_PREFIX)?.split_once('.').map(|(name, _)| TokenNamespace::Named(name))
 }
 
-/// The reason why a request was refused.
-#[derive(Debug)]
-pub(crate) enum EntryRefusal {
-    /// This namespace has reached its limit of requests per second.
-    RateLimited(Service),
-    Failed(Failure),
-}
-
-impl EntryRefusal {
-    pub(crate) fn to_failure(&self) -> Failure {
-        match self {
-            Self::RateLimited(_) => Failure::not_proposed(Why::Overloaded),
-            Self::Failed(failure) => failure.clone(),
-        }
-    }
-}
-
-impl From<Failure> for EntryRefusal {
-    fn from(failure: Failure) -> Self {
-        Self::Failed(failure)
-    }
-}
-
 impl Login<'_> {
     /// Identifies the caller. Also returns a handle on the namespace that the request names, or else on the token's
     /// namespace.
@@ -63,18 +40,21 @@ impl Login<'_> {
         shown: PresentedCredentials<'_>,
         from: Option<IpAddr>,
     ) -> Result<(Bearer, Service), Failure> {
-        self.identify_and_route(named, None, shown, from).await.map_err(|refusal| refusal.to_failure())
+        let (bearer, service) = self.identify_and_route(named, None, shown, from).await?;
+        let counted = service.namespace_table().count_request(|| Sender::from(&bearer.caller), true);
+        counted.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
+        Ok((bearer, service))
     }
 
-    /// Like `enter`, but distinguishes a namespace's rate limit from other overload. If no namespace is named and the
-    /// cluster does not know the user, `home` is tried.
+    /// Like `enter`, but does not count the request. If no namespace is named and the cluster does not know the user,
+    /// `home` is tried.
     pub(crate) async fn identify_and_route(
         self,
         named: Option<&str>,
         home: Option<&str>,
         shown: PresentedCredentials<'_>,
         from: Option<IpAddr>,
-    ) -> Result<(Bearer, Service), EntryRefusal> {
+    ) -> Result<(Bearer, Service), Failure> {
         let table = self.service.namespace_table();
         let own = match shown {
             PresentedCredentials::Token(token) => match parse_token_namespace(token) {
@@ -85,7 +65,6 @@ impl Login<'_> {
         };
         let Some(name) = named else {
             let service = own.unwrap_or_else(|| self.service.default_namespace_handle());
-            service.login().check_request_rate()?;
             let home = home.and_then(|name| table.find_by_id(self.core.table_view().find_namespace_id(name)?).ok());
             let bearer = service.login().identify(shown, from, home.as_ref()).await?;
             let home_id = bearer.caller.account().map(|account| account.namespace);
@@ -99,17 +78,16 @@ impl Login<'_> {
                 let id = table.find_id(name, &system).await?;
                 let bearer = own.login().identify(shown, from, None).await?;
                 let denied = id.map(|id| Rejection::PermissionDenied(Need::Namespace(id)).into());
-                return Err(denied.unwrap_or_else(|| table.not_found_error(name, &bearer.caller)).into());
+                return Err(denied.unwrap_or_else(|| table.not_found_error(name, &bearer.caller)));
             }
             None => {
                 let Some(service) = table.find(name, &system).await? else {
                     let bearer = self.service.default_namespace_handle().login().identify(shown, from, None).await?;
-                    return Err(table.not_found_error(name, &bearer.caller).into());
+                    return Err(table.not_found_error(name, &bearer.caller));
                 };
                 service
             }
         };
-        service.login().check_request_rate()?;
         Ok((service.login().identify(shown, from, None).await?, service))
     }
 
@@ -130,12 +108,18 @@ impl Login<'_> {
         found.ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()).into())
     }
 
-    /// Counts a request against the namespace's limit per second.
-    fn check_request_rate(self) -> Result<(), EntryRefusal> {
-        let Some(a_second) = self.core.view().namespace_limits().requests else { return Ok(()) };
-        let now = self.core.parts().clock.monotonic();
-        let may = self.core.namespace.share.try_admit_request(a_second, now);
-        if may { Ok(()) } else { Err(EntryRefusal::RateLimited(self.service.clone())) }
+    /// Returns the namespace that a request was meant for, if this member holds it. It checks no credentials.
+    pub(crate) fn find_claimed_namespace(
+        self,
+        named: Option<&str>,
+        shown: PresentedCredentials<'_>,
+    ) -> Option<Service> {
+        let of_token = if let PresentedCredentials::Token(token) = shown { parse_token_namespace(token) } else { None };
+        let id = match named.map(TokenNamespace::Named).or(of_token)? {
+            TokenNamespace::Named(name) => self.core.table_view().find_namespace_id(name)?,
+            TokenNamespace::Numbered(id) => id,
+        };
+        self.service.namespace_table().find_by_id(id).ok()
     }
 
     async fn find_token_namespace(self, of: TokenNamespace<'_>) -> Result<Service, Failure> {
@@ -337,6 +321,8 @@ impl Login<'_> {
                 }
                 return reject_auth(AuthRefusal::Failed);
             };
+            // The guard lets logins pass, because it cannot tell whose they are.
+            self.service.namespace_table().count_request(|| Sender::from(&caller), true)?;
             if let (None, Some(own)) = (ttl, &self.service.auth().state.jwt_config.own) {
                 let token = own.issue(&caller, self.core.parts().clock.wall_ms());
                 let token = token.map_err(|problem| Rejection::Invalid { field: "auth-token".to_owned(), problem })?;

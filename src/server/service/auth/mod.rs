@@ -6,6 +6,7 @@
 
 mod accounts;
 mod callers;
+mod guests;
 pub mod jwt;
 mod names;
 mod open_tokens;
@@ -16,11 +17,10 @@ mod policy;
 mod review;
 mod roles;
 mod tasks;
-mod tokens;
+pub(crate) mod tokens;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::service_auth::*;
-pub(crate) use callers::EntryRefusal;
 pub(crate) use open_tokens::OpenToken;
 pub use password::Password;
 pub(super) use password_checker::PasswordState;
@@ -174,7 +174,17 @@ impl<'a> Auth<'a> {
     ) -> Result<(), Failure> {
         let need = match admits {
             Admits::Anybody => return Ok(()),
-            Admits::Users => Need::Grant,
+            Admits::Users => {
+                let admitted = self.authorize(caller, &Need::Grant);
+                if admitted.is_ok() || !matches!(caller, Caller::User { .. }) {
+                    return admitted;
+                }
+                // The user may have just become a guest through another member.
+                if self.core.parts().consensus.state().leader.is_some() {
+                    Box::pin(self.core.read_barrier(&Context::system(timeout))).await.ok();
+                }
+                Need::Grant
+            }
             Admits::Root | Admits::Operators | Admits::Backups => {
                 // With no leader and no authentication, skip the barrier and let the operation report the problem.
                 if self.is_enabled() || self.core.parts().consensus.state().leader.is_some() {

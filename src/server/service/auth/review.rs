@@ -1,11 +1,12 @@
 //! Questions about rights: what may a user do, and who has a right.
 //!
-//! Invariant: users learn only about themselves, and a namespace's root learns no names of the cluster's users. It must
-//! not decide any right itself.
+//! Invariant: users learn only about themselves, and a namespace's root learns no names of the cluster's users but
+//! those of its guests. It must not decide any right itself.
 
 use crate::machine::{Coverage, RequiredRights, RoleCoverage};
 use crate::model::auth::qualified_names::qualify_name;
-use crate::model::{Failure, Need, ROOT, Rejection};
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
 use crate::service::{Answer, Auth, Context, ReadOptions};
 
 /// A role that grants a right, and the users who have that role.
@@ -16,6 +17,8 @@ pub(crate) struct Grant {
     pub(crate) coverage: Coverage,
     /// The role's users. `None` if the caller may not see them.
     pub(crate) users: Option<Vec<String>>,
+    /// The cluster's users who have the role in its namespace.
+    pub(crate) guests: Vec<String>,
     /// Claims of the identity provider that give the role, such as `groups=platform`.
     pub(crate) claims: Vec<String>,
 }
@@ -50,10 +53,14 @@ impl Auth<'_> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let caller = match user {
             None => context.caller.clone(),
-            Some(name) => {
-                view.user_roles(&context.caller, name)?;
-                view.caller(name.to_owned(), i64::MAX)
-            }
+            Some(name) => match view.user_roles(&context.caller, name) {
+                Err(Rejection::Auth(AuthRefusal::UserNotFound(_)))
+                    if view.list_guests().any(|guest| guest.user == name) =>
+                {
+                    Caller::from_user(DEFAULT_ID, name.to_owned(), i64::MAX)
+                }
+                found => found.map(|_| view.caller(name.to_owned(), i64::MAX))?,
+            },
         };
         let decided = view.require_access(&caller, demand);
         let allowed = decided.is_ok();
@@ -104,6 +111,9 @@ impl Auth<'_> {
         let given = self.service.namespace().map_or_else(|| role.clone(), |namespace| qualify_name(&role, namespace));
         let claims = self.identity_provider().map(|provider| provider.settings().rules.list_claims_for(&given));
         let namespace = self.core.namespace.name.to_string();
-        Grant { role, namespace, coverage, users: Some(users), claims: claims.unwrap_or_default() }
+        let view = self.core.view();
+        let guests =
+            view.list_guests().filter(|guest| guest.roles.contains(&role)).map(|guest| guest.user.clone()).collect();
+        Grant { role, namespace, coverage, users: Some(users), guests, claims: claims.unwrap_or_default() }
     }
 }

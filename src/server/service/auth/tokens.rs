@@ -3,12 +3,13 @@
 //! Invariants: after each use a token stays valid for at least the promised time; many uses cause one renewal. It is
 //! therefore issued for longer than promised, and renewed while more than the promised time is left.
 
-use super::jwt::Bearer;
+use super::jwt::{self, Bearer};
 use super::open_tokens::OpenTokens;
 use super::password::random_bytes;
 use super::{AUTHENTICATE_TIMEOUT, reject_auth};
 use crate::machine::{FEATURE_LEVEL_0_3, NamedTokenInfo, OWNERS_FEATURE_LEVEL, TokenInfo, TokenLife};
 use crate::model::log::{AuthCommand, Command};
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Account, AuthRefusal, Caller, Failure, NamedTokenId, NamespaceId, TokenHash, limits};
 use crate::service::{Answer, Context, ReadOptions, Tokens, to_millis};
 use base64::Engine;
@@ -103,6 +104,13 @@ pub(super) fn hash_token(token: &str) -> TokenHash {
     TokenHash::new(Sha256::digest(token.as_bytes()).into())
 }
 
+/// Returns the id of a stored token, and the namespace that stores it. `None` for a signed token, which is not stored.
+#[must_use]
+pub fn locate_token(token: &str) -> Option<(NamedTokenId, &str)> {
+    let namespace = token.strip_prefix(TOKEN_PREFIX).and_then(|rest| rest.split_once('.')).map(|(name, _)| name);
+    (!jwt::is_signed(token)).then(|| (hash_token(token).id(), namespace.unwrap_or(DEFAULT_NAME)))
+}
+
 /// The identity that a named token acts as.
 #[derive(Debug, Clone)]
 pub enum KeyHolder {
@@ -151,9 +159,15 @@ impl Tokens<'_> {
         Ok(Answer::new(header, (info, token)))
     }
 
+    /// Revokes the named token with this id, or the login token.
     pub async fn delete_named(self, context: &Context, id: NamedTokenId) -> Result<Answer<i64>, Failure> {
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
-        self.service.accounts().propose_change(context, AuthCommand::KeyDelete { id }).await
+        let change = match self.core.view().find_login_token_hash(id) {
+            Some(hash) => AuthCommand::TokenEnd { hash },
+            None => AuthCommand::KeyDelete { id },
+        };
+        context.trail.iter().for_each(|trail| trail.record_target("tokens", &format!("{id:016x}")));
+        self.service.accounts().propose_change(context, change).await
     }
 
     /// Revokes a token, whichever user holds it.

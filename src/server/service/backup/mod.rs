@@ -11,10 +11,10 @@ pub(crate) mod policy;
 use super::questions::Question;
 use super::{Answer, Backups, Context, Service, SnapshotStream, fault_to_failure, mark_outcome_unknown};
 use crate::env::TaskSet;
-use crate::machine::{FEATURE_LEVEL_0_3, LeftOut, Machines};
+use crate::machine::{FEATURE_LEVEL_0_3, LeftOut, Machines, Stats};
 use crate::model::group::GroupId;
 use crate::model::log::LeasePolicy;
-use crate::model::{Failure, Fault, NamespaceId, Rejection, Revision, Why, codec};
+use crate::model::{Failure, Fault, NamespaceId, Need, Rejection, Revision, Why, codec};
 use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -25,6 +25,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const ACTIVATE_TIMEOUT: Duration = Duration::from_secs(600);
 /// How many chunks are read ahead of a slow client.
 const CHUNKS_AHEAD: usize = 4;
+/// A namespace's file also holds authors, accounts and tokens, so it may be this many times as large as its quota, and
+/// this many bytes more.
+const FILE_QUOTA_FACTOR: u64 = 6;
+const FILE_EXTRA_BYTES: u64 = 64 << 20;
 
 #[derive(Debug)]
 pub(super) struct BackupState {
@@ -183,12 +187,23 @@ impl<'a> Backups<'a> {
         Ok(Upload { import, tasks, _alone: alone })
     }
 
+    /// Refuses an upload of this size if no backup within the namespace's limits can be so large. The cluster's root may
+    /// restore a namespace from a file of the whole cluster.
+    pub(crate) fn check_upload_size(self, context: &Context, bytes: u64) -> Result<(), Failure> {
+        let Stats { quota_bytes, used_bytes, .. } = self.core.view().stats();
+        let bytes_max = quota_bytes.max(used_bytes).saturating_mul(FILE_QUOTA_FACTOR).saturating_add(FILE_EXTRA_BYTES);
+        if bytes <= bytes_max || self.core.table_view().require_access(&context.caller, &Need::Administer).is_ok() {
+            return Ok(());
+        }
+        Err(Rejection::QuotaExceeded { quota_bytes }.into())
+    }
+
     /// Replaces this namespace with the backup on all members. In `default`, it replaces everything. Returns the new
     /// revision.
     ///
     /// # Errors
     /// `BadSnapshot` if the backup is incomplete or does not load. `Invalid` if it would turn authentication off and
-    /// `without_auth` is not set. It also fails if too few voters can take the backup. The outcome is unknown if the
+    /// `without_auth` is not set. A namespace's limits apply. It also fails if too few voters can take the backup. The outcome is unknown if the
     /// leader's answer was lost.
     pub async fn restore(
         self,
@@ -225,7 +240,12 @@ impl<'a> Backups<'a> {
             (LeasePolicy::from_keep_flag(keep_leases), lost.map_or(self.core.namespace.id, |(namespace, _)| namespace));
         let namespace = lost_namespace.as_deref().or(self.service.namespace().map(|name| &**name));
         let inspect = |backup: &Machines| {
-            let fits = if namespace.is_none() { backup.check_replaces_cluster(&self.core.view()) } else { Ok(()) };
+            let fits = match namespace {
+                None => backup.check_replaces_cluster(&self.core.view()),
+                // Nobody knows what a lost namespace held, and its limits cannot be raised.
+                Some(_) if lost.is_some() => Ok(()),
+                Some(name) => backup.check_fits_namespace(name, &self.core.view(), policy),
+            };
             (backup.reader().view().now_ms(), backup.count_dropped_by_restore(policy, namespace), fits)
         };
         let (staged, (backup_ms, left_out, fits)) = consensus.restores().stage(verified, target, inspect).await?;

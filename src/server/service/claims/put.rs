@@ -43,6 +43,7 @@ impl Claims<'_> {
     /// `LeaseNotFound` or `ClaimNotFound` if the claim with `put.token` has ended, or if the claim ended during the
     /// wait.
     pub(crate) async fn put(self, context: &Context, put: ClaimPut) -> Result<Answer<ClaimPutResult>, Failure> {
+        context.trail.iter().for_each(|trail| trail.mark_polling());
         if let Some(token) = put.token {
             return self.renew_held(context, &put, token).await;
         }

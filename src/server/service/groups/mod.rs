@@ -157,6 +157,15 @@ impl Groups<'_> {
         self.wait_for_version(context, version_of, |table| table.groups.get(&id).into_iter().collect()).await
     }
 
+    /// Like `wait_until_applied`, for the group that a namespace is in. One that it moves to later applies the table first.
+    pub(super) async fn wait_until_namespace_applied(self, context: &Context, id: NamespaceId) -> Result<(), Failure> {
+        self.core.cluster().read_barrier(context.timeout).await.map_err(mark_outcome_unknown)?;
+        match self.core.group_table().group_of_namespace(id) {
+            GROUP_0 => Ok(()),
+            group => self.wait_until_applied(context, group).await,
+        }
+    }
+
     /// Waits until every group with namespaces has applied the last change to who is root. Any other group applies it
     /// before it gets a namespace. Fails with an unknown outcome.
     pub(super) async fn wait_until_rights_applied(self, context: &Context) -> Result<(), Failure> {

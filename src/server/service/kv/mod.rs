@@ -201,7 +201,7 @@ impl Kv<'_> {
         let Some(reply) = view.run_read_only_txn(&context.caller, txn)? else { return Ok(None) };
         let reply = Reply::Txn(reply);
         if let Some(trail) = &context.trail {
-            trail.record_proposal(command, Some(&reply), Some(header.revision));
+            trail.record_proposal(command, Some(&reply), Some(header.revision), false);
         }
         Ok(Some(Answer::new(header, reply)))
     }

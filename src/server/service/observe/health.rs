@@ -4,11 +4,14 @@
 
 use super::certificates;
 use super::certificates::CERTIFICATE;
+use crate::machine::LimitUsage;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::DivergenceStatus;
 use crate::service::{Certificates, Check, Context, Health, Service, Status, to_millis};
+use crate::telemetry::limits::LimitSample;
 use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -28,6 +31,9 @@ pub(crate) const SPLIT_RESTORE: &str = "split-restore";
 pub(crate) const DISK_LOW: &str = "disk-low";
 /// This store runs where another cluster expects one of its members.
 pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
+const NEAR_LIMIT_PERCENT: u64 = 80;
+/// Bounds the series in the metrics.
+const NEAR_LIMITS_MAX: usize = 100;
 
 #[derive(Debug, Default)]
 pub(in crate::service) struct HealthState {
@@ -130,6 +136,30 @@ impl<'a> Health<'a> {
     pub(crate) fn log_time_ahead(self) -> Duration {
         let newest_ms = self.list_replicas().iter().map(|replica| replica.core.view().now_ms()).max().unwrap_or(0);
         Duration::from_millis(newest_ms.saturating_sub(self.core.parts().clock.wall_ms()))
+    }
+
+    /// Returns the limits that the namespaces on this member have reached or are near, the fullest first.
+    pub(crate) fn list_near_limits(self) -> Vec<LimitSample> {
+        let mut near = Vec::new();
+        for replica in self.list_replicas() {
+            let readers = replica.core.parts().consensus.readers();
+            for (namespace, id) in replica.core.cluster_view().namespaces() {
+                let Some(view) = readers.get(id).map(|reader| reader.view()).filter(|view| !view.is_closed()) else {
+                    continue;
+                };
+                let usages = view.list_limit_usage().filter(|of| of.is_reached || of.percent() >= NEAR_LIMIT_PERCENT);
+                near.extend(usages.map(|usage| (Arc::clone(&namespace), usage)));
+            }
+        }
+        near.sort_by_key(|(_, usage)| Reverse((usage.is_reached, usage.percent())));
+        let to_sample = |(namespace, LimitUsage { name, used, limit, is_reached })| LimitSample {
+            namespace,
+            name,
+            used,
+            limit,
+            is_reached,
+        };
+        near.into_iter().take(NEAR_LIMITS_MAX).map(to_sample).collect()
     }
 
     fn find_snapshot_failure(self) -> Option<String> {

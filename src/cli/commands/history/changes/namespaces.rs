@@ -130,7 +130,7 @@ async fn refill_both(session: &mut Session, from: &mut Side, to: &mut Side) -> R
     from.refill(session).await?;
     to.refill(session).await.map_err(|error| match error.exit_code() {
         DENIED => error.with_hint(format!(
-            "--with reads {} with the same credentials: use a cluster user who may read both namespaces",
+            "--with reads {} with the same credentials: use a cluster user who has a role in both namespaces (`tenure guest set`)",
             to.name
         )),
         _ => error,

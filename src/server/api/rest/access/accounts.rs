@@ -1,6 +1,6 @@
 //! Users, roles and named tokens: `/v1/users`, `/v1/roles`, `/v1/tokens`.
 
-use super::rules;
+use super::{guests, rules};
 use crate::api::access::credentials::{Credentials, client_ip};
 use crate::api::access::guard::Scope;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
@@ -13,8 +13,9 @@ use crate::api::rest::codec::idempotency;
 use crate::api::rest::codec::query::AllowedParams;
 use crate::api::rest::list::link_in_namespace;
 use crate::env::format_timestamp;
-use crate::model::Need;
 use crate::model::auth::rule::{Rule, list_rules};
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{Caller, Need};
 use crate::service::auth::RoleEdit;
 use crate::service::{
     Answer, Context, Header, KeyHolder, NamedTokenInfo, Password, RoleInfo, Service, StoredRole, UserInfo,
@@ -152,6 +153,13 @@ fn write_user_with_extras(
     json.end_object();
 }
 
+fn write_roles_as_guest(json: &mut Writer, service: &Service, user: &str) {
+    if service.namespace().is_none() {
+        let user = Caller::from_user(DEFAULT_ID, user.to_owned(), 0);
+        guests::write_namespace_roles(json, &service.accounts().list_namespace_roles(&user));
+    }
+}
+
 fn write_holdings(json: &mut Writer, UserResources { tokens, leases, claims }: &UserResources) {
     json.write_field_name("holdings");
     json.begin_object();
@@ -186,7 +194,8 @@ pub(crate) async fn list_users(call: &mut Call) -> Outcome {
     let answer = call.service.accounts().list(&call.build_context(&query)?).await?;
     let service = call.service.clone();
     respond_with_list(call, "users", &answer, |json, user| {
-        write_user_with_extras(json, user, service.accounts().last_login_ms(&user.name), |_| ())
+        let write_more = |json: &mut Writer| write_roles_as_guest(json, &service, &user.name);
+        write_user_with_extras(json, user, service.accounts().last_login_ms(&user.name), write_more)
     })
 }
 
@@ -202,6 +211,7 @@ pub(crate) async fn get_user(call: &mut Call) -> Outcome {
         None
     };
     let write_details = |json: &mut Writer| {
+        write_roles_as_guest(json, &service, &name);
         let Some(holdings) = &holdings else { return };
         json.write_field_name("rules");
         rules::write_rules(json, service.rbac().list_rules(&user.roles));

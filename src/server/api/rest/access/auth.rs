@@ -1,7 +1,8 @@
 //! `/v1/auth`: turning authentication on and off, logging in and out, and checking permissions.
 
-use super::{accounts, rules};
-use crate::api::access::credentials::{Credentials, SESSION_COOKIE, client_ip, find_certified_name};
+use super::{accounts, guests, rules};
+use crate::api::access::credentials::{Credentials, client_ip, find_certified_name};
+use crate::api::access::session_cookie;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
 use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
@@ -18,7 +19,6 @@ use crate::service::auth::Grant;
 use crate::service::auth::jwt;
 use crate::service::{Coverage, Header, NarrowRight, Password, RequiredRights};
 use hyper::StatusCode;
-use hyper::header::{HeaderValue, SET_COOKIE};
 use std::time::Duration;
 
 const WHOAMI: AllowedParams = AllowedParams { allowed: &[NAMESPACE, ALWAYS, &["cookie"]] };
@@ -62,12 +62,16 @@ pub(crate) async fn list_login_methods(call: &mut Call) -> Outcome {
     let mut json = Writer::with_capacity(160);
     json.begin_object();
     json.write_bool("password", call.service.auth().is_enabled());
-    match call.service.auth().identity_provider().map(|provider| provider.settings()) {
-        Some(settings) => {
+    match call.service.auth().identity_provider() {
+        Some(provider) => {
+            let settings = provider.settings();
             json.write_field_name("oidc");
             json.begin_object();
             json.write_string("issuer", &settings.issuer);
             json.write_string("client_id", settings.client_ids.first().map_or("", String::as_str));
+            if !provider.scopes.is_empty() {
+                accounts::write_string_array(&mut json, "scopes", &provider.scopes);
+            }
             json.end_object();
         }
         None => json.write_raw_json("oidc", b"null"),
@@ -99,19 +103,13 @@ pub(crate) async fn login(call: &mut Call) -> Outcome {
     json.end_object();
     let mut reply = call.json_response(StatusCode::OK, Some(answer.header), json)?;
     if is_for_browser {
-        set_session_cookie(&mut reply, &token, ttl.as_secs());
+        set_session_cookie(call, &mut reply, &token, ttl.as_secs());
     }
     Ok(reply)
 }
 
-/// Sets the session cookie. Scripts cannot read it, other sites cannot send it, and browsers send it without TLS only
-/// to localhost.
-pub(super) fn set_session_cookie(reply: &mut Reply, token: &str, seconds: u64) {
-    let cookie = format!("{SESSION_COOKIE}={token}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict; Secure");
-    if let Ok(mut cookie) = HeaderValue::try_from(cookie) {
-        cookie.set_sensitive(true);
-        reply.response.headers_mut().insert(SET_COOKIE, cookie);
-    }
+pub(super) fn set_session_cookie(call: &Call, reply: &mut Reply, token: &str, seconds: u64) {
+    session_cookie::write_token(&call.parts.headers, reply.response.headers_mut(), token, seconds);
 }
 
 pub(crate) async fn logout(call: &mut Call) -> Outcome {
@@ -134,7 +132,7 @@ pub(crate) async fn logout(call: &mut Call) -> Outcome {
     json.end_object();
     let mut reply = call.json_response(StatusCode::OK, header, json)?;
     if matches!(shown, Credentials::Cookie(_)) {
-        set_session_cookie(&mut reply, "", 0);
+        set_session_cookie(call, &mut reply, "", 0);
     }
     Ok(reply)
 }
@@ -154,7 +152,15 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
         Credentials::Password { .. } => Some("password"),
         Credentials::Certificate(_) | Credentials::Nothing => Some("mtls"),
     };
+    let is_guest = call.service.accounts().is_guest(&call.caller);
     let (roles, header) = match (&call.caller, &name) {
+        (caller, _) if is_guest => {
+            if caller.account().is_some() {
+                call.service.read_barrier(&context).await?;
+                call.service.auth().require(&context, &Need::Grant)?;
+            }
+            (call.service.rbac().list_caller_roles(caller), None)
+        }
         (Caller::External { roles, .. }, _) => {
             (roles.iter().filter(|role| !role.contains(SEPARATOR)).cloned().collect(), None)
         }
@@ -172,6 +178,10 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     json.write_string("namespace", call.service.namespace().map_or(DEFAULT_NAME, |name| name));
     if name.is_some() {
         json.write_string("user_namespace", home.namespace().map_or(DEFAULT_NAME, |name| name));
+        if is_guest {
+            json.write_bool("is_guest", true);
+        }
+        guests::write_namespace_roles(&mut json, &call.service.accounts().list_namespace_roles(&call.caller));
         json.write_field_name("rules");
         rules::write_rules(
             &mut json,
@@ -181,7 +191,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     json.end_object();
     let mut reply = call.json_response(StatusCode::OK, header, json)?;
     if let (true, Ok(Credentials::Token(token))) = (is_for_browser, Credentials::from_rest(&call.parts.headers)) {
-        set_session_cookie(&mut reply, &token, LOGIN_TTL.as_secs());
+        set_session_cookie(call, &mut reply, &token, LOGIN_TTL.as_secs());
     }
     Ok(reply)
 }
@@ -220,6 +230,9 @@ fn write_grant(json: &mut Writer, grant: &Grant) {
     if let Some(users) = &grant.users {
         accounts::write_string_array(json, "users", users);
         accounts::write_string_array(json, "oidc_claims", &grant.claims);
+    }
+    if !grant.guests.is_empty() {
+        accounts::write_string_array(json, "guests", &grant.guests);
     }
     json.end_object();
 }

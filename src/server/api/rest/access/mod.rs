@@ -2,5 +2,6 @@
 
 pub(in crate::api) mod accounts;
 pub(in crate::api) mod auth;
+pub(in crate::api) mod guests;
 pub(in crate::api) mod oidc;
 mod rules;

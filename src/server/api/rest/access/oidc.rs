@@ -37,7 +37,8 @@ pub(crate) async fn start_or_poll_sign_in(call: &mut Call) -> Outcome {
             .with_hint("retry, or log in with a password")
     };
     let Some(device_code) = device_code else {
-        return respond_sign_in_pending(call, "pending", Some(provider.begin_sign_in().await.map_err(failed)?));
+        let challenge = provider.begin_sign_in(&*call.state.entropy).await.map_err(failed)?;
+        return respond_sign_in_pending(call, "pending", Some(challenge));
     };
     match provider.poll_sign_in(&device_code).await.map_err(failed)? {
         SignInStatus::Pending => respond_sign_in_pending(call, "pending", None),
@@ -82,7 +83,7 @@ async fn respond_with_token(call: &mut Call, token: &str, is_for_browser: bool) 
     json.end_object();
     let mut reply = call.json_response(StatusCode::OK, None, json)?;
     if is_for_browser {
-        set_session_cookie(&mut reply, token, ends_ms.saturating_sub(call.state.clock.wall_ms()) / 1_000);
+        set_session_cookie(call, &mut reply, token, ends_ms.saturating_sub(call.state.clock.wall_ms()) / 1_000);
     }
     Ok(reply)
 }

@@ -24,8 +24,9 @@ const ELECTION_TTL_MS: u64 = 15_000;
 
 /// Reads the name, which is one segment of the path.
 pub(super) fn claim_name_from_path(call: &Call, kind: ClaimKind) -> Result<ClaimName, Problem> {
-    let name = call.decode_name("name")?;
-    Ok(ClaimName::new(kind, validate_claim_name("name", name)?))
+    let name = ClaimName::new(kind, validate_claim_name("name", call.decode_name("name")?)?);
+    call.trail.iter().for_each(|trail| trail.record_claim(&name));
+    Ok(name)
 }
 
 /// Reads the claim's id, which is the last segment of `…/{name}/claims/{lease}`.

@@ -231,7 +231,10 @@ pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
     reader.reserve_chunk_budget(call)?;
     let service = call.service.clone();
     let mut upload = service.backup().begin_upload().await?;
+    let mut bytes = 0;
     while let Some(chunk) = reader.next_chunk(call).await? {
+        bytes += chunk.len() as u64;
+        service.backup().check_upload_size(&context, bytes)?;
         upload = upload.write(chunk).await?;
     }
     let answer =

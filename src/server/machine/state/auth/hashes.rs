@@ -2,16 +2,24 @@
 
 use super::{FIRST_REVISION, LoginToken, NamedToken, User};
 use crate::machine::state::hash::{ItemHasher, ItemKind};
+use crate::model::auth::guest::Guest;
 use crate::model::{PasswordHash, Permission, TokenHash};
 
 pub(super) fn hash_user(name: &str, user: &User) -> u128 {
-    let User { password, roles, since } = user;
+    let User { password, roles, since, created } = user;
     let part = ItemHasher::new(ItemKind::User)
         .add_bytes(name.as_bytes())
         .add_number(i64::from(password.is_some()))
         .add_bytes(password.as_ref().map_or("", PasswordHash::as_str).as_bytes())
         .add_number(*since);
-    roles.iter().fold(part, |part, role| part.add_bytes(role.as_bytes())).finish()
+    let part = roles.iter().fold(part, |part, role| part.add_bytes(role.as_bytes()));
+    // No role has an empty name.
+    if *created == 0 { part.finish() } else { part.add_bytes(b"").add_number(*created).finish() }
+}
+
+pub(super) fn hash_guest(Guest { user, namespace, roles }: &Guest) -> u128 {
+    let names = [user, namespace].into_iter().chain(roles);
+    names.fold(ItemHasher::new(ItemKind::Guest), |part, name| part.add_bytes(name.as_bytes())).finish()
 }
 
 pub(super) fn hash_login(user: &str, at_ms: u64) -> u128 {

@@ -8,6 +8,8 @@ use super::hashes;
 use super::{AuthState, FIRST_REVISION, LoginToken, NamedToken, User, permission_bytes};
 use crate::machine::state::hash::HashSum;
 use crate::model::auth::ON_CALL;
+use crate::model::auth::guest::Guest;
+use crate::model::codec::Since;
 use crate::model::{BuiltinRole, PasswordHash, Permission, ROOT, TokenHash};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -28,6 +30,8 @@ pub(in crate::machine) enum PortableAuth {
         password: Option<PasswordHash>,
         roles: Vec<Arc<str>>,
         since: i64,
+        #[serde(with = "Since::<5>")]
+        created: i64,
     },
     Token {
         hash: TokenHash,
@@ -49,6 +53,7 @@ pub(in crate::machine) enum PortableAuth {
         user: Arc<str>,
         at_ms: u64,
     },
+    Guest(Guest),
 }
 
 impl PortableAuth {
@@ -59,6 +64,7 @@ impl PortableAuth {
             Self::User { name, roles, .. } => name.len() + roles.iter().map(|role| role.len()).sum::<usize>(),
             Self::Token { user, .. } | Self::Login { user, .. } => user.len(),
             Self::Key { name, user, .. } => name.len() + user.len(),
+            Self::Guest(Guest { user, roles, .. }) => user.len() + roles.iter().map(String::len).sum::<usize>(),
         }
     }
 }
@@ -73,8 +79,8 @@ impl AuthState {
             .iter()
             .map(|(name, role)| PortableAuth::Role { name: name.clone(), permissions: role.permissions.clone() });
         let users = self.users.iter().map(|(name, user)| {
-            let User { password, roles, since } = User::clone(user);
-            PortableAuth::User { name: name.clone(), password, roles, since }
+            let User { password, roles, since, created } = User::clone(user);
+            PortableAuth::User { name: name.clone(), password, roles, since, created }
         });
         let tokens = self.tokens.iter().map(|(hash, token)| {
             let LoginToken { user, revision, ttl_ms, ends_ms } = LoginToken::clone(token);
@@ -86,7 +92,8 @@ impl AuthState {
         });
         let logins =
             self.last_logins.iter().map(|(user, at_ms)| PortableAuth::Login { user: user.clone(), at_ms: *at_ms });
-        settings.into_iter().chain(roles).chain(users).chain(tokens).chain(keys).chain(logins)
+        let guests = self.list_all_guests().cloned().map(PortableAuth::Guest);
+        settings.into_iter().chain(roles).chain(users).chain(tokens).chain(keys).chain(logins).chain(guests)
     }
 
     /// Loads one entry from an image. The error describes the inconsistency.
@@ -109,14 +116,14 @@ impl AuthState {
                 }
                 self.put_role(name, permissions, sum);
             }
-            PortableAuth::User { name, password, roles, since } => {
+            PortableAuth::User { name, password, roles, since, created } => {
                 let is_there =
                     |role: &Arc<str>| [ROOT, ON_CALL].contains(&&**role) || BuiltinRole::from_name(role).is_some();
                 let known = roles.iter().all(|role| is_there(role) || self.roles.contains_key(role));
                 if self.users.contains_key(&name) || !known || !roles.is_sorted() || since > self.revision {
                     return Err("a user twice, of the future, or with a role that does not exist");
                 }
-                self.put_user(name, User { password, roles, since }, sum);
+                self.put_user(name, User { password, roles, since, created }, sum);
             }
             PortableAuth::Token { hash, user, revision, ttl_ms, ends_ms } => {
                 if self.tokens.contains_key(&hash) || !self.users.contains_key(&user) {
@@ -136,6 +143,13 @@ impl AuthState {
                 }
                 self.set_last_login(user, at_ms, sum);
             }
+            PortableAuth::Guest(guest) => {
+                let is_new = self.find_guest(&guest.user, &guest.namespace).is_none();
+                if !is_new || self.user(&guest.user).is_none() || !guest.roles.is_sorted() {
+                    return Err("a guest twice, of no user, or with roles out of order");
+                }
+                self.put_guest(guest, sum);
+            }
         }
         Ok(())
     }
@@ -150,6 +164,7 @@ impl AuthState {
         self.tokens.iter().for_each(|(hash, token)| sum.add(hashes::hash_login_token(hash, token)));
         self.named_tokens.iter().for_each(|(hash, key)| sum.add(hashes::hash_named_token(hash, key)));
         self.last_logins.iter().for_each(|(user, at_ms)| sum.add(hashes::hash_login(user, *at_ms)));
+        self.list_all_guests().for_each(|guest| sum.add(hashes::hash_guest(guest)));
         sum
     }
 }

@@ -5,6 +5,7 @@
 //! which invalidates earlier authentications. Every role that a user has exists; `root` needs no record. All sizes are
 //! bounded.
 
+mod guests;
 mod hashes;
 mod image;
 mod named_tokens;
@@ -14,11 +15,13 @@ mod roots;
 pub(in crate::machine) use image::PortableAuth;
 
 use super::hash::HashSum;
-use super::scalars::{FEATURE_LEVEL_0_3, Numbers, OWNERS_FEATURE_LEVEL};
-use crate::model::auth::ON_CALL;
+use super::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, Numbers, OWNERS_FEATURE_LEVEL};
+use crate::model::auth::{ACCOUNT_BYTES, ON_CALL};
 use crate::model::key::{COMPACT_KEY, union};
 use crate::model::log::AuthCommand;
-use crate::model::{AuthRefusal, BuiltinRole, KeyRange, PasswordHash, Permission, ROOT, TokenHash, limits};
+use crate::model::{
+    AuthRefusal, BuiltinRole, KeyRange, NamedTokenId, PasswordHash, Permission, ROOT, TokenHash, limits,
+};
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use ranges::{is_covered, merge_permission_ranges};
@@ -28,6 +31,8 @@ use std::sync::Arc;
 pub(super) const FIRST_REVISION: i64 = 1;
 /// How many expired tokens are removed each time one is issued. More than one, so that the table shrinks.
 const EXPIRED_PER_ISSUE: usize = 16;
+/// The bytes that each user, role and permission counts in addition to its text.
+const ENTRY_OVERHEAD_BYTES: usize = 64;
 
 /// A named token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,6 +68,9 @@ pub(crate) struct AuthState {
     named_tokens: OrdMap<TokenHash, Arc<NamedToken>>,
     /// When each user last authenticated, in log time.
     last_logins: OrdMap<Arc<str>, u64>,
+    guests: guests::Guests,
+    /// The logical size of all users and roles.
+    bytes: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,6 +79,9 @@ pub(crate) struct User {
     /// The user's roles, sorted and without duplicates.
     pub(crate) roles: Vec<Arc<str>>,
     pub(crate) since: i64,
+    /// The auth revision at which the user was added, which tells it from earlier users of its name. It is 0 if that was
+    /// below feature level 5.
+    pub(crate) created: i64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,6 +124,8 @@ impl Default for AuthState {
             tokens_by_user: OrdSet::new(),
             named_tokens: OrdMap::new(),
             last_logins: OrdMap::new(),
+            guests: OrdMap::new(),
+            bytes: 0,
         }
     }
 }
@@ -125,6 +138,19 @@ impl AuthState {
 
     pub(crate) fn revision(&self) -> i64 {
         self.revision
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        u64::try_from(self.bytes).unwrap_or(u64::MAX)
+    }
+
+    /// Checks that users and roles fit beside a quota, or are no larger than they were `before`.
+    pub(crate) fn require_within_allowance(&self, before: &Self, quota_bytes: u64) -> Result<(), AuthRefusal> {
+        let limit = quota_bytes.max(limits::AUTH_ALLOWANCE_BYTES_MIN);
+        if self.bytes() <= limit.max(before.bytes()) {
+            return Ok(());
+        }
+        Err(AuthRefusal::TooMany { what: "the namespace".into(), of: ACCOUNT_BYTES.into(), limit })
     }
 
     pub(crate) fn user(&self, name: &str) -> Option<&User> {
@@ -171,6 +197,10 @@ impl AuthState {
         self.tokens.get(hash).map(|token| &**token).filter(|token| token.ends_ms > now_ms)
     }
 
+    pub(crate) fn find_login_token_hash(&self, id: NamedTokenId) -> Option<TokenHash> {
+        self.tokens.range(TokenHash::min_with_id(id)..).next().map(|(hash, _)| *hash).filter(|hash| hash.id() == id)
+    }
+
     pub(crate) fn next_token_expiry_ms(&self) -> Option<u64> {
         self.tokens_by_expiry.get_min().map(|(end_ms, _)| *end_ms)
     }
@@ -213,7 +243,7 @@ impl AuthState {
 impl User {
     /// Creates a user that is authenticated externally and has no entry in the tables.
     pub(crate) fn from_external_roles(roles: &[String]) -> Self {
-        Self { password: None, roles: roles.iter().map(|role| role.as_str().into()).collect(), since: 0 }
+        Self { password: None, roles: roles.iter().map(|role| role.as_str().into()).collect(), since: 0, created: 0 }
     }
 
     pub(crate) fn is_root(&self) -> bool {
@@ -260,7 +290,7 @@ impl AuthState {
                 self.disable(sum);
                 Ok(())
             }
-            AuthCommand::UserAdd { name, password } => self.add_user(name, password.as_ref(), sum),
+            AuthCommand::UserAdd { name, password } => self.add_user(name, password.as_ref(), numbers, sum),
             AuthCommand::UserDelete { name } => self.delete_user(name, sum),
             AuthCommand::UserPassword { name, password } => self.change_password(name, password, sum),
             AuthCommand::UserGrant { user, role } => {
@@ -340,7 +370,13 @@ impl AuthState {
         }
     }
 
-    fn add_user(&mut self, name: &str, password: Option<&PasswordHash>, sum: &mut HashSum) -> Result<(), AuthRefusal> {
+    fn add_user(
+        &mut self,
+        name: &str,
+        password: Option<&PasswordHash>,
+        numbers: Numbers,
+        sum: &mut HashSum,
+    ) -> Result<(), AuthRefusal> {
         if self.users.contains_key(name) {
             return Err(AuthRefusal::UserExists(name.into()));
         }
@@ -348,7 +384,9 @@ impl AuthState {
             return Err(too_many_error("the cluster", "users", limits::AUTH_USERS_MAX));
         }
         self.bump_revision(sum);
-        self.put_user(name.into(), User { password: password.cloned(), roles: Vec::new(), since: self.revision }, sum);
+        let created = if numbers.feature_level >= FEATURE_LEVEL_0_4 { self.revision } else { 0 };
+        let user = User { password: password.cloned(), roles: Vec::new(), since: self.revision, created };
+        self.put_user(name.into(), user, sum);
         Ok(())
     }
 
@@ -370,9 +408,7 @@ impl AuthState {
         if let Some(at_ms) = self.last_logins.remove(name) {
             sum.remove(hashes::hash_login(name, at_ms));
         }
-        if let Some(old) = self.users.remove(name) {
-            sum.remove(hashes::hash_user(name, &old));
-        }
+        self.remove_user(name, sum);
         Ok(())
     }
 
@@ -431,9 +467,7 @@ impl AuthState {
         }
         self.require_role(name)?;
         self.bump_revision(sum);
-        if let Some(old) = self.roles.remove(name) {
-            sum.remove(hashes::hash_role(name, &old.permissions));
-        }
+        self.remove_role(name, sum);
         let holders = self.users.iter().filter(|(_, user)| user.find_role_index(name).is_ok());
         let holders: Vec<_> = holders.map(|(holder, user)| (holder.clone(), User::clone(user))).collect();
         for (holder, mut user) in holders {
@@ -470,9 +504,16 @@ impl AuthState {
     }
 
     fn put_user(&mut self, name: Arc<str>, user: User, sum: &mut HashSum) {
+        self.remove_user(&name, sum);
         sum.add(hashes::hash_user(&name, &user));
-        if let Some(old) = self.users.insert(name.clone(), Arc::new(user)) {
-            sum.remove(hashes::hash_user(&name, &old));
+        self.bytes += user_bytes(&name, &user);
+        self.users.insert(name, Arc::new(user));
+    }
+
+    fn remove_user(&mut self, name: &str, sum: &mut HashSum) {
+        if let Some(old) = self.users.remove(name) {
+            sum.remove(hashes::hash_user(name, &old));
+            self.bytes -= user_bytes(name, &old);
         }
     }
 
@@ -490,11 +531,28 @@ impl AuthState {
     }
 
     fn put_role(&mut self, name: Arc<str>, permissions: Vec<Permission>, sum: &mut HashSum) {
+        self.remove_role(&name, sum);
         sum.add(hashes::hash_role(&name, &permissions));
-        if let Some(old) = self.roles.insert(name.clone(), Arc::new(Role::new(permissions))) {
-            sum.remove(hashes::hash_role(&name, &old.permissions));
+        self.bytes += role_bytes(&name, &permissions);
+        self.roles.insert(name, Arc::new(Role::new(permissions)));
+    }
+
+    fn remove_role(&mut self, name: &str, sum: &mut HashSum) {
+        if let Some(old) = self.roles.remove(name) {
+            sum.remove(hashes::hash_role(name, &old.permissions));
+            self.bytes -= role_bytes(name, &old.permissions);
         }
     }
+}
+
+/// Leaves out the password, so that changing it never needs room.
+fn user_bytes(name: &str, user: &User) -> usize {
+    ENTRY_OVERHEAD_BYTES + name.len() + user.roles.iter().map(|role| role.len()).sum::<usize>()
+}
+
+fn role_bytes(name: &str, permissions: &[Permission]) -> usize {
+    let entries = ENTRY_OVERHEAD_BYTES * (1 + permissions.len());
+    entries + name.len() + permissions.iter().map(permission_bytes).sum::<usize>()
 }
 
 fn permission_bytes(permission: &Permission) -> usize {

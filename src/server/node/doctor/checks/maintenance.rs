@@ -1,6 +1,7 @@
 //! Checks on what an operator must maintain: certificates, backups, settings and access control.
 
 use crate::env::parse_timestamp;
+use crate::model::quote;
 use crate::node::config::{KEYS, parse};
 use crate::node::doctor::facts::{Certificate, ClusterFacts, MemberReport};
 use crate::node::doctor::finding::{Finding, Level, join_with_and};
@@ -158,6 +159,23 @@ pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
         let advice = "give these members a certificate; with `--tls-mode allow` clients can move over one by one";
         let finding = Finding::new(Level::Soon, "tls", problem).with_members(plain).with_advice(advice);
         findings.push(finding.with_command("tenure cert issue --server NAME --san HOST"));
+    }
+    findings
+}
+
+/// Reports files with keys or secrets that every user of a member's host can read.
+pub(super) fn check_secret_files(examined: &ClusterFacts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (name, own) in examined.member_reports() {
+        for setting in own.metrics_after.list_labels("tenure_secret_file_exposed").flat_map(|(_, values)| values) {
+            let options = own.setting(setting);
+            let file = options.split(',').find_map(|option| option.strip_prefix("priv-key=")).unwrap_or(options);
+            let problem = format!("every user on the host of {name} can read the secret in {file} ({setting})");
+            let finding = Finding::new(Level::Soon, "secret-file", problem)
+                .with_members([name])
+                .with_advice("take that access away on its host, and replace the secret if somebody may have read it");
+            findings.push(finding.with_command(format!("chmod o-r {}", quote(file.as_bytes()))));
+        }
     }
     findings
 }

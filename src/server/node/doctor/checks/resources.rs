@@ -3,6 +3,7 @@
 use crate::node::config::parse;
 use crate::node::doctor::facts::{ClusterFacts, MemberReport};
 use crate::node::doctor::finding::{Finding, Level};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Quota usage that triggers a finding.
@@ -45,6 +46,39 @@ fn check_quota(own: &MemberReport, has_full_disk: bool) -> Option<Finding> {
     let advice = "`tenure top` shows which prefixes are large; delete what is not needed, forget history, or raise \
                   quota-bytes on all members (SIGHUP applies it)";
     Some(Finding::new(level, "quota", problem).with_advice(advice).with_command("tenure compact --keep 1h"))
+}
+
+/// Reports namespaces that have reached a limit, or are near one. Only the members that hold a namespace know that.
+pub(super) fn check_namespace_limits(examined: &ClusterFacts) -> Vec<Finding> {
+    let mut findings = BTreeMap::new();
+    for page in examined.member_reports().map(|(_, own)| &own.metrics_after) {
+        for (labels, values) in page.list_labels("tenure_namespace_usage") {
+            let [namespace, what] = values[..] else { continue };
+            let [used, limit, is_reached] = ["usage", "limit", "limit_reached"]
+                .map(|name| page.whole_value(&format!("tenure_namespace_{name}{labels}")));
+            let (level, outcome) = match is_reached {
+                0 => (Level::Soon, "at the limit, writes that need more are refused"),
+                _ => (Level::Now, "writes that need more are refused"),
+            };
+            let (amount, advice) = match what {
+                "bytes" => (
+                    format!("{} of its {}", format_size(used), format_size(limit)),
+                    "delete keys and compact its history",
+                ),
+                _ => (format!("{used} of its {limit} {what}"), "remove some"),
+            };
+            let problem = format!("the namespace {namespace} has {amount} ({} %): {outcome}", percent(used, limit));
+            let finding = Finding::new(level, "namespace-limit", problem)
+                .with_advice(format!("ask its users to {advice}, or raise the limit"))
+                .with_command(format!("tenure namespace set {namespace} --max-{what} N"));
+            // Only a member that has applied a refused write knows of it, so the most urgent report counts.
+            let known = findings.entry(labels).or_insert_with(|| finding.clone());
+            if level < known.level {
+                *known = finding;
+            }
+        }
+    }
+    findings.into_values().collect()
 }
 
 fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {

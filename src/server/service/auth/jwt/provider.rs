@@ -86,6 +86,8 @@ impl FromStr for ProviderKeys {
 #[derive(Debug)]
 pub struct Provider {
     settings: Settings,
+    /// The scopes that a sign-in asks for. If there are none, it asks for the usual ones that the provider supports.
+    pub(crate) scopes: Vec<String>,
     /// The current keys. Receivers are notified after every fetch, even a failed one.
     keys: watch::Sender<ProviderKeys>,
     refresh_requested: Notify,
@@ -99,6 +101,7 @@ impl Provider {
         crypto::install_provider();
         Self {
             settings,
+            scopes: Vec::new(),
             keys: watch::channel(ProviderKeys::default()).0,
             refresh_requested: Notify::new(),
             http_client: AssertUnwindSafe(OnceLock::new()),

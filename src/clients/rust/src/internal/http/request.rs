@@ -28,7 +28,7 @@ impl Method {
 }
 
 /// The first segments of the paths under `/v1/` that are scoped to a namespace.
-const NAMESPACED_ROUTES: [&str; 23] = [
+const NAMESPACED_ROUTES: [&str; 24] = [
     "kv",
     "txn",
     "import",
@@ -48,6 +48,7 @@ const NAMESPACED_ROUTES: [&str; 23] = [
     "hash",
     "auth",
     "users",
+    "guests",
     "roles",
     "tokens",
     "snapshot",

@@ -1,0 +1,66 @@
+//! `guest`: the roles that the cluster's users have in a namespace.
+
+use super::rules::describe_rights;
+use super::tokens::{fetch_or_null, send_and_print, send_and_report};
+use crate::args::{GuestCommand, GuestName, GuestSet};
+use crate::client::{Method, Request, quote};
+use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
+use crate::exit::CliError;
+use crate::session::{Session, print_note};
+use serde_json::{Value, json};
+
+const GUESTS: &str = "/v1/guests";
+
+pub(super) fn guest_request(method: Method, name: &str) -> Request {
+    Request::for_named_resource(method, GUESTS, name, "")
+}
+
+/// Returns the roles that an account has in namespaces, each as `ROLE@NAMESPACE`.
+pub(super) fn list_namespace_roles(user: &Value) -> Vec<String> {
+    let namespaces = user["namespace_roles"].as_object().into_iter().flatten();
+    let each = namespaces.flat_map(|(namespace, roles)| array_items(roles).iter().map(move |role| (role, namespace)));
+    each.map(|(role, namespace)| format!("{}@{namespace}", format_cell(role))).collect()
+}
+
+pub(crate) async fn run_guest_command(session: &mut Session, command: &GuestCommand) -> Result<(), CliError> {
+    match command {
+        GuestCommand::List => {
+            let row = |guest: &Value| vec![format_cell(&guest["name"]), join_cells(&guest["roles"])];
+            fetch_and_print_list(session, GUESTS, "guests", &["NAME", "ROLES"], row).await
+        }
+        GuestCommand::Show(GuestName { name }) => {
+            let describe = |guest: &Value| {
+                let title = format!("{name}, a guest with the roles {}", join_cells(&guest["roles"]));
+                [vec![title], describe_rights(&guest["rules"])].concat()
+            };
+            send_and_print(session, &guest_request(Method::Get, name), describe).await.map(drop)
+        }
+        GuestCommand::Set(GuestSet { name, roles }) => {
+            let request = guest_request(Method::Put, name).with_json_body(&json!({"roles": roles}));
+            let said = format!("{name} is a guest with the roles {}", join_cells(&json!(roles)));
+            change_roles(session, name, roles, &request, &said).await
+        }
+        GuestCommand::Remove(GuestName { name }) => {
+            let said = format!("{name} is no longer a guest");
+            change_roles(session, name, &[], &guest_request(Method::Delete, name), &said).await
+        }
+    }
+}
+
+/// Sends a request that leaves a guest with `roles`, and says how to bring back those that it removes.
+async fn change_roles(
+    session: &mut Session,
+    name: &str,
+    roles: &[String],
+    request: &Request,
+    said: &str,
+) -> Result<(), CliError> {
+    let before = fetch_or_null(session, &guest_request(Method::Get, name)).await;
+    let before: Vec<&str> = array_items(&before["roles"]).iter().filter_map(Value::as_str).collect();
+    send_and_report(session, request, said).await?;
+    if before.iter().any(|had| !roles.iter().any(|role| role == had)) {
+        let words: Vec<String> = [name].into_iter().chain(before).map(|word| quote(word.as_bytes())).collect();
+        print_note(&format!("to undo this: tenure guest set {}", words.join(" ")));
+    }
+    Ok(())
+}

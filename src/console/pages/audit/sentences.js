@@ -1,0 +1,126 @@
+// Says in words what a line of the audit log records.
+
+/** The past tense of each verb that does not simply end in -d or -ed. @type {Record<string, string>} */
+const IRREGULAR = { write: "wrote", read: "read", set: "set", take: "took", hold: "held", run: "ran", log: "logged", reset: "reset" };
+
+/**
+ * What each operation does, beginning with its verb. Capitalised names are methods of etcd's API.
+ * @type {Record<string, string>}
+ */
+const PHRASES = {
+  "read a key": "kvGet kvHead",
+  "read keys": "kvList Range RangeStream",
+  "write a key": "kvPut Put",
+  "patch a key": "kvPatch",
+  "delete a key": "kvDelete",
+  "delete keys": "kvDeleteRange DeleteRange",
+  "import keys": "kvImport",
+  "run a transaction": "txn Txn",
+  "watch keys": "watch Watch",
+  "read the history": "historyGet logGet diffGet",
+  "revert keys": "revert",
+  "compact the history": "compact Compact",
+  "read a counter": "counterGet",
+  "add to a counter": "counterAdd",
+  "read a key's TTL": "ttlGet",
+  "set a key's TTL": "ttlPut",
+  "remove a key's TTL": "ttlDelete",
+  "read a rate limit": "rateGet",
+  "take from a rate limit": "rateTake",
+  "reset a rate limit": "rateReset",
+  "create a lease": "leaseGrant LeaseGrant",
+  "list leases": "leaseList LeaseLeases",
+  "read a lease": "leaseGet LeaseTimeToLive",
+  "revoke a lease": "leaseRevoke LeaseRevoke",
+  "renew a lease": "leaseKeepalive LeaseKeepAlive",
+  "hold a lease": "leaseHold",
+  "end an expired lease": "lease_expire",
+  "list locks": "lockList",
+  "look at a lock": "lockGet lockClaimGet",
+  "ask for a lock": "lockAcquire lockHold lockClaimPut Lock",
+  "release a lock": "lockRelease Unlock",
+  "force a lock open": "lockBreak",
+  "list semaphores": "semaphoreList",
+  "look at a semaphore": "semaphoreGet semaphoreClaimGet",
+  "ask for a semaphore": "semaphoreAcquire semaphoreHold semaphoreClaimPut",
+  "release a semaphore": "semaphoreRelease",
+  "force a semaphore open": "semaphoreBreak",
+  "list elections": "electionList",
+  "look at an election": "electionGet electionClaimGet Leader",
+  "watch an election": "electionObserve Observe",
+  "campaign in an election": "electionCampaign electionHold Campaign",
+  "campaign, or proclaim a value": "electionProclaim",
+  "proclaim a value": "Proclaim",
+  "resign from an election": "electionResign Resign",
+  "look at the members": "clusterGet clusterStatusGet memberList memberGet MemberList",
+  "add a member": "memberAdd MemberAdd",
+  "edit a member": "memberPatch MemberUpdate",
+  "remove a member": "memberRemove MemberRemove",
+  "promote a member": "memberPromote MemberPromote",
+  "replace a member": "memberReplace",
+  "move the leadership": "leaderMove groupLeaderMove MoveLeader",
+  "look at the groups": "groupList groupGet",
+  "add a group": "groupAdd",
+  "change a group's members": "groupPatch",
+  "remove a group": "groupDelete",
+  "check whether authentication is on": "authGet authWays AuthStatus",
+  "turn authentication on or off": "authPut",
+  "turn authentication on": "AuthEnable",
+  "turn authentication off": "AuthDisable",
+  "log in": "authLogin authOidc Authenticate",
+  "log out": "authLogout",
+  "check permissions": "authWhoami authCheck authWho",
+  "look at users": "userList userGet UserList UserGet",
+  "create a user": "userAdd UserAdd",
+  "change a user": "userPatch UserGrantRole UserRevokeRole",
+  "change a password": "UserChangePassword",
+  "reset root's password": "auth_reset_root",
+  "delete a user": "userDelete UserDelete",
+  "look at guests": "guestList guestGet",
+  "set a guest's roles": "guestPut",
+  "remove a guest": "guestDelete",
+  "look at roles": "roleList roleGet RoleList RoleGet",
+  "create a role": "roleAdd RoleAdd",
+  "change a role": "rolePut rolePatch RoleGrantPermission RoleRevokePermission",
+  "delete a role": "roleDelete RoleDelete",
+  "list tokens": "tokenList",
+  "create a token": "tokenAdd",
+  "revoke a token": "tokenDelete",
+  "look at namespaces": "namespaceList namespaceGet",
+  "create a namespace": "namespaceAdd",
+  "change a namespace": "namespacePatch",
+  "delete a namespace": "namespaceDelete",
+  "move a namespace": "namespaceMove",
+  "read the status": "statusGet Status",
+  "look at the activity": "topGet",
+  "read the audit log": "auditList",
+  "examine the cluster": "doctorGet",
+  "read the state's hash": "hashGet Hash HashKV",
+  "read the settings": "configGet",
+  "change the log level": "logLevelPut",
+  "look at the alarms": "Alarm",
+  "ask for defragmentation": "Defragment",
+  "ask for a downgrade": "Downgrade",
+  "download a backup": "snapshotGet Snapshot",
+  "restore a backup": "restore",
+  "look at the backups": "backupsGet",
+  "preview a restore": "backupsDryRun",
+};
+
+const PHRASE_OF = new Map(Object.entries(PHRASES).flatMap(([phrase, names]) => names.split(" ").map((name) => [name, phrase])));
+
+/** @param {string} phrase */
+const toPast = (phrase) => phrase.replace(/(^|, or )(\w+)/g, (_, before, verb) => before + (IRREGULAR[verb] ?? verb.replace(/e?$/, "ed")));
+
+/**
+ * Only a request that was done, and may have changed something, reads as if it had happened.
+ * @param {{ operation: string, result: string, dry_run?: boolean, replayed?: boolean, changed?: boolean }} line
+ */
+export function describeOperation({ operation, result, dry_run, replayed, changed }) {
+  const phrase = PHRASE_OF.get(operation) ?? `call ${operation}`;
+  if (result !== "done") return `Tried to ${phrase}${dry_run ? ", as a dry run" : ""}`;
+  if (dry_run) return `Checked what it would do to ${phrase}`;
+  if (replayed) return `Repeated a request to ${phrase}`;
+  if (changed === false) return `Tried to ${phrase}, which changed nothing`;
+  return toPast(phrase).replace(/^./, (first) => first.toUpperCase());
+}

@@ -1,0 +1,89 @@
+//! The cluster's users who have roles in a namespace: `/v1/guests`.
+
+use super::accounts::{
+    missing_field_error, parse_body_fields, parse_write_context, read_write_request, respond_deleted,
+    respond_with_json, respond_with_list, take_string_array, write_string_array,
+};
+use super::rules;
+use crate::api::call::{Call, NAMESPACED_PARAMS, Outcome};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
+use crate::api::json::Writer;
+use crate::model::Failure;
+use crate::model::auth::guest::Guest;
+use hyper::StatusCode;
+use std::collections::BTreeMap;
+
+fn write_guest(json: &mut Writer, guest: &Guest, more: impl FnOnce(&mut Writer)) {
+    json.begin_object();
+    json.write_string("name", &guest.user);
+    write_string_array(json, "roles", &guest.roles);
+    more(json);
+    json.end_object();
+}
+
+/// Writes the roles that a user of the cluster has in namespaces, if there are any.
+pub(super) fn write_namespace_roles(json: &mut Writer, roles: &BTreeMap<String, Vec<String>>) {
+    if !roles.is_empty() {
+        json.write_raw_json("namespace_roles", serde_json::json!(roles).to_string().as_bytes());
+    }
+}
+
+fn explain_unknown_user(failure: Failure, detail: String, hint: &'static str) -> Problem {
+    let problem = Problem::from(failure);
+    if problem.code() == Code::UserNotFound { problem.with_detail(detail).with_hint(hint) } else { problem }
+}
+
+fn explain_unknown_guest(failure: Failure, name: &str) -> Problem {
+    explain_unknown_user(
+        failure,
+        format!("{name} is not a guest of this namespace"),
+        "`tenure guest ls` lists the guests",
+    )
+}
+
+pub(crate) async fn list_guests(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let answer = call.service.accounts().list_guests(&call.build_context(&query)?).await?;
+    respond_with_list(call, "guests", &answer, |json, guest| write_guest(json, guest, |_| ()))
+}
+
+pub(crate) async fn get_guest(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let (service, context, name) =
+        (call.service.clone(), call.build_context(&query)?, call.require_name("name", "user")?);
+    let found = service.accounts().describe_guest(&context, &name).await;
+    let answer = found.map_err(|failure| explain_unknown_guest(failure, &name))?;
+    respond_with_json(call, StatusCode::OK, answer.header, |json| {
+        write_guest(json, &answer.body, |json| {
+            json.write_field_name("rules");
+            rules::write_rules(json, service.rbac().list_rules(&answer.body.roles));
+        });
+    })
+}
+
+pub(crate) async fn put_guest(call: &mut Call) -> Outcome {
+    let name = call.require_name("name", "user")?;
+    let (context, body) = read_write_request(call).await?;
+    let mut fields = parse_body_fields(&body)?;
+    let roles = take_string_array(&mut fields, "roles")?.ok_or_else(|| missing_field_error("roles"))?;
+    fields.reject_unknown_fields()?;
+    if roles.is_empty() {
+        let problem = Problem::invalid_body("`roles` is empty").with_string_field("parameter", "roles");
+        return Err(problem.with_hint("give at least one role, or remove the guest with DELETE"));
+    }
+    let answer = call.service.accounts().set_guest(&context, &name, roles).await.map_err(|failure| {
+        let hint = "a guest needs an account in the namespace default: ask the cluster's root for one";
+        explain_unknown_user(failure, format!("the cluster has no user {name}"), hint)
+    })?;
+    respond_with_json(call, StatusCode::OK, answer.header, |json| write_guest(json, &answer.body, |_| ()))
+}
+
+pub(crate) async fn delete_guest(call: &mut Call) -> Outcome {
+    let name = call.require_name("name", "user")?;
+    let context = parse_write_context(call)?;
+    let removed = call.service.accounts().set_guest(&context, &name, Vec::new()).await;
+    respond_deleted(call, removed.map_err(|failure| explain_unknown_guest(failure, &name))?.header)
+}

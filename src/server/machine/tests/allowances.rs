@@ -1,0 +1,106 @@
+//! Tests what feature level 5 adds to accounts: bounds beside the quota, the identity of a user, and guests.
+
+use super::groups::Log;
+use super::namespaces::put_in_namespace;
+use super::support::{build_txn, delete_op, idempotent_proposal};
+use crate::model::log::{AuthCommand, Batch, Command, NamespaceCommand, Proposal};
+use crate::model::{Access, AuthRefusal, Caller, KeyRange, Permission, Rejection};
+
+fn add_user(name: &str) -> AuthCommand {
+    AuthCommand::UserAdd { name: name.to_owned(), password: None }
+}
+
+fn change_auth(log: &mut Log, changes: Vec<AuthCommand>) -> Result<(), Rejection> {
+    log.apply(Command::Auth(AuthCommand::All { changes })).map(drop)
+}
+
+fn enable_auth(log: &mut Log) {
+    let grant = AuthCommand::UserGrant { user: "root".to_owned(), role: "root".to_owned() };
+    change_auth(log, vec![add_user("root"), grant]).unwrap();
+    log.apply(Command::Auth(AuthCommand::Enable)).unwrap();
+}
+
+#[test]
+fn roles_cannot_outgrow_a_small_quota_from_level_5() {
+    let large_role = |name: &str| {
+        let permission = Permission { range: KeyRange::key(vec![b'k'; 300_000]), access: Access::Read };
+        vec![
+            AuthCommand::RoleAdd { name: name.to_owned() },
+            AuthCommand::RoleGrant { role: name.to_owned(), permission },
+        ]
+    };
+    let mut log = Log::at_level(4);
+    log.apply(Command::SetQuota { bytes: 1_000 }).unwrap();
+    ["a", "b", "c"].into_iter().for_each(|name| change_auth(&mut log, large_role(name)).unwrap());
+    log.apply(Command::RaiseFeatureLevel { level: 5 }).unwrap();
+    let before = log.machines.state_hash();
+    assert!(matches!(change_auth(&mut log, vec![add_user("ann")]), Err(Rejection::Auth(AuthRefusal::TooMany { .. }))));
+    assert_eq!(log.machines.state_hash(), before);
+    for name in ["a", "b"] {
+        change_auth(&mut log, vec![AuthCommand::RoleDelete { name: name.to_owned() }]).unwrap();
+    }
+    assert!(change_auth(&mut log, vec![add_user("ann")]).is_ok() && change_auth(&mut log, large_role("d")).is_err());
+}
+
+#[test]
+fn idempotency_records_of_deletes_cannot_outgrow_a_small_quota_from_level_5() {
+    for (level, is_bounded) in [(4, false), (5, true)] {
+        let mut log = Log::at_level(level);
+        log.apply(Command::SetQuota { bytes: 1_000 }).unwrap();
+        let delete = Command::Txn(build_txn(Vec::new(), vec![delete_op("missing")], Vec::new()));
+        let proposals = (0..3_000).map(|number| idempotent_proposal(&format!("{number:0255}"), 0, delete.clone()));
+        let (at, batch) =
+            (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: proposals.collect() });
+        let last = log.machines.apply_batch(at, &batch).unwrap().outcomes.pop().unwrap();
+        assert_eq!(last.result == Err(Rejection::IdempotencyTableFull), is_bounded);
+        assert!(log.apply(delete).is_ok(), "a delete without a key");
+    }
+}
+
+#[test]
+fn group_learns_only_of_its_own_guests_and_of_their_accounts() {
+    let (mut cluster, mut group) = (Log::at_level(5), Log::new());
+    cluster.add_formed_group();
+    cluster.add_formed_group();
+    let [here, elsewhere] = [("a", 1), ("b", 2)].map(|(name, group)| cluster.create_namespace(name, group).unwrap());
+    enable_auth(&mut cluster);
+    change_auth(&mut cluster, vec![add_user("ann")]).unwrap();
+    group.follow(1, &mut cluster);
+    let set =
+        |id| Command::Namespace(NamespaceCommand::SetGuest { id, user: "ann".into(), roles: vec!["root".into()] });
+    let ann = Caller::User { name: "ann".to_owned(), auth_revision: i64::MAX };
+    let put = || Proposal { caller: ann.clone(), ..put_in_namespace(here, &["k"]) };
+
+    cluster.apply(set(elsewhere)).unwrap();
+    assert_eq!(group.plan_update(1, &cluster), None);
+    cluster.apply(set(here)).unwrap();
+    assert!(group.propose(put()).is_err());
+    group.follow(1, &mut cluster);
+    assert!(group.propose(put()).is_ok());
+
+    // This is how a user gets a first password.
+    change_auth(&mut cluster, vec![AuthCommand::UserDelete { name: "ann".into() }, add_user("ann")]).unwrap();
+    group.follow(1, &mut cluster);
+    assert!(group.propose(put()).is_ok());
+    change_auth(&mut cluster, vec![AuthCommand::UserDelete { name: "ann".into() }]).unwrap();
+    assert!(cluster.table().rights_version > cluster.table().groups[&1].applied_version);
+    change_auth(&mut cluster, vec![add_user("ann")]).unwrap();
+    group.follow(1, &mut cluster);
+    assert!(matches!(group.propose(put()), Err(Rejection::PermissionDenied(_))));
+}
+
+#[test]
+fn guests_need_level_5_and_are_limited() {
+    let mut log = Log::at_level(4);
+    log.add_formed_group();
+    let id = log.create_namespace("a", 1).unwrap();
+    change_auth(&mut log, vec![add_user("ann")]).unwrap();
+    let set = |count| {
+        let roles = (0..count).map(|number| format!("{number:04}")).collect();
+        Command::Namespace(NamespaceCommand::SetGuest { id, user: "ann".into(), roles })
+    };
+    assert_eq!(log.apply(set(1)), Err(Rejection::upgrade_needed()));
+    log.apply(Command::RaiseFeatureLevel { level: 5 }).unwrap();
+    assert!(log.apply(set(1_000)).is_ok());
+    assert!(matches!(log.apply(set(1_001)), Err(Rejection::Auth(AuthRefusal::TooMany { .. }))));
+}
