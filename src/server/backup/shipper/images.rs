@@ -79,6 +79,9 @@ impl GroupShipper {
         if let Some(newest) = catalog.newest_verified_image() {
             self.metrics.backup_image_time.set(i64::try_from(newest.at_ms / 1000).unwrap_or(i64::MAX));
         }
+        if let Some(coverage) = catalog.find_coverage() {
+            (self.on_chain_start)(coverage.unbroken_since_ms);
+        }
         Ok((seal, catalog))
     }
 

@@ -75,6 +75,9 @@ pub struct Retention {
 /// A callback that gets the current backup alarm, or `None` if there is none.
 pub type AlarmCallback = Arc<dyn Fn(Option<String>) + Send + Sync>;
 
+/// A callback that gets the log time since which the group's backup has no gap.
+type ChainCallback = Box<dyn Fn(u64) + Send + Sync>;
+
 pub struct Shipper {
     pub place: Place,
     pub key_file: Option<PathBuf>,
@@ -165,15 +168,16 @@ impl Shipper {
     /// Ships the backups of group 0 whenever this member leads, until it stops.
     pub async fn run(self) {
         let cluster = self.consensus.clone();
-        Box::pin(self.run_for_group(GROUP_0, cluster)).await;
+        Box::pin(self.run_for_group(GROUP_0, cluster, Box::new(|_| ()))).await;
     }
 
     /// Like `run`, for the group that `consensus` is a replica of. `cluster` is this member's replica of group 0.
-    pub(crate) async fn run_for_group(self, group: GroupId, cluster: Consensus) {
+    pub(crate) async fn run_for_group(self, group: GroupId, cluster: Consensus, on_chain_start: ChainCallback) {
         let shipper = GroupShipper {
             shipper: self,
             group,
             cluster,
+            on_chain_start,
             alarms: Mutex::default(),
             lag: Mutex::default(),
             is_responsible: watch::Sender::new(false),
@@ -193,6 +197,7 @@ struct GroupShipper {
     shipper: Shipper,
     group: GroupId,
     cluster: Consensus,
+    on_chain_start: ChainCallback,
     alarms: Mutex<AlarmState>,
     lag: Mutex<Lag>,
     /// Whether it is up to this member to watch the backup.

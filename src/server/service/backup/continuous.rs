@@ -14,6 +14,7 @@ use crate::service::{Answer, Context, ContinuousBackup, Point, ReadOptions, to_m
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::fmt::Debug;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore, oneshot};
@@ -160,11 +161,18 @@ pub(in crate::service) struct ContinuousBackupState {
     /// The lock is held during a listing, so that concurrent requests share it.
     listing: Arc<Mutex<Option<CachedListing>>>,
     dry_run_permit: Arc<Semaphore>,
+    /// The latest log time at which the backup of a group that this member has led began anew.
+    pub(super) chain_start_ms: AtomicU64,
 }
 
 impl Default for ContinuousBackupState {
     fn default() -> Self {
-        Self { reader: OnceLock::new(), listing: Arc::default(), dry_run_permit: Arc::new(Semaphore::new(1)) }
+        Self {
+            reader: OnceLock::new(),
+            listing: Arc::default(),
+            dry_run_permit: Arc::new(Semaphore::new(1)),
+            chain_start_ms: AtomicU64::new(0),
+        }
     }
 }
 
@@ -193,12 +201,14 @@ impl<'a> ContinuousBackup<'a> {
         // The listing is still useful without a leader, or with one that is too old to know the question.
         let has_leader = alarm.is_ok();
         let warning = alarm.ok().flatten().or(other_alarm).or_else(|| listed.as_ref().err().cloned());
+        // The cluster may have left the listed timeline meanwhile.
+        let (view, listed) = (self.core.view(), listed.ok());
+        let listed = listed.filter(|listed| listed.coverage.timeline == view.group_table().backup_timeline());
         let BackupListing { images, mut coverage, layout_time } = listed.unwrap_or_default();
         let others = progress.iter().filter(|of| of.group != GROUP_0).map(|of| (of.group, of.applied));
         for (group, applied) in others.chain(has_leader.then(|| (GROUP_0, self.applied_index()))) {
             coverage.groups.get_mut(&group).into_iter().for_each(|of| of.extend_if_current(applied, now_ms));
         }
-        let view = self.core.view();
         let (table, mut layout) = (view.group_table(), view.describe_layout());
         if let Some((_, at_ms)) = layout_time.filter(|(version, _)| *version == table.last_version) {
             layout.at_ms = at_ms;

@@ -1,5 +1,6 @@
 //! Advances the log time of a group that is idle while others are written to. Its backup then shows that it is current,
-//! so a backup that ends early is one that has stalled.
+//! so a backup that ends early is one that has stalled. The same holds after another group's backup has begun anew, because
+//! the two would otherwise have no moment in common.
 //!
 //! Invariant: this does not count as a write, so an idle cluster proposes nothing. It must not know how backups are
 //! written.
@@ -11,6 +12,7 @@ use crate::model::namespace::DEFAULT_ID;
 use crate::service::{Context, ContinuousBackup, Service};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Well below the ten seconds after which a group counts as behind.
@@ -21,8 +23,8 @@ const INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) struct GroupProgress {
     pub(in crate::service) group: GroupId,
     pub(in crate::service) applied: u64,
-    /// The log time of the newest write to any of its namespaces.
-    last_write_ms: u64,
+    /// The log time that the other groups must reach. It is not before the newest write to any of its namespaces.
+    needed_ms: u64,
 }
 
 /// Runs on every member that has a backup location, until it is stopped.
@@ -35,7 +37,7 @@ pub(crate) async fn run(service: Service) {
             continue;
         }
         let groups = service.reports().collect_group_progress().await;
-        let newest_ms = groups.iter().map(|group| group.last_write_ms).max().unwrap_or(0);
+        let newest_ms = groups.iter().map(|group| group.needed_ms).max().unwrap_or(0);
         led.retain(|replica| replica.core.view().now_ms() < newest_ms);
         let advance = async |replica: &Service| {
             let (context, command) = (Context::system(INTERVAL), Command::Group(GroupCommand::AdvanceTime));
@@ -48,6 +50,10 @@ pub(crate) async fn run(service: Service) {
 }
 
 impl ContinuousBackup<'_> {
+    pub(crate) fn record_chain_start(self, at_ms: u64) {
+        self.state.chain_start_ms.fetch_max(at_ms, Ordering::Relaxed);
+    }
+
     /// Returns the handles on the root stores of the groups that this member leads.
     fn list_led_groups(self) -> Vec<Service> {
         let all = std::iter::once(self.service.clone()).chain(self.service.groups().list_running());
@@ -64,9 +70,10 @@ fn measure_progress(replica: &Service) -> GroupProgress {
     // Every entry advances the time of the root store, but only its own commands that of any other.
     let others = readers.ids().into_iter().filter(|id| *id != DEFAULT_ID).filter_map(|id| readers.get(id));
     let in_root_ms = root.find_revision_time(root.revision()).ok().flatten().unwrap_or(0);
+    let chain_start_ms = replica.continuous_backup().state.chain_start_ms.load(Ordering::Relaxed);
     GroupProgress {
         group: replica.core.group_id(),
         applied: root.applied().map_or(0, |at| at.index),
-        last_write_ms: others.map(|reader| reader.view().now_ms()).fold(in_root_ms, u64::max),
+        needed_ms: others.map(|reader| reader.view().now_ms()).fold(in_root_ms.max(chain_start_ms), u64::max),
     }
 }
