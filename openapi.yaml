@@ -6050,11 +6050,16 @@ paths:
       tags: [users]
       summary: Remove a guest
       description: |
-        Takes away all of the user's roles in the namespace. The account stays. Leases that the guest holds there stay until
-        they expire.
+        Takes away all of the user's roles in the namespace. The account stays. Leases and claims that the guest holds there
+        last until they expire. `holdings` lists them.
       x-curl: |
         curl -X DELETE 'localhost:2379/v1/guests/ann?ns=nowhere'   # → 404 {…"code":"namespace-not-found"…
       parameters:
+        - name: all
+          in: query
+          description: |
+            Also revoke the guest's leases, with their keys and claims. This also works after the guest was removed.
+          schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'

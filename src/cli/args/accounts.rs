@@ -153,7 +153,7 @@ pub(crate) enum GuestCommand {
     Set(GuestSet),
     /// Take all roles in the namespace away from a guest; the account stays
     #[command(visible_alias = "rm")]
-    Remove(GuestName),
+    Remove(UserRemove),
 }
 
 #[derive(Debug, Args)]

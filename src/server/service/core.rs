@@ -308,7 +308,8 @@ impl Core {
         context.ensure_command_auditable(&proposal.command)?;
         let outcome = self.propose_when_open(context, &proposal).await;
         let revision = |reply: &Reply| reply_revision(reply).unwrap_or_else(|| self.view().revision());
-        if let Some(trail) = &context.trail {
+        let is_rejected = outcome.as_ref().is_ok_and(|outcome| outcome.result.is_err());
+        if let Some(trail) = context.trail.as_ref().filter(|trail| !(is_rejected && trail.has_ended())) {
             let reply = outcome.as_ref().ok().and_then(|outcome| outcome.result.as_ref().ok());
             let is_replayed = outcome.as_ref().is_ok_and(|outcome| outcome.replayed);
             trail.record_proposal(&proposal.command, reply, reply.map(revision), is_replayed);

@@ -133,3 +133,20 @@ async fn commands_show_and_use_a_guests_roles() {
         expect_write(&pair, &leaked, false).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removing_a_guest_or_the_user_can_end_the_leases() {
+    let pair = RelayPair::start(&[], &[]).await;
+    let (root, ann, token) = set_up(&pair).await;
+    let [url, _] = pair.client_urls();
+    for (line, status) in
+        [("--ns team guest rm bea", 200), ("--ns team guest rm --all bea", 404), ("user rm --all bea", 404)]
+    {
+        ann.expect_status(200, "PUT /v1/guests/bea?ns=team", r#"{"roles":["dev"]}"#).await;
+        send_with_retries(&with_token(&pair.relay, &token), "PUT /v1/kv/app/k?ns=team&ttl=10m", "v").await;
+        let words: Vec<&str> = ["--user", "root:rootpw"].into_iter().chain(line.split(' ')).collect();
+        let notes = run_tenure(&url, &words).assert_exit_code(0).stderr;
+        assert!(notes.contains(if status == 200 { "left behind: lease" } else { "ended" }), "{line}: {notes}");
+        root.expect_status(status, "GET /v1/kv/app/k?ns=team", "").await;
+    }
+}

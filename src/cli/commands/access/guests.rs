@@ -1,8 +1,9 @@
 //! `guest`: the roles that the cluster's users have in a namespace.
 
 use super::rules::describe_rights;
-use super::tokens::{fetch_or_null, send_and_print, send_and_report};
-use crate::args::{GuestCommand, GuestName, GuestSet};
+use super::tokens::{fetch_or_null, send_and_print};
+use super::users::report_leases;
+use crate::args::{GuestCommand, GuestName, GuestSet, UserRemove};
 use crate::client::{Method, Request, quote};
 use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
 use crate::exit::CliError;
@@ -38,11 +39,13 @@ pub(crate) async fn run_guest_command(session: &mut Session, command: &GuestComm
         GuestCommand::Set(GuestSet { name, roles }) => {
             let request = guest_request(Method::Put, name).with_json_body(&json!({"roles": roles}));
             let said = format!("{name} is a guest with the roles {}", join_cells(&json!(roles)));
-            change_roles(session, name, roles, &request, &said).await
+            change_roles(session, name, roles, &request, &said).await.map(drop)
         }
-        GuestCommand::Remove(GuestName { name }) => {
-            let said = format!("{name} is no longer a guest");
-            change_roles(session, name, &[], &guest_request(Method::Delete, name), &said).await
+        GuestCommand::Remove(UserRemove { name, all }) => {
+            let request = guest_request(Method::Delete, name).flag("all", *all);
+            let answer = change_roles(session, name, &[], &request, &format!("{name} is no longer a guest")).await?;
+            report_leases(&answer["holdings"], *all, "guest", name);
+            Ok(())
         }
     }
 }
@@ -54,13 +57,13 @@ async fn change_roles(
     roles: &[String],
     request: &Request,
     said: &str,
-) -> Result<(), CliError> {
+) -> Result<Value, CliError> {
     let before = fetch_or_null(session, &guest_request(Method::Get, name)).await;
     let before: Vec<&str> = array_items(&before["roles"]).iter().filter_map(Value::as_str).collect();
-    send_and_report(session, request, said).await?;
+    let answer = send_and_print(session, request, |_| vec![said.to_owned()]).await?;
     if before.iter().any(|had| !roles.iter().any(|role| role == had)) {
         let words: Vec<String> = [name].into_iter().chain(before).map(|word| quote(word.as_bytes())).collect();
         print_note(&format!("to undo this: tenure guest set {}", words.join(" ")));
     }
-    Ok(())
+    Ok(answer.unwrap_or_default())
 }

@@ -1,7 +1,7 @@
 //! `token`, and the requests that it shares with `user`, `role` and `namespace`.
 
 use crate::args::{TokenAdd, TokenCommand};
-use crate::client::{Method, Request, encode_component, format_api_duration};
+use crate::client::{Kind, Method, Request, encode_component, format_api_duration};
 use crate::commands::listing::{fetch_and_print_list, format_cell};
 use crate::exit::CliError;
 use crate::internal::locate_token;
@@ -52,7 +52,7 @@ async fn revoke_token(session: &mut Session, given: &str) -> Result<(), CliError
         let read = std::io::stdin().take(TOKEN_INPUT_BYTES_MAX).read_to_string(&mut text);
         read.map_err(|error| CliError::io("standard input", &error))?;
     }
-    let text = text.trim_start_matches('\u{feff}').trim();
+    let text = text.trim_start_matches('\u{feff}').trim().trim_matches(['"', '\'']);
     let text = text.strip_prefix("Bearer ").unwrap_or(text);
     let delete = |id: &str| Request::new(Method::Delete, resource_path(TOKENS, id));
     if text.is_empty() {
@@ -66,7 +66,14 @@ async fn revoke_token(session: &mut Session, given: &str) -> Result<(), CliError
         return Err(CliError::other("this is a signed token (JWT), which cannot be revoked").with_hint(hint.to_owned()));
     };
     let said = format!("token {id:016x} of the namespace {namespace} has ended");
-    send_and_report(session, &delete(&format!("{id:016x}")).with("ns", namespace), &said).await
+    send_and_report(session, &delete(&format!("{id:016x}")).with("ns", namespace), &said).await.map_err(|error| {
+        match &error {
+            CliError::Client(cause) if cause.kind() == Kind::NotFound => {
+                error.with_hint("the token has ended already, or this is not its whole text".to_owned())
+            }
+            _ => error,
+        }
+    })
 }
 
 async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError> {

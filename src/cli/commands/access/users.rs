@@ -3,7 +3,7 @@
 //! Invariants: a command that takes roles away says on standard error how to put them back; no output shows a password.
 
 use super::auth::WHOAMI;
-use super::guests::list_namespace_roles;
+use super::guests::{guest_request, list_namespace_roles};
 use super::rules::describe_rights;
 use super::tokens::{USERS, fetch_or_null, json_request, send_and_print, send_and_report, warn_about_operator_role};
 use crate::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
@@ -128,18 +128,50 @@ async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRo
 }
 
 async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemove) -> Result<(), CliError> {
+    let account = fetch_or_null(session, &user_request(Method::Get, name)).await;
     let request = user_request(Method::Delete, name).flag("all", *all);
     let answer = send_and_print(session, &request, |_| vec![format!("user {name} is gone")]).await?.unwrap_or_default();
     describe_tokens(&answer["holdings"]).iter().for_each(|token| print_note(&format!("ended: {token}")));
-    let leases = describe_leases(&answer["holdings"]);
-    leases.iter().for_each(|lease| print_note(&format!("{}: {lease}", if *all { "ended" } else { "left behind" })));
-    if !all && !leases.is_empty() {
-        print_note(&format!(
-            "they remain until they expire; to revoke them now: tenure user rm --all {}",
-            quote(name.as_bytes())
-        ));
+    report_leases(&answer["holdings"], *all, "user", name);
+    for namespace in account["namespace_roles"].as_object().into_iter().flat_map(serde_json::Map::keys) {
+        if *all {
+            end_leases_as_guest(session, namespace, name).await?;
+        } else {
+            let name = quote(name.as_bytes());
+            print_note(&format!("to revoke any leases in {namespace}: tenure --ns {namespace} guest rm --all {name}"));
+        }
     }
     Ok(())
+}
+
+async fn end_leases_as_guest(session: &mut Session, namespace: &str, name: &str) -> Result<(), CliError> {
+    match session.send(&guest_request(Method::Delete, name).with("ns", namespace).flag("all", true)).await {
+        Ok(answer) => {
+            let leases = describe_leases(&answer.json::<Value>()?["holdings"]);
+            leases.iter().for_each(|lease| print_note(&format!("ended in {namespace}: {lease}")));
+            Ok(())
+        }
+        // The user held nothing there.
+        Err(CliError::Client(error)) if error.kind() == Kind::NotFound => Ok(()),
+        Err(error) => {
+            let name = quote(name.as_bytes());
+            Err(error.with_hint(format!(
+                "the user is gone; to revoke its leases: tenure --ns {namespace} guest rm --all {name}"
+            )))
+        }
+    }
+}
+
+/// Says what has become of the leases of a removed user or guest. `command` is `user` or `guest`.
+pub(super) fn report_leases(holdings: &Value, have_ended: bool, command: &str, name: &str) {
+    let leases = describe_leases(holdings);
+    leases
+        .iter()
+        .for_each(|lease| print_note(&format!("{}: {lease}", if have_ended { "ended" } else { "left behind" })));
+    if !have_ended && !leases.is_empty() {
+        let name = quote(name.as_bytes());
+        print_note(&format!("they remain until they expire; to revoke them now: tenure {command} rm --all {name}"));
+    }
 }
 
 pub(crate) async fn change_own_password(session: &mut Session, args: &Passwd) -> Result<(), CliError> {

@@ -15,7 +15,7 @@ import { describeOperation } from "./sentences.js";
 /**
  * @typedef {{ time: string, member: string, user?: string, by: string, address?: string, operation: string, namespace?: string,
  *   on?: Record<string, unknown>[], result: "done" | "refused" | "failed" | "unknown", request_id?: string,
- *   claim?: Record<string, unknown>, compared?: Record<string, unknown>[], dry_run?: boolean, replayed?: boolean, changed?: boolean,
+ *   claim?: Record<string, unknown>, compared?: Record<string, unknown>[], dry_run?: boolean, replayed?: boolean, changed?: boolean, follow_up?: boolean,
  *   refusal?: { reason: string } }} Line
  * @typedef {{ members: { name: string, enabled?: boolean, problem?: string }[], items: Line[] }} Audit
  */

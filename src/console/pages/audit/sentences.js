@@ -114,11 +114,12 @@ const toPast = (phrase) => phrase.replace(/(^|, or )(\w+)/g, (_, before, verb) =
 
 /**
  * Only a request that was done, and may have changed something, reads as if it had happened.
- * @param {{ operation: string, result: string, dry_run?: boolean, replayed?: boolean, changed?: boolean }} line
+ * @param {{ operation: string, result: string, dry_run?: boolean, replayed?: boolean, changed?: boolean, follow_up?: boolean }} line
  */
-export function describeOperation({ operation, result, dry_run, replayed, changed }) {
+export function describeOperation({ operation, result, dry_run, replayed, changed, follow_up }) {
   const phrase = PHRASE_OF.get(operation) ?? `call ${operation}`;
   if (result !== "done") return `Tried to ${phrase}${dry_run ? ", as a dry run" : ""}`;
+  if (follow_up) return `Made a further change after the request to ${phrase}`;
   if (dry_run) return `Checked what it would do to ${phrase}`;
   if (replayed) return `Repeated a request to ${phrase}`;
   if (changed === false) return `Tried to ${phrase}, which changed nothing`;

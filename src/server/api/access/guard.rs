@@ -112,6 +112,9 @@ impl Guard<'_> {
         let (Bearer { caller, ends_ms }, entered) = match login.identify_and_route(named, home, shown, from).await {
             Ok(found) => found,
             Err(failure) => {
+                if let (Some(trail), Failure::Rejected(Rejection::PermissionDenied(_))) = (self.trail, &failure) {
+                    Box::pin(login.audit_foreign_token(trail, shown)).await;
+                }
                 if let Some(meant) =
                     login.find_claimed_namespace(named.or(home), shown).filter(|_| failure.is_access_denied())
                 {

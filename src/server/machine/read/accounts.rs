@@ -50,7 +50,7 @@ pub(crate) struct UserResources {
 pub(crate) enum AccountChange {
     Role { name: String, before: Option<Vec<Rule>>, after: Option<Vec<Rule>> },
     User { name: String, before: Option<Vec<Arc<str>>>, after: Option<Vec<Arc<str>>>, has_new_password: bool },
-    Guest { name: String, before: Option<Vec<String>>, after: Option<Vec<String>> },
+    Guest { before: Vec<String>, after: Guest },
     TokenCreated(NamedTokenInfo),
     TokenRevoked(NamedTokenInfo),
 }
@@ -230,6 +230,13 @@ impl View {
             let has_new_password =
                 old.user(name).zip(new.user(name)).is_some_and(|(old, new)| old.password != new.password);
             changes.push(AccountChange::User { name: name.to_string(), before, after, has_new_password });
+            if new.user(name).is_none() {
+                let lose_roles = |guest: Guest| AccountChange::Guest {
+                    before: guest.roles.clone(),
+                    after: Guest { roles: Vec::new(), ..guest },
+                };
+                changes.extend(self.list_guest_entries(name).into_iter().map(lose_roles));
+            }
         }
         changes.extend(list_tokens_missing_from(&new, old).map(AccountChange::TokenCreated));
         changes.extend(list_tokens_missing_from(old, &new).map(AccountChange::TokenRevoked));

@@ -166,7 +166,7 @@ impl fmt::Display for Need {
             Self::Backup => f.write_str("the role root or backup"),
             Self::User(name) => write!(f, "the role root, or to be user {name}"),
             Self::Role(name) => write!(f, "the role root, or the role {name}"),
-            Self::Namespace(_) => f.write_str("an account in that namespace, or the cluster's role root"),
+            Self::Namespace(_) => f.write_str("a role in that namespace, or the cluster's role root"),
         }
     }
 }

@@ -15,7 +15,10 @@ pub(super) fn describe_change(change: &AccountChange) -> Value {
         AccountChange::User { name, before, after, has_new_password } => {
             json!({"user": name, "before": before, "after": after, "password_changed": has_new_password})
         }
-        AccountChange::Guest { name, before, after } => json!({"guest": name, "before": before, "after": after}),
+        AccountChange::Guest { before, after: guest } => {
+            let [before, after] = [before, &guest.roles].map(|roles| (!roles.is_empty()).then_some(roles));
+            json!({"guest": guest.user, "namespace": guest.namespace, "before": before, "after": after})
+        }
         AccountChange::TokenCreated(token) | AccountChange::TokenRevoked(token) => {
             let (id, is_revoked) = (format!("{:016x}", token.id), matches!(change, AccountChange::TokenRevoked(_)));
             json!({"token_id": id, "token_name": token.name, "user": token.user, "revoked": is_revoked})

@@ -120,6 +120,8 @@ struct Notes {
     revision: Option<Revision>,
     /// The response has begun.
     has_ended: bool,
+    /// The notes are about a change that the request made after its response began.
+    is_follow_up: bool,
 }
 
 impl Trail {
@@ -273,7 +275,11 @@ impl Trail {
         self.notes.lock().add_target(AuditTarget::Member(name.to_owned()));
     }
 
-    /// Records a proposed command, and its reply if there was one.
+    pub(in crate::service) fn has_ended(&self) -> bool {
+        self.notes.lock().has_ended
+    }
+
+    /// Records a proposed command, and its reply if there was one. After the response, a change gets a line of its own.
     pub(in crate::service) fn record_proposal(
         &self,
         command: &Command,
@@ -282,7 +288,7 @@ impl Trail {
         is_replayed: bool,
     ) {
         let mut notes = self.notes.lock();
-        let mut later = notes.has_ended.then(|| Notes { has_ended: true, ..notes.copy_caller() });
+        let mut later = notes.has_ended.then(|| Notes { is_follow_up: true, ..notes.copy_caller() });
         let noted = later.as_mut().unwrap_or(&mut notes);
         noted.revision = revision.or(noted.revision);
         let succeeded = match reply {
@@ -296,7 +302,7 @@ impl Trail {
         noted.is_replayed |= is_replayed;
         noted.add_command_targets(command, succeeded, self.audited_reads());
         drop(notes);
-        if let Some(later) = later.filter(|later| later.has_proposed_change) {
+        if let Some(later) = later.filter(|_| has_changed) {
             self.write_line(&later, if reply.is_some() { Ending::Done } else { Ending::Unknown }, "");
         }
     }
@@ -398,6 +404,9 @@ impl Trail {
         }
         if notes.is_dry_run {
             line.add_json_field("dry_run", &true);
+        }
+        if notes.is_follow_up {
+            line.add_json_field("follow_up", &true);
         }
         if notes.is_replayed {
             line.add_json_field("replayed", &true);

@@ -267,9 +267,15 @@ impl Accounts<'_> {
             Ok(answer) if !ends_leases => return Ok(Answer::new(answer.header, before)),
             deleted => drop(deleted?),
         }
-        // The user may have been granted more leases meanwhile, and may be the caller.
+        let after = self.revoke_leases_of(context, name).await?;
+        Ok(Answer::new(self.core.header(), UserResources { tokens: before.tokens, ..after }))
+    }
+
+    /// Revokes the leases of an owner who has just lost access, and returns them with their claims.
+    pub(super) async fn revoke_leases_of(self, context: &Context, owner: &str) -> Result<UserResources, Failure> {
+        // The owner may have been granted more leases meanwhile, and may be the caller.
         let context = Context { caller: Caller::System, fences: Vec::new(), ..context.clone() };
-        let after = self.list_user_holdings(&context, name).await.map_err(mark_outcome_unknown)?;
+        let after = self.list_user_holdings(&context, owner).await.map_err(mark_outcome_unknown)?;
         for leases in after.leases.chunks(REVOCATIONS_AT_ONCE) {
             for revoked in join_all(leases.iter().map(|id| self.service.lease().revoke(&context, *id, None))).await {
                 if !matches!(revoked, Err(Failure::Rejected(Rejection::LeaseNotFound(_)))) {
@@ -277,7 +283,7 @@ impl Accounts<'_> {
                 }
             }
         }
-        Ok(Answer::new(self.core.header(), UserResources { tokens: before.tokens, ..after }))
+        Ok(after)
     }
 
     /// Hashes a password. Checks the caller's permission first, because hashing is expensive.
@@ -341,7 +347,8 @@ impl Accounts<'_> {
         let Reply::Auth { auth_revision, .. } = answer.body else {
             return Err(Failure::Fault(format!("a change of users was answered with {:?}", answer.body)));
         };
-        if let (Some(trail), Some((changes, expected_revision))) = (&context.trail, preview) {
+        if let (Some(trail), Some((mut changes, expected_revision))) = (&context.trail, preview) {
+            changes.extend(guests.effects);
             // These change neither the revision nor anything that the preview lists.
             let is_unlisted =
                 matches!(change, AuthCommand::TokenEnd { .. }) || (change == AuthCommand::Enable && !was_enabled);
@@ -357,8 +364,8 @@ impl Accounts<'_> {
         Ok(Answer::new(answer.header, auth_revision))
     }
 
-    /// In `default`, waits until the other groups know the roots' and guests' accounts. A change that turns out to be made already waits
-    /// too, because it may repeat one whose outcome was unknown.
+    /// In `default`, waits until the other groups know the roots' and guests' accounts. A change that turns out to be
+    /// made already waits too, because it may repeat one whose outcome was unknown.
     async fn wait_for_groups(self, context: &Context) -> Result<(), Failure> {
         if !self.core.is_default() {
             return Ok(());

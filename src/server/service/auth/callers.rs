@@ -108,18 +108,28 @@ impl Login<'_> {
         found.ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()).into())
     }
 
-    /// Returns the namespace that a request was meant for, if this member holds it. It checks no credentials.
+    /// Returns the namespace of a request's token, or else the named one, if this member holds it. It checks no
+    /// credentials.
     pub(crate) fn find_claimed_namespace(
         self,
         named: Option<&str>,
         shown: PresentedCredentials<'_>,
     ) -> Option<Service> {
         let of_token = if let PresentedCredentials::Token(token) = shown { parse_token_namespace(token) } else { None };
-        let id = match named.map(TokenNamespace::Named).or(of_token)? {
+        let id = match of_token.or(named.map(TokenNamespace::Named))? {
             TokenNamespace::Named(name) => self.core.table_view().find_namespace_id(name)?,
             TokenNamespace::Numbered(id) => id,
         };
         self.service.namespace_table().find_by_id(id).ok()
+    }
+
+    /// Records whose token was refused in another namespace.
+    pub(crate) async fn audit_foreign_token(self, trail: &Trail, shown: PresentedCredentials<'_>) {
+        if matches!(shown, PresentedCredentials::Token(_))
+            && let Ok((bearer, home)) = self.identify_and_route(None, None, shown, None).await
+        {
+            home.login().audit_caller(trail, &bearer.caller, shown);
+        }
     }
 
     async fn find_token_namespace(self, of: TokenNamespace<'_>) -> Result<Service, Failure> {
@@ -288,8 +298,12 @@ impl Login<'_> {
             self.service.namespace().into_iter().for_each(|namespace| trail.record_namespace(namespace));
         }
         let attempt = Attempt { namespace: self.core.namespace.id, user: &name, password: password.text(), from };
-        let issue = Box::pin(self.issue_token(context, attempt, ttl));
-        let (caller, answer) = self.service.passwords().throttle_attempt(&name, from, issue).await?;
+        let issue = Box::pin(self.issue_token(context, self.service, attempt, ttl));
+        let issued = self.service.passwords().throttle_attempt(&name, from, issue).await;
+        if issued.as_ref().is_err_and(Failure::is_access_denied) {
+            self.service.namespace_table().count_request(|| Sender::Unidentified(from), false)?;
+        }
+        let (caller, answer) = issued?;
         self.service.tokens().queue_login_record(&caller);
         if let Some(trail) = &context.trail {
             self.audit_caller(trail, &caller, PresentedCredentials::Token(&answer.body.0));
@@ -297,9 +311,11 @@ impl Login<'_> {
         Ok(answer)
     }
 
+    /// `named` is the namespace that the request is for. It need not have the account.
     async fn issue_token(
         self,
         context: &Context,
+        named: &Service,
         attempt: Attempt<'_>,
         ttl: Option<Duration>,
     ) -> Result<(Caller, Answer<Token>), Failure> {
@@ -317,12 +333,13 @@ impl Login<'_> {
                 if self.service.auth().is_enforced_by_cluster() {
                     let cluster = self.service.default_namespace_handle();
                     let attempt = Attempt { namespace: cluster.core.namespace.id, ..attempt };
-                    return Box::pin(cluster.login().issue_token(context, attempt, ttl)).await;
+                    return Box::pin(cluster.login().issue_token(context, named, attempt, ttl)).await;
                 }
                 return reject_auth(AuthRefusal::Failed);
             };
             // The guard lets logins pass, because it cannot tell whose they are.
-            self.service.namespace_table().count_request(|| Sender::from(&caller), true)?;
+            let is_admitted = named.core.view().require_access(&caller, &Need::Grant).is_ok();
+            named.namespace_table().count_request(|| Sender::from(&caller), is_admitted)?;
             if let (None, Some(own)) = (ttl, &self.service.auth().state.jwt_config.own) {
                 let token = own.issue(&caller, self.core.parts().clock.wall_ms());
                 let token = token.map_err(|problem| Rejection::Invalid { field: "auth-token".to_owned(), problem })?;

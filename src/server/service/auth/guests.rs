@@ -5,10 +5,11 @@
 
 use super::accounts::sort_and_dedup;
 use super::reject_auth;
-use crate::machine::{AccountChange, FEATURE_LEVEL_0_4, View};
+use crate::machine::{AccountChange, FEATURE_LEVEL_0_4, UserResources, View};
 use crate::model::auth::guest::Guest;
-use crate::model::auth::qualified_names::SEPARATOR;
+use crate::model::auth::qualified_names::{SEPARATOR, qualify_name};
 use crate::model::log::{AuthCommand, Command, NamespaceCommand};
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
 use crate::service::{Accounts, Answer, Context, ReadOptions};
 use std::collections::BTreeMap;
@@ -18,6 +19,8 @@ use std::collections::BTreeMap;
 pub(super) struct GuestChanges {
     pub(super) before: Vec<NamespaceCommand>,
     pub(super) after: Vec<NamespaceCommand>,
+    /// What that means for each guest, for the audit log.
+    pub(super) effects: Vec<AccountChange>,
 }
 
 impl Accounts<'_> {
@@ -47,20 +50,43 @@ impl Accounts<'_> {
         if let Some(unknown) = roles.iter().find(|role| view.find_role_rules(role).is_none()) {
             return reject_auth(AuthRefusal::RoleNotFound(unknown.clone()));
         }
-        let before = view.list_guests().find(|guest| guest.user == user).map(|guest| guest.roles.clone());
+        let before =
+            view.list_guests().find(|guest| guest.user == user).map(|guest| guest.roles.clone()).unwrap_or_default();
         drop(view);
         let (id, user) = (self.core.namespace.id, user.to_owned());
         self.change_guests(context, NamespaceCommand::SetGuest { id, user: user.clone(), roles: roles.clone() })
             .await?;
+        let guest = Guest { user, namespace: self.core.namespace.name.to_string(), roles };
         if let Some(trail) = &context.trail {
-            let after = Some(roles.clone()).filter(|roles| !roles.is_empty());
-            if before == after {
+            if before == guest.roles {
                 trail.record_no_change();
             } else {
-                trail.record_account_changes(vec![AccountChange::Guest { name: user.clone(), before, after }], true);
+                trail.record_account_changes(vec![AccountChange::Guest { before, after: guest.clone() }], true);
             }
         }
-        Ok(Answer::new(self.core.header(), Guest { user, namespace: self.core.namespace.name.to_string(), roles }))
+        Ok(Answer::new(self.core.header(), guest))
+    }
+
+    /// Removes a guest, and returns what the guest held here. `ends_leases` revokes the guest's leases, even if the guest
+    /// was removed earlier.
+    pub(crate) async fn remove_guest(
+        self,
+        context: &Context,
+        user: &str,
+        ends_leases: bool,
+    ) -> Result<Answer<UserResources>, Failure> {
+        context.audit_target_user(user);
+        self.require_host(&self.core.view(), context)?;
+        let owner = qualify_name(user, DEFAULT_NAME);
+        let held = self.list_user_holdings(context, &owner).await?;
+        match self.set_guest(context, user, Vec::new()).await {
+            Err(Failure::Rejected(Rejection::Auth(AuthRefusal::UserNotFound(_))))
+                if ends_leases && !held.leases.is_empty() => {}
+            Ok(answer) if !ends_leases => return Ok(Answer::new(answer.header, held)),
+            removed => drop(removed?),
+        }
+        let revoked = self.revoke_leases_of(context, &owner).await?;
+        Ok(Answer::new(self.core.header(), revoked))
     }
 
     /// Returns the roles that a user of the cluster or of the identity provider has in each namespace, as far as this
@@ -119,10 +145,18 @@ impl Accounts<'_> {
         // Only renaming adds and deletes a role in one change.
         let (id, like) = (self.core.namespace.id, deleted.first().cloned());
         added.retain(|role| like.is_some() || is_held(role));
+        let follow = |guest: &Guest| {
+            let kept = guest.roles.iter().filter(|role| !deleted.contains(role));
+            let gained = added.iter().filter(|_| like.as_ref().is_some_and(|like| guest.roles.contains(like)));
+            let after = Guest { roles: sort_and_dedup(kept.chain(gained).cloned().collect()), ..guest.clone() };
+            (after != *guest).then(|| AccountChange::Guest { before: guest.roles.clone(), after })
+        };
+        let effects = view.list_guests().filter_map(follow).collect();
         let reassign = |role, like| NamespaceCommand::ReassignGuestRole { id, role, like };
         GuestChanges {
             before: added.into_iter().map(|role| reassign(role, like.clone())).collect(),
             after: deleted.into_iter().map(|role| reassign(role, None)).collect(),
+            effects,
         }
     }
 

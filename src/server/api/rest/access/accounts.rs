@@ -281,13 +281,19 @@ pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
 
 pub(crate) async fn delete_user(call: &mut Call) -> Outcome {
     let name = call.require_name("name", "user")?;
+    let (context, ends_leases) = parse_removal(call)?;
+    let answer = call.service.accounts().delete_with_holdings(&context, &name, ends_leases).await?;
+    respond_removed(call, answer)
+}
+
+/// Parses a request to remove a user or a guest. Also returns its `all`.
+pub(super) fn parse_removal(call: &mut Call) -> Result<(Context, bool), Problem> {
     let query = call.parse_query(&USER_DELETE)?;
     idempotency::reject_if_present(call)?;
-    let answer = call
-        .service
-        .accounts()
-        .delete_with_holdings(&call.build_context(&query)?, &name, query.get_flag("all")?)
-        .await?;
+    Ok((call.build_context(&query)?, query.get_flag("all")?))
+}
+
+pub(super) fn respond_removed(call: &mut Call, answer: Answer<UserResources>) -> Outcome {
     let revision = answer.header.revision;
     respond_with_json(call, StatusCode::OK, answer.header, |json| {
         json.begin_object();

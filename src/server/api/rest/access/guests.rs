@@ -1,8 +1,8 @@
 //! The cluster's users who have roles in a namespace: `/v1/guests`.
 
 use super::accounts::{
-    missing_field_error, parse_body_fields, parse_write_context, read_write_request, respond_deleted,
-    respond_with_json, respond_with_list, take_string_array, write_string_array,
+    missing_field_error, parse_body_fields, parse_removal, read_write_request, respond_removed, respond_with_json,
+    respond_with_list, take_string_array, write_string_array,
 };
 use super::rules;
 use crate::api::call::{Call, NAMESPACED_PARAMS, Outcome};
@@ -83,7 +83,7 @@ pub(crate) async fn put_guest(call: &mut Call) -> Outcome {
 
 pub(crate) async fn delete_guest(call: &mut Call) -> Outcome {
     let name = call.require_name("name", "user")?;
-    let context = parse_write_context(call)?;
-    let removed = call.service.accounts().set_guest(&context, &name, Vec::new()).await;
-    respond_deleted(call, removed.map_err(|failure| explain_unknown_guest(failure, &name))?.header)
+    let (context, ends_leases) = parse_removal(call)?;
+    let removed = call.service.accounts().remove_guest(&context, &name, ends_leases).await;
+    respond_removed(call, removed.map_err(|failure| explain_unknown_guest(failure, &name))?)
 }
