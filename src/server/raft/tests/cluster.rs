@@ -133,20 +133,23 @@ impl Transport for MemoryTransport {
 
 /// Drives a log's writer, and can pause it to simulate a hung disk.
 struct WalDriver {
-    hung: Arc<AtomicBool>,
+    /// Locked while the writer runs, so that a write in progress cannot take an entry from after the hang began.
+    hung: Arc<parking_lot::Mutex<bool>>,
     ended: Arc<AtomicBool>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
 impl WalDriver {
     fn start(wal: Wal) -> Self {
-        let (hung, ended) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+        let (hung, ended) = (Arc::new(parking_lot::Mutex::new(false)), Arc::new(AtomicBool::new(false)));
         let (hangs, ends) = (hung.clone(), ended.clone());
         let thread = std::thread::spawn(move || {
             while !ends.load(Ordering::SeqCst) {
-                if !hangs.load(Ordering::SeqCst) {
+                let is_hung = hangs.lock();
+                if !*is_hung {
                     wal.run_writer_inline();
                 }
+                drop(is_hung);
                 std::thread::sleep(Duration::from_millis(1));
             }
         });
@@ -154,7 +157,7 @@ impl WalDriver {
     }
 
     fn set_hung(&self, hung: bool) {
-        self.hung.store(hung, Ordering::SeqCst);
+        *self.hung.lock() = hung;
     }
 }
 
