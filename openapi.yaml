@@ -193,6 +193,7 @@ paths:
         - $ref: '#/components/parameters/IfMatch'
         - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: |
           The value, from 0 to 1572864 bytes. It is stored unchanged with its content type, which can be any type.
@@ -444,6 +445,7 @@ paths:
         - $ref: '#/components/parameters/IfMatch'
         - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The patch.
         required: true
@@ -512,6 +514,7 @@ paths:
         - $ref: '#/components/parameters/IfMatch'
         - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureMessage'
       responses:
         '200':
           description: The key was deleted or did not exist.
@@ -713,6 +716,7 @@ paths:
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Prev'
         - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureMessage'
       responses:
         '200':
           description: The range is now empty. With `dry_run`, nothing has changed.
@@ -815,6 +819,7 @@ paths:
           schema: { $ref: '#/components/schemas/Duration' }
           example: 90s
         - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The field, if it is not given as a query parameter.
         required: false
@@ -872,6 +877,7 @@ paths:
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureMessage'
       responses:
         '200':
           description: The key no longer expires.
@@ -945,6 +951,7 @@ paths:
           description: The lease's id. The default is a random id.
           schema: { $ref: '#/components/schemas/LeaseIdGiven' }
         - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The fields, if they are not given as query parameters.
         required: false
@@ -1105,6 +1112,7 @@ paths:
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureMessage'
       responses:
         '200':
           description: The lease was revoked. `deleted` is the number of keys deleted with it.
@@ -1420,6 +1428,7 @@ paths:
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The fields, if they are not given as query parameters.
         required: false
@@ -1487,6 +1496,7 @@ paths:
         curl -X DELETE localhost:2379/v1/locks/deploy   # → 200 {"broken":[{…"owner":"ci-42"…
       parameters:
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       responses:
         '200':
           description: The holders' claims were deleted.
@@ -1569,6 +1579,7 @@ paths:
           schema: { type: string, pattern: '^[0-9a-fA-F]{1,16}$' }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The fields, if they are not given as query parameters.
         required: false
@@ -1771,6 +1782,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       responses:
         '200':
           description: The claim was deleted.
@@ -1954,6 +1966,7 @@ paths:
           schema: { type: integer, format: int64, minimum: 1, default: 1 }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The fields, if they are not given as query parameters.
         required: false
@@ -2020,6 +2033,7 @@ paths:
         curl -X DELETE localhost:2379/v1/semaphores/builders   # → 200 {"broken":[…
       parameters:
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       responses:
         '200':
           description: The holders' claims were deleted.
@@ -2111,6 +2125,7 @@ paths:
           schema: { type: integer, format: int64, minimum: 1, default: 1 }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The fields, if they are not given as query parameters.
         required: false
@@ -2302,6 +2317,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       responses:
         '200':
           description: The claim was deleted.
@@ -2488,6 +2504,7 @@ paths:
           schema: { type: string, maxLength: 4096 }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The fields, if they are not given as query parameters.
         required: false
@@ -2603,6 +2620,7 @@ paths:
           schema: { type: string, maxLength: 4096 }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The fields, if they are not given as query parameters.
         required: false
@@ -2799,6 +2817,7 @@ paths:
           schema: { type: string, maxLength: 4096 }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The value, at most 4096 bytes, or a JSON object with the fields.
         required: false
@@ -2875,6 +2894,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       responses:
         '200':
           description: The claim was deleted.
@@ -2934,6 +2954,7 @@ paths:
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: One entry per line. The format is the same with `application/octet-stream`.
         required: true
@@ -3311,6 +3332,7 @@ paths:
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The parameters, if they are not in the query.
         required: false
@@ -3345,6 +3367,157 @@ paths:
         '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
+
+  /v1/apply:
+    post:
+      operationId: apply
+      tags: [history]
+      summary: Make a prefix equal to a list of keys
+      description: |
+        Writes the `items` that differ and deletes the other keys under `prefix`, all at one revision or not at all. If
+        nothing differs, there is no revision and no event. Keys attached to leases are left alone. Up to 10000 keys and
+        8 MiB can change, and the body can have 16 MiB. It needs the rights to read and write the whole prefix.
+
+        Run it with `dry_run` first to see the plan. Then add the `unchanged_since` from that response, so that the request
+        fails with 412 if the prefix has changed meanwhile.
+      x-curl: |
+        curl --json '{"prefix":"conf/","items":[{"key":"conf/pool","value":"25"}]}' 'localhost:2379/v1/apply?dry_run'   # → 200 {…"unchanged_since":…
+        curl --json '{"prefix":"conf/","items":[{"key":"conf/pool","value":"25"}]}' localhost:2379/v1/apply   # → 200 {…"written":1,…
+      parameters:
+        - $ref: '#/components/parameters/TenureFence'
+        - name: plan_only
+          in: query
+          description: Like `dry_run`, but does not check that the plan would be accepted. It needs only the right to read.
+          schema: { type: boolean, default: false }
+        - name: dry_run
+          in: query
+          description: Show the plan, and check that it would be accepted, without changing anything.
+          schema: { type: boolean, default: false }
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/TenureMessage'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/Apply' }
+            examples:
+              one: { value: { prefix: shop/, items: [{ key: shop/db/pool, value: '25' }] } }
+      responses:
+        '200':
+          description: The prefix equals the items. With `dry_run` or `plan_only`, nothing has changed.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Idempotency-Replayed: { $ref: '#/components/headers/Idempotency-Replayed' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/ChangeResult' }
+              examples:
+                done: { value: { unchanged: 41, excluded: 0, revision: 18, written: 2, deleted: 1, left_alone: 0 } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '410': { $ref: '#/components/responses/Compacted' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '414': { $ref: '#/components/responses/KeyTooLong' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
+
+  /v1/undo:
+    post:
+      operationId: undo
+      tags: [history]
+      summary: Reverse the changes of one revision
+      description: |
+        Gives the keys that a revision changed their earlier values, at one new revision. It fails with 412 if one of them has
+        changed since. Keys attached to leases are left alone. It needs the rights to read and write only those keys, and all
+        members on 0.4.0. Requires `revision`, `prefix`, or both.
+      x-curl: |
+        curl -X PUT localhost:2379/v1/kv/oops/a -d bad   # → 201
+        curl -X POST 'localhost:2379/v1/undo?prefix=oops/'   # → 200 {"undoes":{"revision":…"deleted":1,…
+      parameters:
+        - $ref: '#/components/parameters/TenureFence'
+        - name: revision
+          in: query
+          description: The revision to reverse.
+          schema: { type: integer, format: int64, minimum: 2, maximum: 9007199254740991 }
+        - name: prefix
+          in: query
+          description: |
+            Alone, it selects the newest revision that changed this prefix, and all of that revision is reversed. With
+            `revision`, only the changes under this prefix are.
+          schema: { type: string }
+        - name: dry_run
+          in: query
+          description: Show the plan, and check that it would be accepted, without changing anything.
+          schema: { type: boolean, default: false }
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/TenureMessage'
+      requestBody:
+        description: The parameters, if they are not in the query.
+        required: false
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/Undo' }
+            examples:
+              one: { value: { revision: 18 } }
+      responses:
+        '200':
+          description: The revision was reversed. With `dry_run`, nothing has changed.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Idempotency-Replayed: { $ref: '#/components/headers/Idempotency-Replayed' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/ChangeResult' }
+              examples:
+                done: { value: { undoes: { revision: 18 }, revision: 19, written: 2, deleted: 1, left_alone: 0 } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '410': { $ref: '#/components/responses/Compacted' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
+        '413': { $ref: '#/components/responses/TooLarge' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
@@ -3639,6 +3812,7 @@ paths:
             unchanged.
           schema: { $ref: '#/components/schemas/Duration' }
         - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The fields, if they are not given as query parameters.
         required: false
@@ -3790,6 +3964,7 @@ paths:
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The fields, if they are not given as query parameters.
         required: false
@@ -3845,6 +4020,7 @@ paths:
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
+        - $ref: '#/components/parameters/TenureMessage'
       responses:
         '200':
           description: All permits are available.
@@ -3907,6 +4083,7 @@ paths:
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The comparisons and both branches.
         required: true
@@ -3999,6 +4176,7 @@ paths:
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/TenureMessage'
       requestBody:
         description: The field, if it is not given as a query parameter.
         required: false
@@ -7802,6 +7980,15 @@ components:
         characters in a name. The `fence` of a held claim already has this form.
       schema: { type: string, minLength: 3, pattern: '^[!-~ ]+=[1-9][0-9]{0,15}$' }
       example: deploy=1234
+    TenureMessage:
+      name: Tenure-Message
+      in: header
+      description: |
+        Why the write is made, in up to 1024 bytes of UTF-8. Percent-encode line breaks, and anything else that your client
+        cannot send in a header. It is stored with the write's revision until that is compacted, and appears in the audit
+        log. It needs all members on 0.4.0.
+      schema: { type: string, maxLength: 1024, pattern: '^[!-~]([ -~]*[!-~])?$' }
+      example: Raise the pool size
     RequestId:
       name: X-Request-Id
       in: header
@@ -9874,6 +10061,109 @@ components:
       else:
         required: [revision]
         properties: { items: { not: {} }, keys: { not: {} }, watched: { not: {} }, unchanged_since: { not: {} } }
+    RevisionMessage:
+      description: The `Tenure-Message` of the write.
+      type: string
+    Apply:
+      description: Requires either a non-empty `prefix` or `all`.
+      type: object
+      properties:
+        prefix: { type: string, minLength: 1 }
+        prefix_base64: { $ref: '#/components/schemas/Base64' }
+        all:
+          description: Make the whole namespace equal to the items.
+          type: boolean
+        items:
+          type: array
+          items: { $ref: '#/components/schemas/ApplyItem' }
+        exclude:
+          description: Keys that match one of these patterns are neither written nor deleted. `*` is any text, and `?` one character.
+          type: array
+          maxItems: 256
+          items: { type: string, minLength: 1, maxLength: 127 }
+        keep_extra:
+          description: Keep the keys under `prefix` that are not among the items.
+          type: boolean
+        allow_empty:
+          description: Accept a request without items.
+          type: boolean
+        leased:
+          description: Also write and delete keys that are attached to leases. A key that is written keeps its lease.
+          type: boolean
+        delete_prefix:
+          description: Another prefix, whose keys are deleted at the same revision. This moves a tree, and needs all members on 0.4.0.
+          type: string
+          minLength: 1
+        delete_prefix_base64: { $ref: '#/components/schemas/Base64' }
+        unchanged_since:
+          description: Plan at this revision, and fail if a key under either prefix has changed since.
+          type: integer
+          format: int64
+          minimum: 1
+          maximum: 9007199254740991
+      additionalProperties: false
+    ApplyItem:
+      description: A whole key, including the prefix, and its value. Without `content_type`, a key with this value counts as unchanged.
+      type: object
+      properties:
+        key: { type: string, minLength: 1, maxLength: 4096 }
+        key_base64: { $ref: '#/components/schemas/Base64' }
+        value: { type: string }
+        value_base64: { $ref: '#/components/schemas/Base64' }
+        value_json: { description: A JSON value to store as it is written. }
+        content_type: { type: string }
+      additionalProperties: false
+    Undo:
+      type: object
+      properties:
+        revision: { type: integer, format: int64, minimum: 2, maximum: 9007199254740991 }
+        prefix: { type: string }
+        prefix_base64: { $ref: '#/components/schemas/Base64' }
+      additionalProperties: false
+    ChangeResult:
+      type: object
+      required: [revision, written, deleted, left_alone]
+      properties:
+        revision:
+          description: The revision of the change, or the store's current revision if nothing changed.
+          $ref: '#/components/schemas/Revision'
+        dry_run: { type: boolean, enum: [true] }
+        unchanged_since:
+          description: The revision at which the plan of an apply was made.
+          $ref: '#/components/schemas/Revision'
+        undoes: { $ref: '#/components/schemas/UndoneRevision' }
+        written: { type: integer, minimum: 0 }
+        deleted: { type: integer, minimum: 0 }
+        unchanged: { type: integer, minimum: 0 }
+        excluded: { type: integer, minimum: 0 }
+        left_alone:
+          description: Keys that differ but were skipped because they are attached to leases.
+          type: integer
+          minimum: 0
+        items:
+          description: The plan, in a dry run. After 8 MiB of earlier values, `before` has only their `size`.
+          type: array
+          items: { $ref: '#/components/schemas/PlannedChange' }
+        keys: { $ref: '#/components/schemas/TriedKeys' }
+        watched: { $ref: '#/components/schemas/Watched' }
+      additionalProperties: false
+    UndoneRevision:
+      type: object
+      required: [revision]
+      properties:
+        revision: { $ref: '#/components/schemas/Revision' }
+        message: { $ref: '#/components/schemas/RevisionMessage' }
+      additionalProperties: false
+    PlannedChange:
+      type: object
+      required: [change]
+      properties:
+        key: { type: string, minLength: 1 }
+        key_base64: { $ref: '#/components/schemas/Base64' }
+        change: { type: string, enum: [added, removed, changed] }
+        before: { $ref: '#/components/schemas/State' }
+        after: { $ref: '#/components/schemas/State' }
+      additionalProperties: false
     DiffResult:
       type: object
       required: [from, to, items, more]
@@ -9905,6 +10195,7 @@ components:
         at: { type: string, format: date-time }
         by: { type: string }
         by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
+        message: { $ref: '#/components/schemas/RevisionMessage' }
       additionalProperties: false
       allOf:
         - oneOf:
@@ -10334,6 +10625,7 @@ components:
           description: The user who made the change, if any.
           type: string
         by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
+        message: { $ref: '#/components/schemas/RevisionMessage' }
       additionalProperties: false
       if: { properties: { type: { const: put } } }
       then:
@@ -10382,6 +10674,7 @@ components:
           description: The user who made the change, if any.
           type: string
         by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
+        message: { $ref: '#/components/schemas/RevisionMessage' }
       additionalProperties: false
       if: { properties: { type: { const: put } } }
       then:
@@ -11150,6 +11443,9 @@ components:
         user_namespace:
           description: The namespace that the user's account belongs to.
           type: string
+        namespace_color:
+          description: The colour in which the console shows `namespace`.
+          type: string
         is_guest:
           description: The account belongs to the cluster, and `roles` are those that it was given in `namespace`.
           type: boolean
@@ -11446,6 +11742,10 @@ components:
           type: [integer, 'null']
           minimum: 1
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
+        color:
+          description: The colour in which the console shows the namespace, or null for none. It needs all members on 0.4.0.
+          type: [string, 'null']
+          enum: [red, orange, yellow, green, blue, purple, null]
       additionalProperties: false
     NamespaceAdd:
       type: object
@@ -11474,6 +11774,10 @@ components:
           type: [integer, 'null']
           minimum: 1
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
+        color:
+          description: The colour in which the console shows the namespace, or null for none. It needs all members on 0.4.0.
+          type: [string, 'null']
+          enum: [red, orange, yellow, green, blue, purple, null]
       additionalProperties: false
     Namespace:
       description: A namespace's usage and limits.
@@ -11497,6 +11801,9 @@ components:
         max_requests: { type: [integer, 'null'], minimum: 1 }
         max_watches: { type: [integer, 'null'], minimum: 1 }
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
+        color:
+          description: The colour in which the console shows the namespace.
+          type: string
         stopped:
           description: Corruption was found in the namespace. It is read-only until you restore a backup.
           type: boolean

@@ -107,7 +107,7 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("anstream", &["src/cli/", "src/server/node/"]),
     ("diffy", &["src/cli/"]),
     ("granit_parser", &["src/cli/formats/yaml.rs"]),
-    ("minijinja", &["src/cli/commands/services/discover/template.rs"]),
+    ("minijinja", &["src/cli/commands/templates/mod.rs"]),
     ("toml", &["src/server/node/config", "src/cli/"]),
     ("rand", &["src/server/env/"]),
     ("jiff", &["src/server/env/", "src/cli/"]),

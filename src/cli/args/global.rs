@@ -66,6 +66,9 @@ pub(crate) struct Global {
     /// Private key for --cert [default: read from the --cert file]
     #[arg(long = "key", global = true, value_name = "FILE", env = "TENURE_KEY_FILE", hide_env_values = true)]
     pub(crate) client_key: Option<PathBuf>,
+    /// Why you make this change. It appears in `log`, `history` and the audit log, and can have up to 1024 bytes
+    #[arg(short, long, global = true, value_name = "TEXT", allow_hyphen_values = true)]
+    pub(crate) message: Option<String>,
     /// Output format [default: human]
     #[arg(short, long, global = true, value_name = "MODE", env = "TENURE_OUTPUT", hide_env_values = true)]
     pub(crate) output: Option<Mode>,
@@ -91,6 +94,22 @@ pub(crate) struct Global {
 }
 
 impl Global {
+    /// Returns the options for a second cluster. It must not get the endpoints or credentials of the first.
+    pub(crate) fn for_other_context(&self, context: &str, namespace: Option<&str>) -> Self {
+        Self {
+            context: Some(context.to_owned()),
+            namespace: namespace.map(str::to_owned),
+            endpoints: None,
+            user: None,
+            password_file: None,
+            token: None,
+            ca: None,
+            client_cert: None,
+            client_key: None,
+            ..self.clone()
+        }
+    }
+
     /// Resolves conflicting credentials: those on the command line override those in the environment.
     pub(super) fn resolve_credential_conflicts(&mut self, matches: &ArgMatches) {
         let typed = |name| matches.value_source(name) == Some(ValueSource::CommandLine);

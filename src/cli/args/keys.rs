@@ -33,6 +33,28 @@ pub(crate) struct Get {
     /// If the key does not exist, wait up to this long for it to be created
     #[arg(short, long, value_name = "DURATION", value_parser = parse::duration, conflicts_with_all = ["prefix", "rev"])]
     pub(crate) wait: Option<Duration>,
+    /// With --prefix: print nested YAML, or JSON with -o json, which `tenure apply` reads back
+    #[arg(long, requires = "prefix", conflicts_with_all = ["meta", "wait"])]
+    pub(crate) tree: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Patch {
+    /// The key, exactly as typed
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
+    pub(crate) key: RawBytes,
+    /// The fields to set, such as '{"pool":25}'; null removes a field. `-` reads standard input, `@FILE` reads a file
+    #[arg(value_parser = raw_bytes_parser(), value_name = "JSON|-|@FILE")]
+    pub(crate) patch: RawBytes,
+    /// Write only if the key was last changed at this revision
+    #[arg(long, value_name = "REVISION")]
+    pub(crate) cas: Option<u64>,
+    #[command(flatten)]
+    pub(crate) trial: Trial,
+    #[command(flatten)]
+    pub(crate) fence: Fence,
+    #[command(flatten)]
+    pub(crate) retry: Retry,
 }
 
 #[derive(Debug, Args)]
@@ -110,6 +132,9 @@ pub(crate) struct Ls {
     /// Search all levels for keys like '*color*'. The whole key must match: * is any text, ? is one character
     #[arg(long = "match", value_name = "PATTERN", value_parser = key_pattern_parser())]
     pub(crate) pattern: Option<KeyPattern>,
+    /// Search all levels for keys whose values contain this text, in the same case. It reads every value
+    #[arg(long, value_name = "TEXT", value_parser = raw_bytes_parser(), conflicts_with = "watch")]
+    pub(crate) contains: Option<RawBytes>,
     /// List the keys at all levels, not only the next one
     #[arg(short, long)]
     pub(crate) recursive: bool,

@@ -8,6 +8,7 @@ mod bench;
 mod certificates;
 mod claims;
 mod cluster;
+mod configuration;
 mod copy;
 mod global;
 mod groups;
@@ -29,6 +30,7 @@ pub(crate) use bench::*;
 pub(crate) use certificates::*;
 pub(crate) use claims::*;
 pub(crate) use cluster::*;
+pub(crate) use configuration::*;
 pub(crate) use copy::*;
 pub(crate) use global::*;
 pub(crate) use groups::*;
@@ -111,6 +113,8 @@ pub(crate) enum Command {
     /// Store a value under a key
     #[command(visible_alias = "set")]
     Put(Put),
+    /// Change fields of a JSON value, with a JSON merge patch
+    Patch(Patch),
     /// Delete a key, or everything under a prefix
     #[command(visible_aliases = ["rm", "delete"])]
     Del(Del),
@@ -125,6 +129,12 @@ pub(crate) enum Command {
     Watch(Box<Watch>),
     /// Run a command with the keys under a prefix as environment variables
     Run(RunArgs),
+    /// Keep a file up to date from a template with keys, and reload a program when it changes
+    Render(Render),
+    /// Make a prefix equal to configuration files or to another namespace, in one atomic step
+    Apply(Box<Apply>),
+    /// Reverse the changes of one revision
+    Undo(Undo),
     /// Show the previous versions of a key
     History(History),
     /// List recent changes to keys, newest first

@@ -71,6 +71,9 @@ pub(crate) struct NamespaceSet {
     /// Host names that select this namespace, separated by commas; an empty value removes them all
     #[arg(long = "host", value_name = "HOST,…", value_delimiter = ',')]
     pub(crate) hosts: Option<Vec<String>>,
+    /// The colour in which the console shows the namespace
+    #[arg(long, value_name = "COLOR", value_parser = ["red", "orange", "yellow", "green", "blue", "purple", "none"])]
+    pub(crate) console_color: Option<String>,
 }
 
 #[derive(Debug, Args)]

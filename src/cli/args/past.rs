@@ -65,6 +65,9 @@ pub(crate) struct Diff {
     /// Show only the keys that differ, not their values
     #[arg(long)]
     pub(crate) keys: bool,
+    /// Exit with 4 if there are differences
+    #[arg(long)]
+    pub(crate) exit_code: bool,
 }
 
 #[derive(Debug, Args)]

@@ -5,6 +5,7 @@ use crate::completion::key_completer;
 use crate::node::config::parse;
 use clap::Args;
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::time::Duration;
 
 const RUN_HELP: &str = "\
@@ -25,6 +26,15 @@ pub(crate) struct RunArgs {
     /// ones
     #[arg(long = "prefix", value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", required = true)]
     pub(crate) prefixes: Vec<RawBytes>,
+    /// Keep the case of the keys' names, as TF_VAR_region and http_proxy need
+    #[arg(long)]
+    pub(crate) keep_case: bool,
+    /// Do not start or restart COMMAND if a prefix has no keys
+    #[arg(long)]
+    pub(crate) fail_if_empty: bool,
+    /// Save the variables in this file, and start COMMAND from it if no member responds. Only you can read a new file
+    #[arg(long, value_name = "FILE")]
+    pub(crate) cache: Option<PathBuf>,
     /// Restart COMMAND whenever its environment changes
     #[arg(long)]
     pub(crate) restart: bool,

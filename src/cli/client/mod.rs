@@ -20,4 +20,4 @@ pub use tenure_client::internal::http::{
     ReconnectingWatch, Request, Stream, TextOrBase64, Upload, WatchEvent, WatchUpdate, bytes_to_json_field,
     encode_component, encode_key_path,
 };
-pub(crate) use tenure_client::internal::http::{format_api_duration, is_redirect};
+pub(crate) use tenure_client::internal::http::{attach_message, format_api_duration, is_redirect};

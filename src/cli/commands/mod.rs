@@ -4,6 +4,7 @@ pub(super) mod about;
 pub(crate) mod access;
 pub(crate) mod backups;
 pub(crate) mod cluster;
+pub(crate) mod configuration;
 pub(crate) mod coordination;
 pub(super) mod dev;
 mod folder_hints;
@@ -12,6 +13,7 @@ pub(crate) mod keys;
 mod listing;
 pub(super) mod serve;
 pub(crate) mod services;
+mod templates;
 pub(crate) mod transfer;
 
 use super::args::RawBytes;

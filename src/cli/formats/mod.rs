@@ -9,6 +9,7 @@ mod documents;
 mod json;
 mod line_numbers;
 mod lines;
+pub(crate) mod nested;
 mod profiles;
 pub(crate) mod render;
 mod toml;

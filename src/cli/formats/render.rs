@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use std::collections::BTreeMap;
 
 /// YAML accepts longer names only as explicit keys, after `?`.
-const YAML_NAME_CHARS_MAX: usize = 1024;
+pub(super) const YAML_NAME_CHARS_MAX: usize = 1024;
 
 /// Key and value, byte for byte.
 pub(crate) type Pair = (Vec<u8>, Vec<u8>);
@@ -55,7 +55,7 @@ pub(crate) fn render_yaml(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliEr
 }
 
 /// Quotes a string as JSON, and also escapes the characters that YAML forbids or reads as line breaks.
-fn quote_for_yaml(text: &str) -> String {
+pub(super) fn quote_for_yaml(text: &str) -> String {
     let mut escaped = String::new();
     for c in serde_json::Value::from(text).to_string().chars() {
         match c {
@@ -97,17 +97,17 @@ fn render_lines(
     Ok(text)
 }
 
-/// Returns the name that `render_env` gives a key, or `None` if the key makes no name.
-pub(crate) fn env_name(key: &[u8], prefix: &[u8]) -> Option<String> {
-    std::str::from_utf8(relative_key(key, prefix)).ok().and_then(key_to_env_name)
+/// Returns the name that `render_env` gives a key, but in the key's own case, or `None` if the key makes no name.
+pub(crate) fn env_name_in_own_case(key: &[u8], prefix: &[u8]) -> Option<String> {
+    std::str::from_utf8(relative_key(key, prefix)).ok().and_then(to_variable_name)
 }
 
 fn key_to_env_name(key: &str) -> Option<String> {
-    let name: String = key
-        .trim_matches('/')
-        .chars()
-        .map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' })
-        .collect();
+    to_variable_name(key).map(|name| name.to_ascii_uppercase())
+}
+
+fn to_variable_name(key: &str) -> Option<String> {
+    let name: String = key.trim_matches('/').chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
     match name.chars().next() {
         None => None,
         Some(first) if first.is_ascii_digit() => Some(format!("_{name}")),

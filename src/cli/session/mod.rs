@@ -9,7 +9,7 @@ pub(crate) mod logins;
 use super::args::{Global, ReadFrom, Retry};
 use super::exit::{CliError, DENIED};
 use super::output::{Mode, Printer, escape_multiline};
-use crate::client::{Answer, Client, Credentials, Endpoint, Options, Request, Stream, curl_line};
+use crate::client::{Answer, Client, Credentials, Endpoint, Options, Request, Stream, attach_message, curl_line};
 use crate::net::tls::ClientFiles;
 use crate::node::config::parse;
 use destination::{Destination, make_absolute, qualify_commands};
@@ -81,7 +81,7 @@ impl Session {
             namespace,
         };
         Ok(Self {
-            client: Client::new(options)?,
+            client: attach_message(Client::new(options)?, global.message.as_deref()),
             out: Printer::new(global.color),
             mode: global.output.or(context.output).unwrap_or_default(),
             curl: global.curl,

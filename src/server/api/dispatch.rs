@@ -14,6 +14,7 @@ use super::etcd::{self, Etcd};
 use super::operation::{Effect, OperationDef};
 use super::relay::{self, Destination, Relay, Relayed, RepeatableRequest, Reroute, Route};
 use super::request_id::{self, X_REQUEST_ID};
+use super::rest::codec::message;
 use super::routes::{Operation, ROUTES, RouteMatch};
 use super::{State, console, rest};
 use crate::model::group::GroupId;
@@ -571,6 +572,9 @@ async fn run_operation(
 
 /// Calls the handler. A read, or a wait for a claim, is refused if the caller's token is revoked meanwhile.
 async fn call_until_revoked(operation: Operation, call: &mut Call, token: &TokenLimits) -> Outcome {
+    if call.parts.headers.contains_key(message::TENURE_MESSAGE) {
+        Box::pin(message::attach_from_header(call)).await?;
+    }
     let (is_write, waits_for_claim) = (call.operation.effect.is_write(), call.operation.waits_for_claim);
     let handler = pin!(call_handler_or_dry_run(operation, call));
     if is_write && !waits_for_claim {

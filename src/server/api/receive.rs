@@ -28,7 +28,10 @@ static BACKGROUND_DISCARDS: Semaphore = Semaphore::const_new(1_024);
 /// Reads the whole body. An oversized body is refused before reading if it declares its length, and otherwise as soon
 /// as it exceeds the limit.
 pub(crate) async fn read_whole_body(call: &mut Call) -> Result<Bytes, Problem> {
-    let max = call.state.options.request_bytes_max;
+    read_body_up_to(call, call.state.options.request_bytes_max).await
+}
+
+pub(crate) async fn read_body_up_to(call: &mut Call, max: usize) -> Result<Bytes, Problem> {
     let mut reader = BodyReader::new(call)?;
     let announced = reader.declared_length();
     if announced.is_some_and(|bytes| bytes > max as u64) {

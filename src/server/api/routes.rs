@@ -10,7 +10,7 @@ use super::ops::{self, health, metrics, openapi};
 use super::rest::access::{accounts, auth, guests, oidc};
 use super::rest::cluster::{backups, groups, maintenance, members, namespaces, reports, top};
 use super::rest::leases::{self, hold};
-use super::rest::{changes, claims, counters, history, import, kv, list, ratelimits, revert, ttl, txn, watch};
+use super::rest::{apply, changes, claims, counters, history, import, kv, list, ratelimits, revert, ttl, txn, watch};
 use crate::model::ClaimKind::{Election, Lock, Semaphore};
 use crate::service::Admits;
 use axum::Router;
@@ -72,6 +72,8 @@ operations! {
     LogGet GET "/v1/log" "logGet": Reads, Users, Namespace => changes::list_change_log;
     DiffGet GET "/v1/diff" "diffGet": Reads, Users, Namespace => changes::diff_revisions;
     Revert POST "/v1/revert" "revert": Writes, Users, Namespace => revert::post;
+    Apply POST "/v1/apply" "apply": Writes, Users, Namespace => apply::apply;
+    Undo POST "/v1/undo" "undo": Writes, Users, Namespace => apply::undo;
 
     CounterGet GET "/v1/counters/{key}" "counterGet": Reads, Users, Namespace => counters::get;
     CounterAdd POST "/v1/counters/{key}" "counterAdd": Writes, Users, Namespace => counters::add;

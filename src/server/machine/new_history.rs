@@ -101,6 +101,7 @@ impl Machine {
         root.numbers.revision = revision;
         root.numbers.compacted = revision;
         root.timeline.release_compacted(revision, revision);
+        root.messages.remove_before(revision, &mut root.sum);
         root.applied = Some(at);
         root.membership = Some((Some(at), membership));
         self.publish();

@@ -60,6 +60,8 @@ pub struct Machine {
     pub(super) term: u64,
     /// The user that made the current proposal, if authors are recorded.
     pub(super) author: Option<Arc<str>>,
+    /// The message of the current proposal.
+    pub(super) message: Option<Arc<str>>,
     /// Whether the cluster has authentication enabled. Set only in namespaces other than `default`.
     pub(super) is_cluster_auth_enabled: bool,
     /// The total usage, in bytes, that the quota most recently refused.
@@ -93,6 +95,7 @@ impl Machine {
             lease_changes: Vec::new(),
             term: 0,
             author: None,
+            message: None,
             is_cluster_auth_enabled: false,
             rejected_usage_bytes: 0,
             eviction_cursor: EvictionCursor::default(),

@@ -45,6 +45,10 @@ pub const HISTORY_PAGE_MAX: u64 = 1000;
 /// refused.
 pub const REVERT_KEYS_MAX: usize = 10_000;
 pub const REVERT_BYTES_MAX: usize = 8 << 20;
+/// Maximum size of the body of an apply. It also holds the keys that do not change.
+pub(crate) const APPLY_BODY_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of the message of a write.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 1024;
 /// Maximum keys listed in the response to a dry run. The rest are only counted.
 pub const DRY_RUN_KEYS_MAX: usize = 1000;
 /// Maximum proposals and bytes in one log entry. Beyond that, the batcher starts another entry.

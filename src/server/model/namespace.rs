@@ -13,6 +13,32 @@ pub const NAMESPACE_HEADER: &str = "tenure-namespace";
 /// Names the namespace of the caller's account, in a request that is about the cluster.
 pub const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
 
+/// The colour in which the console shows a namespace. New variants must be appended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) enum NamespaceColor {
+    Red,
+    Orange,
+    Yellow,
+    Green,
+    Blue,
+    Purple,
+}
+
+impl NamespaceColor {
+    pub(crate) const ALL: [Self; 6] = [Self::Red, Self::Orange, Self::Yellow, Self::Green, Self::Blue, Self::Purple];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Red => "red",
+            Self::Orange => "orange",
+            Self::Yellow => "yellow",
+            Self::Green => "green",
+            Self::Blue => "blue",
+            Self::Purple => "purple",
+        }
+    }
+}
+
 /// Checks that a namespace name is a valid DNS label, so that a host name can select the namespace.
 ///
 /// # Errors

@@ -92,17 +92,25 @@ impl Namespace {
 pub(super) struct Core {
     shared: Arc<Shared>,
     pub(super) namespace: Namespace,
+    /// What the writes of this handle store with their revisions.
+    message: Option<Box<str>>,
 }
 
 impl Core {
     pub(super) fn new(parts: Parts, member: Member, replica: Option<GroupReplica>, namespace: Namespace) -> Self {
         let shared =
             Shared { parts, member, replica, has_other_groups: false.into(), rights_confirmed_at: Mutex::default() };
-        Self { shared: Arc::new(shared), namespace }
+        Self { shared: Arc::new(shared), namespace, message: None }
     }
 
     pub(super) fn with_namespace(&self, namespace: Namespace) -> Self {
-        Self { shared: Arc::clone(&self.shared), namespace }
+        Self { shared: Arc::clone(&self.shared), namespace, message: None }
+    }
+
+    pub(super) fn with_message(&self, message: &str) -> Self {
+        let Namespace { id, name, reader, share, .. } = &self.namespace;
+        let namespace = Namespace::new(*id, name, reader.clone(), Arc::clone(share));
+        Self { message: Some(message.into()), ..self.with_namespace(namespace) }
     }
 
     pub(super) fn parts(&self) -> &Parts {
@@ -297,6 +305,7 @@ impl Core {
             true => command,
             false => Command::Fenced { fences: context.fences.clone(), command: Box::new(command) },
         };
+        let command = command.with_message(self.message.as_deref());
         // A dry run uses the namespace's own state. Everything else goes into the group's log.
         let command = if context.dry_run.is_some() { command } else { command.in_namespace(self.namespace.id) };
         crate::machine::validate_command(&command)?;

@@ -47,6 +47,7 @@ pub use cluster::replicated;
 pub use kv::compactor;
 pub use kv::dry_run::{DryRun, DryRunEffects, DryRunKey, KeyChange};
 pub use kv::history::{Point, RevertOp, RevertPlan, RevertReply};
+pub(crate) use kv::plans::{ApplyOp, ChangePlan, PlannedChange, TypedValue};
 pub use kv::ratelimits::RateState;
 pub use leases::lessor;
 pub use leases::lessor::Lessor;
@@ -267,6 +268,13 @@ impl Service {
     /// Returns a handle on `default`, whose users and roles are the cluster's.
     fn default_namespace_handle(&self) -> Self {
         self.state.cluster.clone().unwrap_or_else(|| self.root_handle())
+    }
+
+    /// Returns a handle whose writes store `message` with their revisions. `Context` is a released type, so it cannot
+    /// carry one.
+    pub(crate) async fn with_message(&self, context: &Context, message: &str) -> Result<Self, Failure> {
+        self.settings().ensure_feature_level(context, crate::machine::FEATURE_LEVEL_0_4).await?;
+        Ok(Self { core: Arc::new(self.core.with_message(message)), state: Arc::clone(&self.state) })
     }
 
     /// The name of this handle's namespace, or `None` for `default`.

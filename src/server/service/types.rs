@@ -354,7 +354,7 @@ pub(super) fn fault_to_failure(fault: &Fault) -> Failure {
 }
 
 /// Marks a failure that came after a write, so that the caller is not told that nothing happened.
-pub(super) fn mark_outcome_unknown(failure: Failure) -> Failure {
+pub(crate) fn mark_outcome_unknown(failure: Failure) -> Failure {
     match failure {
         Failure::Unavailable { why, .. } => Failure::Unavailable { why, outcome: Outcome::Unknown },
         other => other,

@@ -162,6 +162,9 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "logGet" => ("/v1/log?prefix=m/", ""),
         "diffGet" => ("/v1/diff?prefix=m/&from=1", ""),
         "revert" => ("/v1/revert?prefix=m/none&to=1", ""),
+        "apply" => ("/v1/apply", r#"{"prefix":"m/none","allow_empty":true}"#),
+        // The newest write there has changed nothing, so this needs only the right to read. `rest::apply` tests the rest.
+        "undo" => ("/v1/undo?prefix=m/&dry_run", ""),
         "counterGet" => ("/v1/counters/m/key", ""),
         "counterAdd" => ("/v1/counters/m/key?add=1", ""),
         "ttlGet" => ("/v1/ttl/m/key", ""),

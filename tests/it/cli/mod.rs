@@ -1,6 +1,7 @@
 //! Runs the real binary against a real member, and covers every command, exit code and output mode. No test in this
 //! file uses a terminal; unit tests cover terminal behaviour.
 
+mod configuration;
 mod destination;
 mod dev;
 mod doctor_and_top;

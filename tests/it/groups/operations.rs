@@ -186,3 +186,16 @@ async fn every_operation_has_the_same_result_through_a_relay() {
     after[1][0].as_object_mut().unwrap().remove("namespace_roles");
     assert_eq!(after, before, "VIOLATION: `default` has changed");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_apply_passes_a_relay_and_its_message_follows_a_move() {
+    let pair = super::RelayPair::start(&[], &[]).await;
+    let items: Vec<_> = (0..4).map(|at| json!({"key": format!("p/{at}"), "value": "x".repeat(1 << 20)})).collect();
+    let (body, api) = (json!({"prefix": "p/", "items": items}).to_string(), &pair.relay);
+    api.with_header("tenure-message", "why").expect_status(200, "POST /v1/apply?ns=team&timeout=30s", &body).await;
+    api.expect_status(200, "PATCH /v1/namespaces/team", r#"{"color":"red"}"#).await;
+    api.expect_status(200, "POST /v1/namespaces/team/move?timeout=30s", r#"{"group":0}"#).await;
+    assert_eq!(api.get("/v1/log?ns=team&keys_only").await["items"][0]["message"], "why");
+    assert_eq!(api.get("/v1/auth/whoami?ns=team").await["namespace_color"], "red");
+    assert_eq!(api.expect_status(200, "POST /v1/undo?ns=team&prefix=p/", "").await["deleted"], 4);
+}

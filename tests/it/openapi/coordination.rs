@@ -75,6 +75,7 @@ pub(super) async fn check_fenced_writes(run: &mut ContractChecker) {
         }
         let body = match operation.id.as_str() {
             "kvPatch" => r#"{"a":1}"#,
+            "apply" => r#"{"prefix":"fenced","items":[{"key":"fenced","value":""}]}"#,
             "kvImport" => "{\"key\":\"fenced\",\"value\":\"\"}\n",
             "txn" => r#"{"if":[{"key":"never","exists":true}],"then":[],"else":[{"put":{"key":"fenced","value":""}}]}"#,
             "electionProclaim" => r#"{"value":"v"}"#,
@@ -85,6 +86,7 @@ pub(super) async fn check_fenced_writes(run: &mut ContractChecker) {
         let claim = operation.path.contains("{lease}");
         let target = match operation.id.as_str() {
             "compact" => "/v1/compact?revision=2".to_owned(),
+            "undo" => format!("/v1/undo?revision={}", before["revision"]),
             "revert" => "/v1/revert?key=plain&to=1".to_owned(),
             "lockBreak" | "semaphoreBreak" => operation.path.replace("{name}", "driven"),
             "semaphoreAcquire" => "/v1/semaphores/plain?limit=1".to_owned(),

@@ -24,6 +24,13 @@ pub(super) async fn check_guarded_writes(run: &mut ContractChecker) {
         ("counterAdd", "/v1/counters/safe/count", "application/json", ""),
         ("txn", "/v1/txn", "application/json", r#"{"then":[{"put":{"key":"safe/txn","value":""}}]}"#),
         ("kvImport", "/v1/import", "application/x-ndjson", r#"{"key":"safe/imported","value":""}"#),
+        (
+            "apply",
+            "/v1/apply",
+            "application/json",
+            r#"{"prefix":"safe/set/","items":[{"key":"safe/set/a","value":""}]}"#,
+        ),
+        ("undo", "/v1/undo?prefix=safe/set/", "application/json", ""),
         ("kvDelete", "/v1/kv/safe/doc", "text/plain", ""),
         ("kvDeleteRange", "/v1/kv?prefix=saf", "text/plain", ""),
     ];

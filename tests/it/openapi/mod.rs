@@ -306,6 +306,8 @@ fn is_mutating(operation: &Operation) -> bool {
             | "leaderMove"
             | "restore"
             | "revert"
+            | "apply"
+            | "undo"
     ) || matches!(
         operation.id.as_str(),
         "authPut" | "authLogin" | "authOidc" | "authLogout" | "userAdd" | "userPatch" | "userDelete"
@@ -486,6 +488,7 @@ async fn check_history_and_counter_operations(run: &mut ContractChecker) {
     run.call_and_check("historyGet", &format!("/v1/history/a/b?before={before}"), NO_HEADERS, "", 200).await;
     run.call_and_check("historyGet", "/v1/history/none", NO_HEADERS, "", 404).await;
     check_log_diff_and_revert_operations(run).await;
+    check_apply_and_undo_operations(run).await;
     run.call_and_check("counterGet", "/v1/counters/none", NO_HEADERS, "", 200).await;
     run.call_and_check("counterAdd", "/v1/counters/c", NO_HEADERS, "", 200).await;
     run.call_and_check("counterAdd", "/v1/counters/c", JSON, r#"{"add":41,"max":100}"#, 200).await;
@@ -541,6 +544,42 @@ async fn check_log_diff_and_revert_operations(run: &mut ContractChecker) {
     run.call_and_check("kvPut", "/v1/kv/past/b?dry_run", NO_HEADERS, "1", 200).await;
     run.call_and_check("kvPut", "/v1/kv/past/b?dry_run&cas=7", NO_HEADERS, "1", 412).await;
     run.call_and_check("leaseGrant", "/v1/leases?ttl=5s&dry_run", NO_HEADERS, "", 200).await;
+}
+
+async fn check_apply_and_undo_operations(run: &mut ContractChecker) {
+    let body = |value: u8| json!({"prefix": "set/", "items": [{"key": "set/a", "value_json": value}]}).to_string();
+    let explained = [("Idempotency-Key", "apply"), ("Tenure-Message", "Set a")];
+    for target in ["/v1/apply?dry_run", "/v1/apply?plan_only"] {
+        assert_eq!(run.call_and_check("apply", target, JSON, body(1), 200).await.json()["items"][0]["change"], "added");
+    }
+    let first = run.call_and_check("apply", "/v1/apply", &explained, body(1), 200).await.json()["revision"].take();
+    assert_eq!(run.call_and_check("apply", "/v1/apply", &explained, body(1), 200).await.json()["written"], 1);
+    run.call_and_check("apply", "/v1/apply", &explained, body(2), 422).await;
+    run.call_and_check("apply", "/v1/apply", JSON, body(2), 200).await;
+    let stale = json!({"prefix": "set/", "allow_empty": true, "unchanged_since": first}).to_string();
+    run.call_and_check("apply", "/v1/apply", JSON, stale, 412).await;
+    for wrong in [
+        json!({"prefix": "set/"}),
+        json!({"prefix": "", "allow_empty": true}),
+        json!({"prefix": "_tenure/", "allow_empty": true}),
+        json!({"prefix": "set/", "allow_empty": true, "delete_prefix": "set/a"}),
+        json!({"prefix": "set/", "items": [{"key": "other", "value": ""}]}),
+        json!({"prefix": "set/", "items": [{"key": "set/a"}]}),
+        json!({"prefix": "set/", "items": [{"key": "set/a", "value": ""}, {"key": "set/a", "value": ""}]}),
+    ] {
+        run.call_and_check("apply", "/v1/apply", JSON, wrong.to_string(), 400).await;
+    }
+    let long = json!({"prefix": "k", "items": [{"key": "k".repeat(5_000), "value": ""}]}).to_string();
+    run.call_and_check("apply", "/v1/apply", JSON, long, 414).await;
+    run.call_and_check("undo", &format!("/v1/undo?revision={first}"), NO_HEADERS, "", 412).await;
+    run.call_and_check("undo", "/v1/undo?prefix=set/&dry_run", NO_HEADERS, "", 200).await;
+    run.call_and_check("undo", "/v1/undo", JSON, r#"{"prefix":"set/"}"#, 200).await;
+    run.call_and_check("undo", "/v1/undo?prefix=set/", &explained, "", 422).await;
+    run.call_and_check("undo", "/v1/undo", NO_HEADERS, "", 400).await;
+    for (id, target) in [("logGet", "/v1/log?prefix=set/"), ("historyGet", "/v1/history/set/a")] {
+        assert_eq!(run.call_and_check(id, target, NO_HEADERS, "", 200).await.json()["items"][2]["message"], "Set a");
+    }
+    run.call_and_check("diffGet", &format!("/v1/diff?prefix=set/&from=1&to={first}"), NO_HEADERS, "", 200).await;
 }
 
 async fn check_txn_operation(run: &mut ContractChecker) {
@@ -658,6 +697,9 @@ async fn check_maintenance_operations(run: &mut ContractChecker) {
     run.call_and_check("kvList", &format!("/v1/kv?prefix=&limit=1&cursor={cursor}"), NO_HEADERS, "", 410).await;
     run.call_and_check("diffGet", "/v1/diff?from=3", NO_HEADERS, "", 410).await;
     run.call_and_check("revert", "/v1/revert?key=a/b&to=3", NO_HEADERS, "", 410).await;
+    run.call_and_check("undo", "/v1/undo?revision=3", NO_HEADERS, "", 410).await;
+    run.call_and_check("apply", "/v1/apply", JSON, r#"{"prefix":"a/","allow_empty":true,"unchanged_since":3}"#, 410)
+        .await;
     run.call_and_check("hashGet", "/v1/hash?revision=3", NO_HEADERS, "", 410).await;
 }
 
@@ -814,7 +856,11 @@ async fn check_invalid_key_and_body_errors(run: &mut ContractChecker) {
         // Only the disk limits the size of a backup.
         if let Some(media_type) = operation.request_content.keys().next().filter(|_| operation.id != "restore") {
             // An import is a stream. The limit applies to each line, and is six times the body limit.
-            let bytes = if operation.id == "kvImport" { 7 * BODY_BYTES_MAX } else { BODY_BYTES_MAX + 1 };
+            let bytes = match operation.id.as_str() {
+                "kvImport" => 7 * BODY_BYTES_MAX,
+                "apply" => (16 << 20) + 1,
+                _ => BODY_BYTES_MAX + 1,
+            };
             let headers: Headers<'_> = &[("content-type", media_type)];
             let answer =
                 run.send(&operation.method, &build_minimal_target(operation), headers, vec![b'x'; bytes]).await;
@@ -998,5 +1044,17 @@ components:
         assert!(target("curl localhost:2379/a?b=1").is_err());
         assert!(target("curl 'localhost:2379/a").is_err());
         assert!(target("curl example.com/a").is_err());
+    }
+}
+
+/// Otherwise `--ns` would be ignored, and a command would work in `default`.
+#[test]
+fn command_line_names_the_namespace_for_every_operation_that_takes_one() {
+    for operation in CONTRACT.operations.iter().filter(|operation| operation.path.starts_with("/v1/")) {
+        let request =
+            tenure_client::internal::http::Request::new(tenure_client::internal::http::Method::Get, &operation.path)
+                .with_namespace("a");
+        let takes_namespace = operation.parameters.iter().any(|parameter| parameter["name"] == "ns");
+        assert!(request.has_param("ns") || !takes_namespace, "{}", operation.id);
     }
 }

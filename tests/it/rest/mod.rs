@@ -1,6 +1,7 @@
 //! The REST API's guarantees beyond its schemas: conditions under contention, at-most-once writes, pages from one
 //! revision, waits that wake up and time out, and acknowledged writes that survive a restart.
 
+mod apply;
 mod bad_clients;
 mod connections;
 mod generated_requests;

@@ -61,6 +61,9 @@ fn settings_to_json(set: &NamespaceSet) -> Value {
             wanted[name] = json!(limit.0);
         }
     }
+    if let Some(color) = &set.console_color {
+        wanted["color"] = json!((color != "none").then_some(color));
+    }
     if let Some(hosts) = &set.hosts {
         let hosts: Vec<_> = hosts.iter().filter(|host| !host.is_empty()).collect();
         wanted["hosts"] = json!(hosts);

@@ -43,6 +43,7 @@ struct Item {
     reason: Option<String>,
     at: Option<String>,
     by: Option<String>,
+    message: Option<String>,
 }
 
 impl Item {
@@ -137,7 +138,32 @@ fn print_version_table(session: &mut Session, items: &[Item]) -> Result<(), CliE
         let (at, by) = (item.at.clone().unwrap_or_default(), item.by.clone().unwrap_or_default());
         vec![item.revision.to_string(), version, item.describe_change(), at, by, escape_bytes(&item.value_bytes())]
     };
-    session.out.print_table(&["REVISION", "VERSION", "CHANGE", "AT", "BY", "VALUE"], items.iter().map(row).collect())
+    let rows = items.iter().map(|item| (row(item), item.message.clone())).collect();
+    print_table_with_messages(&mut session.out, &["REVISION", "VERSION", "CHANGE", "AT", "BY", "VALUE"], rows)
+}
+
+/// Adds a last column with the first line of each message. Without any message, the table stays as scripts know it.
+pub(super) fn print_table_with_messages(
+    out: &mut Printer,
+    names: &[&str],
+    rows: Vec<(Vec<String>, Option<String>)>,
+) -> Result<(), CliError> {
+    if rows.iter().all(|(_, message)| message.is_none()) {
+        return out.print_table(names, rows.into_iter().map(|(row, _)| row).collect());
+    }
+    let add_message = |(mut row, message): (Vec<String>, Option<String>)| {
+        row.push(escape_bytes(message.unwrap_or_default().lines().next().unwrap_or_default().as_bytes()));
+        row
+    };
+    out.print_table(&[names, &["MESSAGE"]].concat(), rows.into_iter().map(add_message).collect())
+}
+
+/// Prints a message below a heading, indented so that it cannot be taken for a part of a diff.
+pub(super) fn print_message(out: &mut Printer, message: Option<&str>) -> Result<(), CliError> {
+    message
+        .unwrap_or_default()
+        .lines()
+        .try_for_each(|line| out.print_line(format!("    {}", escape_bytes(line.as_bytes()))))
 }
 
 /// Prints each version, newest first, as a diff against its predecessor. The version that created the key is compared
@@ -151,6 +177,7 @@ fn print_version_diffs(session: &mut Session, items: &[Item], limit: u64, more: 
         let head = format!("revision {}{version}  {}{at}{by}", item.revision, item.describe_change());
         let head = session.out.colourize(&head, Style::new().yellow());
         session.out.print_raw_line(head)?;
+        print_message(&mut session.out, item.message.as_deref())?;
         let older = items.get(index + 1);
         if older.is_none() && (more || item.put_version().is_some_and(|version| version > 1)) {
             session.out.print_line("  (the version before it is not known any more)")?;

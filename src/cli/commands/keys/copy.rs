@@ -1,4 +1,4 @@
-//! `cp` and `mv`: read the source, then write the destination in one transaction.
+//! `cp` and `mv`: read the source, then write the destination in one transaction, or with an apply if it is too large.
 //!
 //! Invariant: the transaction succeeds only if the source still has exactly the keys and values that were read. So a
 //! move never deletes a key that it has not copied. This module must not know about guards or rights; the member checks
@@ -10,16 +10,17 @@ use crate::args::CopyArgs;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
 use crate::model::KeyRange;
-use crate::model::limits::{REQUEST_BYTES_CEILING, TXN_OPS_MAX};
+use crate::model::limits::{REQUEST_BYTES_CEILING, REVERT_KEYS_MAX, TXN_OPS_MAX};
 use crate::output::{Mode, escape_bytes};
 use crate::session::Session;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// Each key takes one compare. Two more check the destination and the source's leases.
-const KEYS_MAX: usize = TXN_OPS_MAX - 2;
+const TXN_KEYS_MAX: usize = TXN_OPS_MAX - 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Action {
@@ -36,11 +37,27 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     session.reject_curl(if action == Action::Copy { "cp" } else { "mv" })?;
     let plan = Plan::new(args, action)?;
-    let entries = if plan.is_tree() { read_tree(session, &plan).await? } else { read_key(session, &plan).await? };
+    let (entries, seen) = match plan.is_tree() {
+        true => read_tree(session, &plan).await?,
+        false => (read_key(session, &plan).await?, 0),
+    };
     plan.check_leases(&entries)?;
-    let request = Request::new(Method::Post, "/v1/txn").flag("strict", true).flag("dry_run", args.trial.dry_run);
-    let request = args.fence.add_to_request(request.with_json_body(&plan.build_txn(&entries)));
-    let answer = session.client.send(&request).await.map_err(|error| plan.explain_txn_error(error))?;
+    let prepare = |request: Request| args.fence.add_to_request(request.flag("dry_run", args.trial.dry_run));
+    let mut sent = None;
+    if entries.len() <= TXN_KEYS_MAX {
+        let request = Request::new(Method::Post, "/v1/txn").flag("strict", true);
+        sent = Some(session.client.send(&prepare(request.with_json_body(&plan.build_txn(&entries)))).await);
+    }
+    let is_too_large = |error: &Error| plan.is_tree() && error.problem().is_some_and(|problem| problem.status == 413);
+    let sent = match sent.filter(|sent| !sent.as_ref().is_err_and(is_too_large)) {
+        Some(sent) => sent,
+        None => {
+            check_destination(session, &plan, &entries, seen).await?;
+            let request = Request::new(Method::Post, "/v1/apply").with_json_body(&plan.build_apply(&entries, seen));
+            session.client.send(&prepare(request)).await
+        }
+    };
+    let answer = sent.map_err(|error| plan.explain_txn_error(error))?;
     if args.trial.dry_run {
         return print_dry_run(session, mode, &answer);
     }
@@ -71,18 +88,47 @@ async fn read_key(session: &mut Session, plan: &Plan<'_>) -> Result<Vec<Entry>, 
     }
 }
 
-/// Reads the source's entries in key order, at one revision. Stops as soon as they cannot fit into a transaction.
-async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<Vec<Entry>, CliError> {
+/// Checks for an apply what a transaction checks itself. The apply fails if the destination changes after `seen`.
+async fn check_destination(
+    session: &mut Session,
+    plan: &Plan<'_>,
+    entries: &[Entry],
+    seen: i64,
+) -> Result<(), CliError> {
+    let listing = Request::new(Method::Get, "/v1/kv").with("prefix", &plan.destination).flag("keys_only", true);
+    let mut pager = Pager::new(listing.with("revision", seen.to_string()));
+    let written: BTreeSet<Vec<u8>> = entries.iter().map(|entry| plan.rename(&entry.key_bytes())).collect();
+    while let Some(page) = pager.next_page(session).await? {
+        if !plan.args.overwrite && !page.items.is_empty() {
+            return Err(plan.destination_exists_error());
+        }
+        if let Some(entry) =
+            page.items.iter().find(|entry| entry.lease.is_some() && written.contains(&entry.key_bytes()))
+        {
+            let message =
+                format!("{} has a TTL or a lease, so the copy would expire", escape_bytes(&entry.key_bytes()));
+            return Err(CliError::other(message).with_hint("delete that key first".to_owned()));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the source's entries in key order, and the revision at which they were read. Stops as soon as they cannot be
+/// written at one revision.
+async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<(Vec<Entry>, i64), CliError> {
+    // A move writes each key and deletes it.
+    let keys_max = if plan.action == Action::Move { REVERT_KEYS_MAX / 2 } else { REVERT_KEYS_MAX };
     let listing = Request::new(Method::Get, "/v1/kv").with("prefix", plan.source);
-    let mut pager = Pager::new(listing.clone().with("limit", (KEYS_MAX + 1).to_string()));
-    let (mut entries, mut bytes) = (Vec::new(), 0);
+    let mut pager = Pager::new(listing.clone());
+    let (mut entries, mut bytes, mut seen) = (Vec::new(), 0, 0);
     while let Some(page) = pager.next_page(session).await? {
         bytes += page.items.iter().map(Entry::value_len).sum::<u64>();
         entries.extend(page.items);
-        if entries.len() > KEYS_MAX {
+        seen = page.revision;
+        if entries.len() > keys_max {
             let request = listing.flag("count_only", true).with("revision", page.revision.to_string());
             let count = session.send(&request).await?.json::<Page>()?.count.unwrap_or_default();
-            return Err(plan.too_large_error(&format!("it has {count} keys, and the limit is {KEYS_MAX}")));
+            return Err(plan.too_large_error(&format!("it has {count} keys, and the limit is {keys_max}")));
         }
         if bytes > REQUEST_BYTES_CEILING as u64 {
             return Err(plan.too_large_error(&format!("it has more than {REQUEST_BYTES_CEILING} bytes")));
@@ -91,7 +137,7 @@ async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<Vec<Entry>,
     if entries.is_empty() {
         return Err(CliError::new(NOT_FOUND, format!("no key begins with {}", escape_bytes(plan.source))));
     }
-    Ok(entries)
+    Ok((entries, seen))
 }
 
 #[derive(Debug)]
@@ -175,8 +221,7 @@ impl<'a> Plan<'a> {
                 }
                 None => with_bytes(unchanged, "key", key),
             });
-            let new_key = [&self.destination, key.strip_prefix(self.source).unwrap_or_default()].concat();
-            operations.push(build_put(&new_key, entry));
+            operations.push(json!({ "put": build_item(&self.rename(key), entry) }));
         }
         if self.action == Action::Move {
             operations.push(json!({ "delete": with_bytes(json!({}), scope, self.source) }));
@@ -184,22 +229,39 @@ impl<'a> Plan<'a> {
         json!({ "if": compares, "then": operations })
     }
 
+    fn rename(&self, key: &[u8]) -> Vec<u8> {
+        [&self.destination, key.strip_prefix(self.source).unwrap_or_default()].concat()
+    }
+
+    fn build_apply(&self, entries: &[Entry], seen: i64) -> Value {
+        let items: Vec<_> = entries.iter().map(|entry| build_item(&self.rename(&entry.key_bytes()), entry)).collect();
+        let apply = json!({ "items": items, "keep_extra": true, "leased": true, "unchanged_since": seen });
+        let apply = with_bytes(apply, "prefix", &self.destination);
+        if self.action == Action::Move { with_bytes(apply, "delete_prefix", self.source) } else { apply }
+    }
+
+    fn destination_exists_error(&self) -> CliError {
+        let to = escape_bytes(&self.destination);
+        let (message, hint) = match self.is_tree() {
+            true => (
+                format!("keys that begin with {to} already exist"),
+                "add --overwrite to replace keys of the same name; the others stay",
+            ),
+            false => (format!("{to} already exists"), "add --overwrite to replace it"),
+        };
+        CliError::Failed { message, hint: Some(hint.to_owned()), code: CONDITION_FAILED }
+    }
+
     fn explain_txn_error(&self, error: Error) -> CliError {
-        let (from, to) = (escape_bytes(self.source), escape_bytes(&self.destination));
         match error.problem() {
             Some(problem) if problem.code == "txn-not-succeeded" => {
                 let is_first = problem.more.get("failed_if").is_some_and(|failed| failed[0] == 0);
-                let (message, hint) = match (is_first && !self.args.overwrite, self.is_tree()) {
-                    (true, true) => (
-                        format!("keys that begin with {to} already exist"),
-                        "add --overwrite to replace keys of the same name; the others stay",
-                    ),
-                    (true, false) => (format!("{to} already exists"), "add --overwrite to replace it"),
-                    (false, _) => {
-                        (format!("another client changed {from} in the meantime, so nothing was written"), "try again")
-                    }
-                };
-                CliError::Failed { message, hint: Some(hint.to_owned()), code: CONDITION_FAILED }
+                if is_first && !self.args.overwrite {
+                    return self.destination_exists_error();
+                }
+                let from = escape_bytes(self.source);
+                let message = format!("another client changed {from} in the meantime, so nothing was written");
+                CliError::Failed { message, hint: Some("try again".to_owned()), code: CONDITION_FAILED }
             }
             Some(problem) if problem.status == 413 && self.is_tree() => self.too_large_error(&problem.summary()),
             _ => match CliError::from(error) {
@@ -224,18 +286,19 @@ impl<'a> Plan<'a> {
         if self.action == Action::Move {
             hint.push_str(&format!(", then `tenure del --prefix {source}`"));
         }
-        let message = format!("{} does not fit into one transaction: {reason}", escape_bytes(self.source));
+        let message = format!("{} is too large for one revision: {reason}", escape_bytes(self.source));
         CliError::Failed { message, hint: Some(hint), code: OTHER }
     }
 }
 
-fn with_bytes(mut object: Value, name: &str, bytes: &[u8]) -> Value {
+pub(in crate::commands) fn with_bytes(mut object: Value, name: &str, bytes: &[u8]) -> Value {
     let (name, text) = bytes_to_json_field(name, bytes);
     object[name] = text.into();
     object
 }
 
-fn build_put(key: &[u8], entry: &Entry) -> Value {
+/// Returns a key with the entry's value and content type, as a transaction and an apply take it.
+pub(in crate::commands) fn build_item(key: &[u8], entry: &Entry) -> Value {
     let value = entry.value_bytes();
     let encoded = STANDARD.encode(&value);
     // JSON's escapes can make text six times as long, so the shorter form is sent.
@@ -246,7 +309,7 @@ fn build_put(key: &[u8], entry: &Entry) -> Value {
     if let Some(content_type) = &entry.content_type {
         put["content_type"] = content_type.as_str().into();
     }
-    json!({ "put": with_bytes(put, "key", key) })
+    with_bytes(put, "key", key)
 }
 
 #[cfg(test)]
@@ -321,7 +384,7 @@ mod tests {
 
     #[test]
     fn the_largest_tree_fits_into_a_transaction() {
-        let entries: Vec<Entry> = (0..KEYS_MAX).map(|at| entry(&format!("a/{at:03}"), "", 1)).collect();
+        let entries: Vec<Entry> = (0..TXN_KEYS_MAX).map(|at| entry(&format!("a/{at:03}"), "", 1)).collect();
         let txn = plan_move(&parse_args(&["a/", "b/"])).unwrap().build_txn(&entries);
         assert!(["if", "then"].iter().all(|list| txn[list].as_array().unwrap().len() <= TXN_OPS_MAX));
     }

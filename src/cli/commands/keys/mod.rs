@@ -2,6 +2,7 @@
 
 pub(crate) mod copy;
 pub(crate) mod edit;
+pub(super) mod follow;
 pub(super) mod pages;
 pub(crate) mod read;
 pub(crate) mod run;

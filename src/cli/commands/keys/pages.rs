@@ -2,7 +2,7 @@
 
 use crate::client::{Entry, Request, TextOrBase64};
 use crate::exit::CliError;
-use crate::session::Session;
+use crate::session::{Session, print_note};
 use serde::Deserialize;
 
 #[derive(Debug, Default, Deserialize)]
@@ -18,6 +18,14 @@ pub(in crate::commands) struct Page {
 }
 
 impl Page {
+    /// Leaves out the keys on leases, which belong to running programs and not to a configuration.
+    pub(in crate::commands) fn drop_leased_items(&mut self) {
+        let leased = self.items.extract_if(.., |entry| entry.lease.is_some()).count();
+        if leased > 0 {
+            print_note(&format!("keys on leases are left out: {leased}"));
+        }
+    }
+
     /// Returns the common prefixes that the delimiter produced.
     pub(super) fn common_prefixes(&self) -> impl Iterator<Item = Vec<u8>> {
         let encoded = |text| TextOrBase64 { text: None, base64: Some(text) }.to_bytes();
@@ -35,6 +43,16 @@ pub(in crate::commands) struct Pager {
 impl Pager {
     pub(in crate::commands) fn new(request: Request) -> Self {
         Self { request, ended: false }
+    }
+
+    /// Reads the whole listing as one page.
+    pub(in crate::commands) async fn read_all(mut self, session: &mut Session) -> Result<Page, CliError> {
+        let mut all = Page::default();
+        while let Some(page) = self.next_page(session).await? {
+            all.revision = page.revision;
+            all.items.extend(page.items);
+        }
+        Ok(all)
     }
 
     pub(in crate::commands) async fn next_page(&mut self, session: &mut Session) -> Result<Option<Page>, CliError> {

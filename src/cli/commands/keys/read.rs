@@ -2,7 +2,7 @@
 
 use super::pages::{Page, Pager};
 use super::watch::format_event;
-use crate::args::{Get, Ls, ReadFrom};
+use crate::args::{Get, Ls, RawBytes, ReadFrom};
 use crate::client::{
     Answer, Client, Entry, Error, Kind, Method, ReconnectingWatch, Request, WatchUpdate, format_api_duration, quote,
 };
@@ -11,8 +11,8 @@ use crate::commands::listing::is_unknown_parameter;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND};
+use crate::formats::nested::Nested;
 use crate::formats::render::{self, Pair};
-use crate::model::KeyPattern;
 use crate::model::limits::WAIT_MAX_MS;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, with_read_options};
@@ -41,6 +41,7 @@ const WAIT_MARGIN: Duration = Duration::from_secs(1);
 pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliError> {
     match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
         KeyOrPrefix::Key(key) => get_key(session, args, key).await,
+        KeyOrPrefix::Prefix(prefix) if args.tree => get_tree(session, &args.read, prefix).await,
         KeyOrPrefix::Prefix(prefix) => get_prefix(session, &args.read, prefix).await,
     }
 }
@@ -175,6 +176,20 @@ async fn get_prefix(session: &mut Session, read: &ReadFrom, prefix: &[u8]) -> Re
     }
 }
 
+async fn get_tree(session: &mut Session, read: &ReadFrom, prefix: &[u8]) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(&[Mode::Human, Mode::Yaml, Mode::Json])?;
+    let request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), read);
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let mut page = Pager::new(request).read_all(session).await?;
+    note_resolved_revision(read, page.revision);
+    page.drop_leased_items();
+    let tree = Nested::from_entries(&page.items, prefix)?;
+    let text = if mode == Mode::Json { tree.to_json_text()? } else { tree.to_yaml() };
+    session.out.print_value(text.as_bytes())
+}
+
 fn print_in_config_format(session: &mut Session, pairs: &[Pair], prefix: &[u8]) -> Result<(), CliError> {
     let text = match session.mode {
         Mode::Env => render::render_env(pairs, prefix)?,
@@ -189,12 +204,15 @@ pub(crate) async fn ls(session: &mut Session, args: &Ls) -> Result<(), CliError>
     let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
     let wants_values = matches!(mode, Mode::Json | Mode::Ndjson) && !args.keys;
     let mut request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), &args.read)
-        .flag("count_only", args.count && args.pattern.is_none())
-        .flag("keys_only", if args.count { args.pattern.is_some() } else { !wants_values });
+        .flag("count_only", args.count && !is_search(args))
+        .flag("keys_only", args.contains.is_none() && if args.count { is_search(args) } else { !wants_values });
     if lists_one_level(args) {
         request = request.with("delimiter", "/");
     }
-    if args.count && args.pattern.is_some() {
+    if args.contains.is_some() {
+        session.reject_curl("ls --contains")?;
+    }
+    if args.count && is_search(args) {
         session.reject_curl("ls --count --match")?;
         return print_match_count(session, ListingPager::new(request, args), mode).await;
     }
@@ -220,7 +238,11 @@ pub(crate) async fn ls(session: &mut Session, args: &Ls) -> Result<(), CliError>
 }
 
 fn lists_one_level(args: &Ls) -> bool {
-    !args.recursive && !args.count && args.pattern.is_none()
+    !args.recursive && !args.count && !is_search(args)
+}
+
+fn is_search(args: &Ls) -> bool {
+    args.pattern.is_some() || args.contains.is_some()
 }
 
 fn with_pattern(request: Request, args: &Ls) -> Request {
@@ -233,7 +255,7 @@ fn with_pattern(request: Request, args: &Ls) -> Request {
 /// The pages of `ls`. If the member is too old to search, this lists every key and applies `--match` itself.
 struct ListingPager<'a> {
     pager: Pager,
-    pattern: Option<&'a KeyPattern>,
+    args: &'a Ls,
     /// The request without the pattern. It is dropped after the first page, since starting over would repeat keys.
     fallback: Option<Request>,
 }
@@ -241,7 +263,7 @@ struct ListingPager<'a> {
 impl<'a> ListingPager<'a> {
     fn new(request: Request, args: &'a Ls) -> Self {
         let pager = Pager::new(with_pattern(request.clone(), args));
-        Self { pager, pattern: args.pattern.as_ref(), fallback: Some(request) }
+        Self { pager, args, fallback: Some(request) }
     }
 
     async fn next_page(&mut self, session: &mut Session) -> Result<Option<Page>, CliError> {
@@ -253,8 +275,15 @@ impl<'a> ListingPager<'a> {
                 (page, _) => break page?,
             }
         };
-        if let (Some(page), Some(pattern)) = (&mut page, self.pattern) {
+        if let (Some(page), Some(pattern)) = (&mut page, &self.args.pattern) {
             page.items.retain(|entry| pattern.matches(&entry.key_bytes()));
+        }
+        if let (Some(page), Some(RawBytes(text))) = (&mut page, &self.args.contains) {
+            page.items
+                .retain(|entry| text.is_empty() || entry.value_bytes().windows(text.len()).any(|part| part == text));
+            for entry in page.items.iter_mut().filter(|_| self.args.keys) {
+                (entry.size, entry.value, entry.value_base64) = (Some(entry.value_len()), None, None);
+            }
         }
         Ok(page)
     }

@@ -1,6 +1,6 @@
-//! `put`, `del` and `incr`.
+//! `put`, `patch`, `del` and `incr`.
 
-use crate::args::{Del, Incr, Put};
+use crate::args::{Del, Incr, Patch, Put};
 use crate::client::{self, Answer, Body, Method, Request, TextOrBase64, format_api_duration};
 use crate::commands::folder_hints::note_folder_hint;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
@@ -33,11 +33,7 @@ struct Counter {
 
 pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    let body = match args.value.as_ref().map(|value| value.0.as_slice()) {
-        None | Some(b"-") => Body::Stdin,
-        Some([b'@', path @ ..]) if !path.is_empty() => Body::File(OsStr::from_bytes(path).into()),
-        Some(value) => Body::Inline(value.to_vec().into()),
-    };
+    let body = args.value.as_ref().map_or(Body::Stdin, |value| parse_body(&value.0));
     let mut request =
         Request::for_key(Method::Put, "/v1/kv/", &args.key.0).with_optional_param("cas", args.cas).body(body);
     request = request
@@ -63,10 +59,36 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
     if args.trial.dry_run {
         return print_dry_run(session, mode, &answer);
     }
-    print_response(session, mode, &answer, |put: PutResult| match put.created {
+    print_response(session, mode, &answer, summarize_put)
+}
+
+fn parse_body(argument: &[u8]) -> Body {
+    match argument {
+        b"-" => Body::Stdin,
+        [b'@', path @ ..] if !path.is_empty() => Body::File(OsStr::from_bytes(path).into()),
+        value => Body::Inline(value.to_vec().into()),
+    }
+}
+
+pub(crate) async fn patch(session: &mut Session, args: &Patch) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = Request::for_key(Method::Patch, "/v1/kv/", &args.key.0).with_optional_param("cas", args.cas);
+    let request = request.header("Content-Type", "application/merge-patch+json").body(parse_body(&args.patch.0));
+    let request =
+        args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
+    let sent = session.send_or_print_curl(&request).await;
+    match sent.map_err(|error| explain_failed_precondition(error, &args.key.0, args.cas))? {
+        None => Ok(()),
+        Some(answer) if args.trial.dry_run => print_dry_run(session, mode, &answer),
+        Some(answer) => print_response(session, mode, &answer, summarize_put),
+    }
+}
+
+fn summarize_put(put: PutResult) -> Summary {
+    match put.created {
         true => Summary::new(format!("created, revision {}", put.revision), put.revision),
         false => Summary::new(format!("updated, revision {}, version {}", put.revision, put.version), put.revision),
-    })
+    }
 }
 
 /// Rewords a failed precondition to describe the key's actual state.

@@ -1,6 +1,6 @@
-//! Replaces the special characters in instances' metadata with private-use characters, and back.
+//! Replaces the special characters in stored text with private-use characters, and back.
 //!
-//! Invariant: masked metadata holds only plain words and private-use characters. It must not know templates.
+//! Invariant: masked text holds only plain words and private-use characters. It must not know templates.
 
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
@@ -47,6 +47,10 @@ impl Mask {
 
     pub(super) fn apply_to_meta(&self, meta: &Map<String, Value>) -> Map<String, Value> {
         map_object_strings(meta, &mut |text| self.apply(text))
+    }
+
+    pub(super) fn apply_to_json(&self, value: &Value) -> Value {
+        map_json_strings(value, &mut |text| self.apply(text))
     }
 
     pub(super) fn unmask_json(&self, value: &Value) -> Value {

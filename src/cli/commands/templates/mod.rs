@@ -1,14 +1,17 @@
-//! Renders a template with the registered instances. This is the only module that uses minijinja.
+//! Renders a template with the registered instances, or with keys. This is the only module that uses minijinja.
 //!
-//! Invariant: registered text reaches the file only as data. Anything but a plain word is printed only if the template
+//! Invariant: stored text reaches the file only as data. Anything but a plain word is printed only if the template
 //! says how to escape it. Otherwise a quote or a semicolon in it could inject directives.
 //!
 //! minijinja cannot track where a string came from, so the template is first rendered with the special characters in
-//! `meta` masked. Filters such as `quote` take the mask off. The real rendering may print such a character only in a
+//! stored text masked. Filters such as `quote` take the mask off. The real rendering may print such a character only in a
 //! string that the masked one printed too, because then the template wrote it or asked for it.
 
-use super::mask::Mask;
+mod mask;
+pub(super) mod target;
+
 use crate::exit::CliError;
+use mask::Mask;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Kwargs, Serde, Value};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, escape_formatter, filters};
@@ -19,11 +22,67 @@ use std::sync::Arc;
 use tenure_client::internal::discover::InstanceList;
 use tenure_client::internal::instance::Instance;
 
-/// Renders the template at `path`. The file is read on every call, so it can be edited at any time.
-pub(super) fn render_file(path: &Path, names: &[String], roster: &InstanceList) -> Result<String, CliError> {
+/// The template is read on every call, so it can be edited at any time.
+fn render_file(path: &Path, render: impl FnOnce(&str, &str) -> Result<String, Error>) -> Result<String, CliError> {
     let name = path.display().to_string();
     let source = crate::env::read_small_text(path).map_err(|error| CliError::io(&name, &error))?;
-    render(&name, &source, names, roster).map_err(|error| CliError::other(format_template_error(&name, &error)))
+    render(&name, &source).map_err(|error| CliError::other(format_template_error(&name, &error)))
+}
+
+pub(super) fn render_instances(path: &Path, names: &[String], roster: &InstanceList) -> Result<String, CliError> {
+    render_file(path, |name, source| render(name, source, names, roster))
+}
+
+/// What a template reads.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Lookup {
+    Key(String),
+    Tree(String),
+}
+
+/// The results of lookups. `None` means that no key was found.
+pub(super) type KeyData = BTreeMap<Lookup, Option<serde_json::Value>>;
+
+pub(super) enum KeyRendering {
+    Done(String),
+    /// The template needs these lookups too. It may need more once it has their results.
+    Needs(BTreeSet<Lookup>),
+}
+
+pub(super) fn render_keys(path: &Path, data: &KeyData) -> Result<KeyRendering, CliError> {
+    let found = data.values().flatten().enumerate().map(|(at, value)| (at.to_string(), value.clone())).collect();
+    let (mask, data) = (Mask::new(std::iter::once(&found)), Arc::new(data.clone()));
+    let needed = Arc::new(Mutex::new(BTreeSet::new()));
+    let build_context = |mask: Option<&Mask>| {
+        let function = |to_lookup: fn(String) -> Lookup| {
+            let (data, needed, mask) = (Arc::clone(&data), Arc::clone(&needed), mask.cloned());
+            Value::from_function(move |name: String, default: Option<Value>| {
+                let lookup = to_lookup(mask.as_ref().map_or_else(|| name.clone(), |mask| mask.unmask(&name)));
+                match (data.get(&lookup), &mask) {
+                    (Some(Some(value)), Some(mask)) => Ok(Value::from(Serde(mask.apply_to_json(value)))),
+                    (Some(Some(value)), None) => Ok(Value::from(Serde(value.clone()))),
+                    (Some(None), _) => default.ok_or_else(|| missing_key_error(&lookup)),
+                    (None, _) => {
+                        needed.lock().extend(mask.is_none().then_some(lookup));
+                        // The rendering goes on, so that one pass finds most lookups.
+                        Ok(Value::from(""))
+                    }
+                }
+            })
+        };
+        Value::from_pairs([("key", function(Lookup::Key)), ("tree", function(Lookup::Tree))])
+    };
+    let rendered = render_file(path, |name, source| render_as_data(name, source, mask, build_context));
+    let needed = std::mem::take(&mut *needed.lock());
+    if needed.is_empty() { rendered.map(KeyRendering::Done) } else { Ok(KeyRendering::Needs(needed)) }
+}
+
+fn missing_key_error(lookup: &Lookup) -> Error {
+    let problem = match lookup {
+        Lookup::Key(key) => format!("the key {key:?} does not exist"),
+        Lookup::Tree(prefix) => format!("no key begins with {prefix:?}"),
+    };
+    Error::new(ErrorKind::InvalidOperation, problem + "; if it is optional, give a default as the second argument")
 }
 
 fn format_template_error(name: &str, error: &Error) -> String {
@@ -37,7 +96,24 @@ fn render(name: &str, source: &str, names: &[String], roster: &InstanceList) -> 
     let services: Services<'_> =
         names.iter().map(|name| (name.as_str(), roster.addressable_instances(name).cloned().collect())).collect();
     let mask = Mask::new(services.values().flatten().map(|instance| &instance.meta));
-    let intended = if mask.is_empty() { BTreeSet::new() } else { render_masked(source, services.clone(), &mask)? };
+    render_as_data(name, source, mask, |mask| {
+        let mut services = services.clone();
+        for (instance, mask) in services.values_mut().flatten().zip(mask.into_iter().cycle()) {
+            instance.meta = mask.apply_to_meta(&instance.meta);
+        }
+        Value::from_pairs([("services", Value::from(Serde(services)))])
+    })
+}
+
+/// `build_context` must apply the mask that it gets to all stored text.
+fn render_as_data(
+    name: &str,
+    source: &str,
+    mask: Mask,
+    build_context: impl Fn(Option<&Mask>) -> Value,
+) -> Result<String, Error> {
+    let intended =
+        if mask.is_empty() { BTreeSet::new() } else { render_masked(source, build_context(Some(&mask)), &mask)? };
     let mut environment = new_environment()?;
     environment.add_filter("quote", quote);
     environment.set_formatter(move |out, state, value| {
@@ -51,14 +127,10 @@ fn render(name: &str, source: &str, names: &[String], roster: &InstanceList) -> 
         }
         escape_formatter(out, state, value)
     });
-    environment.render_named_str(name, source, to_context(services))
+    environment.render_named_str(name, source, build_context(None))
 }
 
 type Services<'a> = BTreeMap<&'a str, Vec<Instance>>;
-
-fn to_context(services: Services<'_>) -> Value {
-    Value::from_pairs([("services", Value::from(Serde(services)))])
-}
 
 fn new_environment<'a>() -> Result<Environment<'a>, Error> {
     let mut environment = Environment::new();
@@ -70,11 +142,8 @@ fn new_environment<'a>() -> Result<Environment<'a>, Error> {
     Ok(environment)
 }
 
-/// Renders with masked metadata, and returns the strings that the template's expressions printed.
-fn render_masked(source: &str, mut services: Services<'_>, mask: &Mask) -> Result<BTreeSet<String>, Error> {
-    for instance in services.values_mut().flatten() {
-        instance.meta = mask.apply_to_meta(&instance.meta);
-    }
+/// Renders with masked text, and returns the strings that the template's expressions printed.
+fn render_masked(source: &str, context: Value, mask: &Mask) -> Result<BTreeSet<String>, Error> {
     let mut environment = new_environment()?;
     add_unmasking_filters(&mut environment, mask);
     let printed = Arc::new(Mutex::new(BTreeSet::new()));
@@ -84,7 +153,7 @@ fn render_masked(source: &str, mut services: Services<'_>, mask: &Mask) -> Resul
         escape_formatter(out, state, value)
     });
     // The real rendering reports errors. One that only happens here just leaves fewer strings allowed.
-    environment.render_str(source, to_context(services)).ok();
+    environment.render_str(source, context).ok();
     Ok(std::mem::take(&mut printed.lock()))
 }
 

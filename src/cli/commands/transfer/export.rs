@@ -94,6 +94,13 @@ impl AtomicFile {
         self.write_bytes(b"\n")
     }
 
+    /// Returns an absolute path at which another program can read what has been written so far.
+    pub(in crate::commands) fn flush_for_inspection(&mut self) -> Result<PathBuf, CliError> {
+        let shown = self.path.display().to_string();
+        let part = self.temp_path.as_ref().ok_or_else(|| CliError::other(format!("{shown} is not a regular file")))?;
+        self.writer.flush().and_then(|()| std::path::absolute(part)).map_err(|error| CliError::io(&shown, &error))
+    }
+
     /// Renames the file into place, and syncs both the file and its directory.
     pub(in crate::commands) fn commit(mut self) -> Result<(), CliError> {
         self.try_commit().map_err(|error| CliError::io(&self.path.display().to_string(), &error))

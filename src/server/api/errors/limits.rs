@@ -16,7 +16,14 @@ use crate::model::limits::{
 use crate::model::{AuthRefusal, Failure, Outcome, Rejection, RejectionKind, Why};
 use crate::service::Service;
 
-const SMALLER_REVERT_HINT: &str = "revert the prefixes below this one, one at a time";
+/// Returns the verb of an operation that changes many keys in one revision, and what to do if they are too many.
+fn describe_large_change(operation: Operation) -> (&'static str, &'static str) {
+    match operation {
+        Operation::Apply => ("apply", "apply the prefixes below this one, one at a time"),
+        Operation::Undo => ("undo", "undo the revision for one prefix at a time"),
+        _ => ("revert", "revert the prefixes below this one, one at a time"),
+    }
+}
 
 /// Converts a failure to identify the caller into a problem.
 pub(in crate::api) fn explain_login_failure(failure: Failure) -> Problem {
@@ -52,17 +59,17 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
             explain_large_backup(problem, service, &what.to_string(), *limit)
         }
         Rejection::KeyTooLong { .. } => problem.with_hint("use a shorter key; this limit is fixed"),
-        Rejection::TooLarge { bytes, limit } if operation == Operation::Revert && *limit == REVERT_BYTES_MAX as u64 => {
-            problem
-                .with_detail(format!("the revert would write {bytes} bytes, the limit is {limit}"))
-                .with_hint(SMALLER_REVERT_HINT)
+        Rejection::TooLarge { bytes, limit } if matches!(operation, Operation::Revert | Operation::Apply | Operation::Undo) && *limit == REVERT_BYTES_MAX as u64 => {
+            let (verb, hint) = describe_large_change(operation);
+            problem.with_detail(format!("the {verb} would write {bytes} bytes, the limit is {limit}")).with_hint(hint)
         }
         Rejection::TooLarge { bytes, limit } => problem
             .with_detail(format!("the value would be {bytes} bytes long, the limit is {limit}"))
             .with_hint(SMALLER_VALUE_HINT),
-        Rejection::TooManyOps { what: TooMany::Keys, count, limit } => problem
-            .with_detail(format!("the revert would change {count} keys, the limit is {limit}"))
-            .with_hint(SMALLER_REVERT_HINT),
+        Rejection::TooManyOps { what: TooMany::Keys, count, limit } => {
+            let (verb, hint) = describe_large_change(operation);
+            problem.with_detail(format!("the {verb} would change {count} keys, the limit is {limit}")).with_hint(hint)
+        }
         Rejection::TooManyOps { what: TooMany::Levels, .. } => {
             problem.with_hint("nest less deeply; this limit is fixed")
         }

@@ -2,9 +2,10 @@
 
 use super::codec::cursor::{Cursor, hash_filter_parts};
 use super::codec::keys::validate_key;
+use super::codec::message::write_message;
 use super::codec::query::{AllowedParams, Query};
 use super::codec::response::{self, ValueDisplay};
-use super::history::write_item;
+use super::history::{item_revision, write_item};
 use super::list::parse_key_range;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
 use crate::api::errors::problem::Problem;
@@ -126,6 +127,7 @@ pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
         json.begin_object();
         json.write_store_key(key);
         write_item(&mut json, item, keys_only);
+        write_message(&mut json, &call.service, item_revision(item));
         json.end_object();
     }
     json.end_array();
@@ -174,7 +176,7 @@ pub(crate) async fn diff_revisions(call: &mut Call) -> Outcome {
     json.begin_object();
     call.write_revision_with_time(&mut json, "from", from);
     call.write_revision_with_time(&mut json, "to", to);
-    write_differences(&mut json, &page.items, values);
+    write_differences(&mut json, &call.service, &page.items, values);
     json.write_bool("more", page.next.is_some());
     if let Some(key) = page.next {
         let resume = [&from.to_be_bytes()[..], &key].concat().into();
@@ -184,7 +186,7 @@ pub(crate) async fn diff_revisions(call: &mut Call) -> Outcome {
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
-pub(super) fn write_differences(json: &mut Writer, items: &[Difference], values: ValueDisplay) {
+pub(super) fn write_differences(json: &mut Writer, service: &Service, items: &[Difference], values: ValueDisplay) {
     json.write_field_name("items");
     json.begin_array();
     for Difference { key, before, after, revision, stamp } in items {
@@ -204,12 +206,13 @@ pub(super) fn write_differences(json: &mut Writer, items: &[Difference], values:
         }
         json.write_i64("revision", *revision);
         response::write_time_and_author(json, stamp);
+        write_message(json, service, *revision);
         json.end_object();
     }
     json.end_array();
 }
 
-fn write_value_object(json: &mut Writer, kv: &KeyValue, values: ValueDisplay) {
+pub(super) fn write_value_object(json: &mut Writer, kv: &KeyValue, values: ValueDisplay) {
     json.begin_object();
     match values {
         ValueDisplay::Shown => json.write_utf8_or_base64("value", "value_base64", &kv.value),

@@ -1,6 +1,7 @@
 //! A key's versions: `/v1/history/{key}`.
 
 use super::codec::keys::KEY_ENCODING;
+use super::codec::message::write_message;
 use super::codec::query::AllowedParams;
 use super::codec::response;
 use super::kv::key_not_found_error;
@@ -31,7 +32,8 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let answer = read_page(&call.service, &context, read, request).await?;
     let Some(page) = answer.body else { return Err(key_not_found_error(&key).with_header(answer.header)) };
     let mut json = Writer::with_capacity(512 + estimate_json_size(&page.items));
-    write_page(&mut json, answer.header.revision, &key, &page, keys_only);
+    let write_more = |json: &mut Writer, item: &HistoryItem| write_message(json, &call.service, item_revision(item));
+    write_page(&mut json, answer.header.revision, &key, &page, keys_only, write_more);
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
@@ -80,7 +82,14 @@ fn estimate_json_size(items: &[HistoryItem]) -> usize {
     items.iter().map(|item| if let HistoryItem::Put(kv, _) = item { kv.value.len() + 128 } else { 96 }).sum()
 }
 
-fn write_page(json: &mut Writer, revision: Revision, key: &[u8], page: &HistoryPage, keys_only: bool) {
+fn write_page(
+    json: &mut Writer,
+    revision: Revision,
+    key: &[u8],
+    page: &HistoryPage,
+    keys_only: bool,
+    write_more: impl Fn(&mut Writer, &HistoryItem),
+) {
     json.begin_object();
     json.write_i64("revision", revision);
     json.write_store_key(key);
@@ -90,6 +99,7 @@ fn write_page(json: &mut Writer, revision: Revision, key: &[u8], page: &HistoryP
     for item in &page.items {
         json.begin_object();
         write_item(json, item, keys_only);
+        write_more(json, item);
         json.end_object();
     }
     json.end_array();
@@ -100,7 +110,7 @@ fn write_page(json: &mut Writer, revision: Revision, key: &[u8], page: &HistoryP
     json.end_object();
 }
 
-fn item_revision(item: &HistoryItem) -> Revision {
+pub(super) fn item_revision(item: &HistoryItem) -> Revision {
     match item {
         HistoryItem::Put(kv, _) => kv.mod_revision,
         HistoryItem::Delete { revision, .. } => *revision,
@@ -159,7 +169,7 @@ mod tests {
         let items = vec![expired, HistoryItem::Put(kv, stamp)];
         let page = HistoryPage { compacted_revision: 1, items, more: true };
         let mut json = Writer::default();
-        write_page(&mut json, 9, b"a", &page, false);
+        write_page(&mut json, 9, b"a", &page, false, |_, _| ());
         let expected = concat!(
             r#"{"revision":9,"key":"a","compacted_before":1,"items":["#,
             r#"{"type":"delete","revision":5,"version":0,"reason":"expired"},"#,

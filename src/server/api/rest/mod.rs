@@ -2,6 +2,7 @@
 //! write responses.
 
 pub(super) mod access;
+pub(crate) mod apply;
 pub(crate) mod changes;
 pub(crate) mod claims;
 pub(super) mod cluster;

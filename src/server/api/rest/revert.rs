@@ -53,7 +53,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         json.write_i64("unchanged_since", seen);
         call.write_revision_with_time(&mut json, "to", to);
         write_counts(&mut json, tried.written, tried.deleted, left);
-        write_differences(&mut json, &plan.changes, ValueDisplay::Shown);
+        write_differences(&mut json, &call.service, &plan.changes, ValueDisplay::Shown);
         write_keys_and_watchers(call, &mut json, &tried).await;
         json.end_object();
         return call.json_response(StatusCode::OK, Some(planned.header), json);
@@ -66,7 +66,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
-fn write_counts(json: &mut Writer, written: u64, deleted: u64, left: u64) {
+pub(super) fn write_counts(json: &mut Writer, written: u64, deleted: u64, left: u64) {
     json.write_u64("written", written);
     json.write_u64("deleted", deleted);
     json.write_u64("left_alone", left);

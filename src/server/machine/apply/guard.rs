@@ -65,8 +65,9 @@ impl ReadSource<'_> {
             (Command::TtlSet { key, .. } | Command::TtlClear { key }, _) if self.has_guards() => {
                 writes.ranges.push(KeyRange::key(key.clone()));
             }
-            (Command::Revert(revert), _) if self.has_guards() => {
-                writes.ranges.extend(revert.changes.iter().map(|change| KeyRange::key(change.key.clone())));
+            (reverts @ (Command::Revert(_) | Command::Reverts(_)), _) if self.has_guards() => {
+                let changes = reverts.list_reverts().iter().flat_map(|revert| &revert.changes);
+                writes.ranges.extend(changes.map(|change| KeyRange::key(change.key.clone())));
             }
             _ => return Ok(()),
         }

@@ -33,6 +33,7 @@ use crate::machine::state::scalars::FEATURE_LEVEL_MAX;
 use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::log::{Batch, Command, NamespaceLimits, Outcome, Proposal, Reply};
 use crate::model::{Fault, LogPosition, Rejection, Revision, RevisionEvents};
+use std::sync::Arc;
 use txn_in_progress::OpenTxn;
 use validate::reject_cluster_command;
 
@@ -123,6 +124,7 @@ impl Machine {
             Err(MachineError::Rejected(rejection)) => Err(rejection),
             Err(MachineError::Fault(fault)) => return Err(fault),
         };
+        self.message = None;
         if let Err(Rejection::QuotaExceeded { .. }) = result {
             let bytes = self.rejected_usage_bytes.saturating_sub(self.root.used_bytes());
             self.root.last_quota_rejection = Some(QuotaRejection { bytes, at_ms: now_ms });
@@ -140,6 +142,8 @@ impl Machine {
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
         validate_command(command.get())?;
+        let (message, command) = command.split_message();
+        self.message = message.map(Arc::from);
         let source =
             ReadSource { root: &self.root, pending: &self.pending_records, newest: self.root.numbers.revision };
         let command = source.check_fencing(command)?;
@@ -165,7 +169,9 @@ impl Machine {
             };
         }
         match command.get() {
-            Command::Txn(_) | Command::Fenced { .. } => Err(MachineError::invariant("not a command of its own")),
+            Command::Txn(_) | Command::Fenced { .. } | Command::Annotated { .. } => {
+                Err(MachineError::invariant("not a command of its own"))
+            }
             Command::In { .. } => Err(MachineError::invariant("a command of another namespace")),
             Command::Namespace(command) => self.apply_namespace_command(command),
             Command::Group(command) => self.apply_group_command(command.clone()),
@@ -180,7 +186,7 @@ impl Machine {
             Command::TtlSet { key, id, ttl_ms } => self.set_key_ttl(key, *id, *ttl_ms),
             Command::TtlClear { key } => self.clear_key_ttl(key),
             Command::Auth(command) => self.apply_auth_command(command),
-            Command::Revert(revert) => self.apply_revert(revert, events),
+            reverts @ (Command::Revert(_) | Command::Reverts(_)) => self.apply_reverts(reverts.list_reverts(), events),
             Command::Compact { revision } => self.compact(*revision),
             Command::RaiseFeatureLevel { level } => self.raise_feature_level(*level),
             Command::SetQuota { bytes } => {
@@ -207,6 +213,7 @@ impl Machine {
         }
         numbers.compacted = revision;
         self.root.timeline.release_compacted(revision, current);
+        self.root.messages.remove_before(revision, &mut self.root.sum);
         Ok(Reply::Compact { compacted_revision: revision, revision: current })
     }
 

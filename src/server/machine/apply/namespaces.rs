@@ -45,6 +45,11 @@ impl Machine {
                 *id
             }
             _ if root.numbers.feature_level < FEATURE_LEVEL_0_4 => return Err(Rejection::upgrade_needed().into()),
+            NamespaceCommand::SetColor { id, color } => {
+                root.require_namespace_name(*id)?;
+                root.namespaces.set_color(*id, *color, &mut root.sum);
+                *id
+            }
             NamespaceCommand::SetGuest { id, user, roles } => {
                 let namespace = root.require_namespace_name(*id)?.to_string();
                 let guest = Guest { user: user.clone(), namespace, roles: roles.clone() };

@@ -1,4 +1,4 @@
-//! Reverts keys to earlier values in a single revision. The command carries the values.
+//! Carries out a planned revert, apply or undo in a single revision. The command carries the values.
 
 use super::txn_in_progress::OpenTxn;
 use super::write::KeyWrite;
@@ -10,13 +10,13 @@ use crate::model::{DeleteReason, LeaseChoice, Rejection, Revert, RevisionEvents}
 use std::sync::Arc;
 
 impl Machine {
-    pub(super) fn apply_revert(
+    pub(super) fn apply_reverts(
         &mut self,
-        revert: &Revert,
+        reverts: &[Revert],
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
         let mut work = OpenTxn::begin(self);
-        match work.revert_keys(revert) {
+        match work.revert_keys(reverts) {
             Ok(RevertCounts { written, deleted }) => {
                 events.extend(work.commit());
                 Ok(Reply::Reverted { written, deleted, revision: self.root.numbers.revision })
@@ -35,14 +35,16 @@ struct RevertCounts {
 }
 
 impl OpenTxn<'_> {
-    fn revert_keys(&mut self, revert: &Revert) -> Result<RevertCounts, MachineError> {
-        // If `seen` were compacted, deletes made since then could go unnoticed.
-        self.read_source().resolve_read_revision(revert.seen)?;
-        if let Some(key) = self.find_revert_conflict(revert)? {
-            return Err(Rejection::ChangedMeanwhile { key: key.key.clone(), revision: key.head.main }.into());
+    fn revert_keys(&mut self, reverts: &[Revert]) -> Result<RevertCounts, MachineError> {
+        for revert in reverts {
+            // If `seen` were compacted, deletes made since then could go unnoticed.
+            self.read_source().resolve_read_revision(revert.seen)?;
+            if let Some(key) = self.find_revert_conflict(revert)? {
+                return Err(Rejection::ChangedMeanwhile { key: key.key.clone(), revision: key.head.main }.into());
+            }
         }
         let (mut written, mut deleted) = (0, 0);
-        for change in &revert.changes {
+        for change in reverts.iter().flat_map(|revert| &revert.changes) {
             let old = self.find_index_entry(&change.key);
             let live = old.as_deref().filter(|old| old.head.is_live());
             if let Some((value, content_type)) = &change.value {

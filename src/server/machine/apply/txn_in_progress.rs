@@ -9,6 +9,7 @@ use crate::machine::read::{ReadSource, build_event};
 use crate::machine::state::hash::HashSum;
 use crate::machine::state::index::{History, KeyRecord, Place};
 use crate::machine::state::leases::{AttachedKeys, Leases};
+use crate::machine::state::messages;
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::{Numbers, OWNERS_FEATURE_LEVEL};
 use crate::machine::writer::Machine;
@@ -169,7 +170,7 @@ impl<'m> OpenTxn<'m> {
         if !self.has_grown {
             return Ok(());
         }
-        self.machine.check_quota(self.machine.root.used_bytes() + self.superseded_bytes)?;
+        self.machine.check_quota(self.machine.root.used_bytes() + self.count_history_bytes())?;
         let Root { limits, index, leases, .. } = &self.machine.root;
         let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         let counts = [
@@ -184,16 +185,24 @@ impl<'m> OpenTxn<'m> {
         Ok(())
     }
 
+    /// Returns the bytes that this transaction adds to the history. Compaction frees them.
+    fn count_history_bytes(&self) -> u64 {
+        self.superseded_bytes + self.machine.message.as_deref().map_or(0, messages::count_bytes)
+    }
+
     /// Commits the transaction and returns its events, or `None` if it wrote nothing.
     pub(super) fn commit(self) -> Option<RevisionEvents> {
         if self.superseded.is_empty() {
             return None;
         }
-        let machine = self.machine;
+        let (history_bytes, machine) = (self.count_history_bytes(), self.machine);
         machine.root.numbers.revision = self.main;
+        if let Some(message) = machine.message.take() {
+            machine.root.messages.insert(self.main, message, &mut machine.root.sum);
+        }
         let Numbers { now_ms, feature_level, .. } = machine.root.numbers;
         let by_size = feature_level >= OWNERS_FEATURE_LEVEL;
-        machine.root.timeline.record_revision(self.main, now_ms, self.superseded_bytes, by_size);
+        machine.root.timeline.record_revision(self.main, now_ms, history_bytes, by_size);
         machine.dead_versions.extend(self.dead_versions);
         let records = &machine.pending_records[self.first_pending..];
         let events: Arc<[Event]> =

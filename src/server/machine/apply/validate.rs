@@ -40,7 +40,13 @@ pub(crate) fn validate_command(command: &Command) -> Result<(), Rejection> {
             validate_lease_id_and_ttl(*id, *ttl_ms)
         }
         Command::TtlClear { key } => require_nonempty_key(key),
-        Command::Revert(wanted) => validate_revert(wanted),
+        Command::Revert(_) | Command::Reverts(_) => validate_reverts(command.list_reverts()),
+        Command::Annotated { message, command } => {
+            if message.len() > limits::MESSAGE_BYTES_MAX || !command.can_carry_message() {
+                return Err(invalid_field_error("message", "it is too long, or this command cannot have one"));
+            }
+            validate_command(command)
+        }
         Command::Fenced { fences, command } => validate_fenced_command(fences, command),
         Command::Auth(command) => validate_auth_command(command),
         Command::In { command, .. } => reject_cluster_command(command).and_then(|()| validate_command(command)),
@@ -49,6 +55,7 @@ pub(crate) fn validate_command(command: &Command) -> Result<(), Rejection> {
             check_hosts(hosts)
         }
         Command::Namespace(NamespaceCommand::Set { hosts, .. }) => check_hosts(hosts),
+        Command::Namespace(NamespaceCommand::SetColor { .. }) => Ok(()),
         Command::Namespace(NamespaceCommand::SetGuest { user, roles, .. }) => {
             validate_auth_name("name", user, AuthRefusal::UserNameEmpty)?;
             if !roles.is_sorted_by(|one, next| one < next) {
@@ -171,10 +178,18 @@ fn validate_auth_name(field: &str, name: &str, empty: AuthRefusal) -> Result<(),
     Ok(())
 }
 
-fn validate_revert(Revert { range, changes, .. }: &Revert) -> Result<(), Rejection> {
-    if changes.len() > limits::REVERT_KEYS_MAX {
-        return Err(too_many_error(TooMany::Keys, changes.len(), limits::REVERT_KEYS_MAX));
+fn validate_reverts(reverts: &[Revert]) -> Result<(), Rejection> {
+    let keys = reverts.iter().map(|revert| revert.changes.len()).sum::<usize>().max(reverts.len());
+    if keys > limits::REVERT_KEYS_MAX {
+        return Err(too_many_error(TooMany::Keys, keys, limits::REVERT_KEYS_MAX));
     }
+    if !reverts.is_sorted_by(|one, next| one.range.end.as_ref().is_some_and(|end| *end <= next.range.start)) {
+        return Err(invalid_field_error("ranges", "they overlap, or are not in key order"));
+    }
+    reverts.iter().try_for_each(validate_revert)
+}
+
+fn validate_revert(Revert { range, changes, .. }: &Revert) -> Result<(), Rejection> {
     changes.iter().try_for_each(|change| require_nonempty_key(&change.key))?;
     let is_in_order = changes.is_sorted_by(|one, next| one.key < next.key);
     if is_in_order && changes.iter().all(|change| range.contains_visible(&change.key)) {
@@ -194,7 +209,12 @@ fn validate_fenced_command(fences: &[Fence], command: &Command) -> Result<(), Re
     // Fences cannot nest, so the recursion ends here.
     if matches!(
         command,
-        Command::Fenced { .. } | Command::Restore(_) | Command::In { .. } | Command::Namespace(_) | Command::Group(_)
+        Command::Fenced { .. }
+            | Command::Annotated { .. }
+            | Command::Restore(_)
+            | Command::In { .. }
+            | Command::Namespace(_)
+            | Command::Group(_)
     ) {
         return Err(invalid_field_error("fence", "fences do not nest, and a restore has none"));
     }

@@ -61,6 +61,8 @@ pub(super) const REVISION_FLOOR: u8 = 17;
 pub(super) const GROUPS: u8 = 18;
 /// Marks a namespace as closed for a move.
 pub(super) const CLOSED: u8 = 19;
+/// The messages of revisions. Written only if there are any.
+pub(super) const MESSAGES: u8 = 20;
 
 /// The target size of a block. One huge record may take a block of its own.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -217,6 +219,7 @@ impl Image {
         if **root.namespaces.groups() != GroupTable::default() {
             emit(&encode_image_block(GROUPS, root.namespaces.groups())?)?;
         }
+        write_table(MESSAGES, root.messages.iter(), |(_, message)| message.len(), emit)?;
         let leases = write_table(LEASES, leases, PortableLease::estimate_bytes, emit)?;
         let owners = root.leases.owners().map(|(id, user)| (id, user.to_string()));
         write_table(OWNERS, owners, |(_, user)| user.len(), emit)?;

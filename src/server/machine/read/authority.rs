@@ -36,6 +36,15 @@ impl<'a> Authorized<&'a Command> {
         if let Command::Fenced { fences, command } = self.0 { Some((fences, Authorized(command))) } else { None }
     }
 
+    /// Splits a command into its message, if it has one, and the rest.
+    pub(crate) fn split_message(self) -> (Option<&'a str>, Self) {
+        if let Command::Annotated { message, command } = self.0 {
+            (Some(message), Authorized(command))
+        } else {
+            (None, self)
+        }
+    }
+
     pub(crate) fn as_txn(self) -> Option<Authorized<&'a Txn>> {
         if let Command::Txn(txn) = self.0 { Some(Authorized(txn)) } else { None }
     }
@@ -340,7 +349,12 @@ impl NeedsRights for Command {
             }
             Self::TtlClear { key } => list_write_needs(KeyRange::key(key.clone()), false, LeaseChoice::Detach, need),
             Self::LeaseRevoke { id, .. } => need(Need::Lease(*id)),
-            Self::Revert(revert) => list_write_needs(revert.range.clone(), true, LeaseChoice::Keep, need),
+            Self::Revert(_) | Self::Reverts(_) => {
+                for revert in self.list_reverts() {
+                    list_write_needs(revert.range.clone(), true, LeaseChoice::Keep, need);
+                }
+            }
+            Self::Annotated { command, .. } => command.needs_except(is_waived, need),
             // A rejection reveals the current holder, so a fence needs read access.
             Self::Fenced { fences, command } => {
                 fences.iter().for_each(|fence| need(Need::Read(fence.of.claims_range())));

@@ -17,6 +17,7 @@ use crate::model::group::GroupTable;
 use crate::model::group::moves::MoveStage;
 use crate::model::log::NamespaceLimits;
 use crate::model::namespace::DEFAULT_ID;
+use crate::model::namespace::NamespaceColor;
 use crate::model::{
     Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
     HistoryOp, HistoryPage, KeyPattern, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition,
@@ -441,6 +442,14 @@ impl View {
     pub fn find_revision_time(&self, revision: Revision) -> Result<Option<u64>, Fault> {
         let written = self.root.values.store.first_write_time_from(revision)?;
         Ok(written.filter(|(main, at_ms)| *main == revision && *at_ms != 0).map(|(_, at_ms)| at_ms))
+    }
+
+    pub(crate) fn find_message(&self, revision: Revision) -> Option<Arc<str>> {
+        self.root.messages.get(revision).cloned()
+    }
+
+    pub(crate) fn find_namespace_color(&self, name: &str) -> Option<NamespaceColor> {
+        self.root.namespaces.find_color(self.find_namespace_id(name)?)
     }
 
     /// Checks whether the stored history lacks this revision but has later ones.

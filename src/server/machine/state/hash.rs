@@ -57,6 +57,8 @@ pub(in crate::machine) enum ItemKind {
     Groups,
     Closed,
     Guest,
+    Message,
+    Color,
 }
 
 /// The encoding of one hashed item. Each table defines the hash of its own entries.
@@ -91,6 +93,8 @@ impl ItemHasher {
             ItemKind::Groups => 17,
             ItemKind::Closed => 18,
             ItemKind::Guest => 19,
+            ItemKind::Message => 20,
+            ItemKind::Color => 21,
         };
         let mut bytes = Vec::with_capacity(1 + room);
         bytes.push(kind);

@@ -9,6 +9,7 @@ pub(super) mod hash;
 pub(super) mod idempotency;
 pub(super) mod index;
 pub(super) mod leases;
+pub(super) mod messages;
 pub(super) mod namespaces;
 mod packed;
 pub(super) mod root;

@@ -5,8 +5,10 @@
 //! those of releases without namespaces. This module must not know the contents of a namespace.
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
+use crate::model::codec::Since;
 use crate::model::group::{GroupTable, GroupUpdate, HostedNamespace, Placement};
 use crate::model::log::NamespaceLimits;
+use crate::model::namespace::NamespaceColor;
 use crate::model::{NamespaceId, Rejection, Revision, codec, failure::TooMany, limits};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
@@ -21,6 +23,7 @@ pub(crate) struct Namespaces {
     /// The reverse of `by_name` and `by_host`.
     names: OrdMap<NamespaceId, Arc<str>>,
     hosts: OrdMap<NamespaceId, BTreeSet<Arc<str>>>,
+    colors: OrdMap<NamespaceId, NamespaceColor>,
     /// The most recently assigned id.
     last_id: NamespaceId,
     /// The highest revision of any deleted namespace, or 0. New namespaces start above it.
@@ -35,6 +38,8 @@ pub(crate) struct PortableNamespaces {
     last: NamespaceId,
     names: Vec<(Arc<str>, NamespaceId)>,
     hosts: Vec<(Arc<str>, NamespaceId)>,
+    #[serde(with = "Since::<5>")]
+    colors: Vec<(NamespaceId, NamespaceColor)>,
 }
 
 fn hash_name(name: &str, id: NamespaceId) -> u128 {
@@ -43,6 +48,10 @@ fn hash_name(name: &str, id: NamespaceId) -> u128 {
 
 fn hash_host(host: &str, id: NamespaceId) -> u128 {
     ItemHasher::new(ItemKind::Namespace).add_number(id.cast_signed()).add_bytes(b"").add_bytes(host.as_bytes()).finish()
+}
+
+fn hash_color(id: NamespaceId, color: NamespaceColor) -> u128 {
+    ItemHasher::new(ItemKind::Color).add_number(id.cast_signed()).add_bytes(color.name().as_bytes()).finish()
 }
 
 /// Hashes the most recently assigned id.
@@ -142,11 +151,26 @@ impl Namespaces {
         }
     }
 
+    pub(crate) fn find_color(&self, id: NamespaceId) -> Option<NamespaceColor> {
+        self.colors.get(&id).copied()
+    }
+
+    pub(crate) fn set_color(&mut self, id: NamespaceId, color: Option<NamespaceColor>, sum: &mut HashSum) {
+        if let Some(former) = self.colors.remove(&id) {
+            sum.remove(hash_color(id, former));
+        }
+        if let Some(color) = color {
+            sum.add(hash_color(id, color));
+            self.colors.insert(id, color);
+        }
+    }
+
     pub(crate) fn delete(&mut self, id: NamespaceId, sum: &mut HashSum) -> Result<(), Rejection> {
         let name = self.names.remove(&id).ok_or_else(|| Rejection::NamespaceNotFound(id.to_string()))?;
         self.by_name.remove(&name);
         sum.remove(hash_name(&name, id));
         self.remove_hosts(id, sum);
+        self.set_color(id, None, sum);
         if self.groups.current_move.is_some_and(|current| current.namespace == id) {
             self.end_move(sum);
         }
@@ -173,11 +197,17 @@ impl Namespaces {
     pub(crate) fn to_portable(&self) -> Option<PortableNamespaces> {
         let names = || self.iter().map(|(name, id)| (Arc::clone(name), id)).collect();
         let hosts = || self.by_host.iter().map(|(host, id)| (Arc::clone(host), *id)).collect();
-        (self.last_id != 0).then(|| PortableNamespaces { last: self.last_id, names: names(), hosts: hosts() })
+        let colors = || self.colors.iter().map(|(id, color)| (*id, *color)).collect();
+        (self.last_id != 0).then(|| PortableNamespaces {
+            last: self.last_id,
+            names: names(),
+            hosts: hosts(),
+            colors: colors(),
+        })
     }
 
     pub(crate) fn restore(&mut self, portable: PortableNamespaces, sum: &mut HashSum) -> Result<(), &'static str> {
-        let PortableNamespaces { last, names, hosts } = portable;
+        let PortableNamespaces { last, names, hosts, colors } = portable;
         let is_known = |id: NamespaceId| id != 0 && id <= last;
         if self.last_id != 0 || last == 0 || !names.iter().all(|(_, id)| is_known(*id)) {
             return Err("namespaces twice, or with numbers that were not given");
@@ -199,10 +229,11 @@ impl Namespaces {
             }
             self.put_host(host, id, sum);
         }
+        colors.into_iter().for_each(|(id, color)| self.set_color(id, Some(color), sum));
         Ok(())
     }
 
-    /// Takes over the names of a backup. A namespace that exists here keeps its id and host names. The others get new
+    /// Takes over the names of a backup. A namespace that exists here keeps its id, host names and colour. The others get new
     /// ids, and those of their host names that are free.
     pub(crate) fn replace_with_backup(&mut self, backup: &Self, sum: &mut HashSum) {
         let former = std::mem::take(&mut self.by_name);
@@ -210,13 +241,17 @@ impl Namespaces {
         former.iter().for_each(|(name, id)| sum.remove(hash_name(name, *id)));
         let ended: Vec<_> =
             former.iter().filter(|(name, _)| backup.find_id(name).is_none()).map(|(_, id)| *id).collect();
-        ended.into_iter().for_each(|id| self.remove_hosts(id, sum));
+        for id in ended {
+            self.remove_hosts(id, sum);
+            self.set_color(id, None, sum);
+        }
         for (name, of_backup) in backup.iter() {
             let id = former.get(name).copied().unwrap_or_else(|| {
                 self.set_last_id(self.last_id + 1, sum);
                 let free: Vec<_> =
                     backup.list_hosts(of_backup).filter(|host| self.find_by_host(host).is_none()).cloned().collect();
                 free.into_iter().for_each(|host| self.put_host(host, self.last_id, sum));
+                self.set_color(self.last_id, backup.find_color(of_backup), sum);
                 self.last_id
             });
             self.put(Arc::clone(name), id, sum);
@@ -229,6 +264,7 @@ impl Namespaces {
         let hosts = self.by_host.iter().map(|(host, id)| hash_host(host, *id));
         names
             .chain(hosts)
+            .chain(self.colors.iter().map(|(id, color)| hash_color(*id, *color)))
             .chain([hash_revision_floor(self.revision_floor), hash_groups(&self.groups)])
             .fold(hash_last_id(self.last_id), u128::wrapping_add)
     }

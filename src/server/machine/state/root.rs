@@ -9,6 +9,7 @@ use super::hash::{HashSum, ItemHasher, ItemKind};
 use super::idempotency;
 use super::index::Index;
 use super::leases::{AttachedKeys, Leases};
+use super::messages::Messages;
 use super::namespaces::Namespaces;
 use super::scalars::Numbers;
 use super::timeline::Timeline;
@@ -33,6 +34,7 @@ pub(crate) struct Root {
     pub(crate) attached: AttachedKeys,
     pub(crate) idempotency: idempotency::Table,
     pub(crate) timeline: Timeline,
+    pub(crate) messages: Messages,
     pub(crate) auth: AuthState,
     pub(crate) numbers: Numbers,
     /// The maximum size of a value. `None` until a leader has set it.
@@ -97,6 +99,7 @@ impl Root {
             attached: AttachedKeys::default(),
             idempotency: idempotency::Table::new(idempotency_records_max),
             timeline: Timeline::default(),
+            messages: Messages::default(),
             auth: AuthState::default(),
             numbers: Numbers { revision: 1, compacted: 0, now_ms: 0, feature_level: 1, quota_bytes, live_bytes: 0 },
             value_bytes_max: None,

@@ -299,6 +299,8 @@ impl Model {
             }
             Command::Restore(_)
             | Command::Revert(_)
+            | Command::Reverts(_)
+            | Command::Annotated { .. }
             | Command::In { .. }
             | Command::Namespace(_)
             | Command::Group(_)

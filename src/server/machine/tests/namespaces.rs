@@ -163,7 +163,9 @@ impl Fixture {
                 machine.publish();
             }
             NamespaceCommand::Delete { id } => drop(self.references.remove(&id)),
-            NamespaceCommand::SetGuest { .. } | NamespaceCommand::ReassignGuestRole { .. } => {}
+            NamespaceCommand::SetGuest { .. }
+            | NamespaceCommand::ReassignGuestRole { .. }
+            | NamespaceCommand::SetColor { .. } => {}
         }
         Ok(id)
     }

@@ -222,6 +222,21 @@ fn single_op_txn(op: Op) -> Command {
 }
 
 #[test]
+fn message_is_stored_once_survives_an_image_and_goes_with_its_history() {
+    let mut rig = Rig::new();
+    let explained =
+        |ops| Command::Txn(super::support::build_txn(Vec::new(), ops, Vec::new())).with_message(Some("why"));
+    let find = |rig: &Rig, revision| rig.machine.reader().view().find_message(revision);
+    rig.apply_command(explained(vec![super::support::put_op("a", ""), super::support::put_op("b", "")])).unwrap();
+    rig.apply_command(explained(vec![super::support::delete_op("none")])).unwrap();
+    let plain = rig.put("c", "");
+    let mut copy = rig.restore_copy();
+    assert_eq!([find(&copy, plain - 1), find(&copy, plain)], [Some("why".into()), None]);
+    copy.apply_command(Command::Compact { revision: plain }).unwrap();
+    assert_eq!(find(&copy.restore_copy(), plain - 1), None);
+}
+
+#[test]
 fn time_lookups_diffs_and_reverts_match_the_recorded_writes() {
     let mut rig = Rig::new();
     rig.apply_command(Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();

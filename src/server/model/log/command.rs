@@ -113,6 +113,13 @@ pub(crate) enum Command {
     SetLimits(NamespaceLimits),
     /// Changes the table of Raft groups, or a group's copy of it.
     Group(GroupCommand),
+    /// Several reverts of disjoint ranges, in key order, at one revision. Needs feature level 5.
+    Reverts(Vec<Revert>),
+    /// Stores a message with the revision that the command creates. Only `In` may be around it. Needs feature level 5.
+    Annotated {
+        message: String,
+        command: Box<Command>,
+    },
 }
 
 /// Replaces a namespace with a staged file. For `default`, it replaces all namespaces. The file is not part of the log.
@@ -183,16 +190,41 @@ impl Command {
         if let Self::In { command, .. } = self { command } else { self }
     }
 
+    /// Adds a message, unless the command can create no revision.
+    pub(crate) fn with_message(self, message: Option<&str>) -> Self {
+        match message.filter(|_| self.can_carry_message()) {
+            Some(message) => Self::Annotated { message: message.to_owned(), command: Box::new(self) },
+            None => self,
+        }
+    }
+
+    pub(crate) fn can_carry_message(&self) -> bool {
+        let command = if let Self::Fenced { command, .. } = self { command } else { self };
+        matches!(command, Self::Txn(_) | Self::Revert(_) | Self::Reverts(_) | Self::LeaseRevoke { .. })
+    }
+
+    /// Returns the reverts that the command consists of, if any.
+    pub(crate) fn list_reverts(&self) -> &[Revert] {
+        match self {
+            Self::Revert(revert) => std::slice::from_ref(revert),
+            Self::Reverts(reverts) => reverts,
+            _ => &[],
+        }
+    }
+
     /// Returns whether the command touches only the keys that it names individually.
     pub(crate) fn touches_only_single_keys(&self) -> bool {
         match self {
             Self::Txn(txn) => txn.touches_only_single_keys(),
-            Self::Fenced { command, .. } | Self::In { command, .. } => command.touches_only_single_keys(),
+            Self::Fenced { command, .. } | Self::In { command, .. } | Self::Annotated { command, .. } => {
+                command.touches_only_single_keys()
+            }
             Self::LeaseRevoke { .. }
             | Self::LeaseExpire { .. }
             | Self::Restore(_)
             | Self::Compact { .. }
             | Self::Revert(_)
+            | Self::Reverts(_)
             | Self::Namespace(_)
             | Self::Group(_) => false,
             Self::RaiseFeatureLevel { .. }

@@ -1,6 +1,7 @@
 //! The commands that change the set of namespaces and their guests, and a namespace's limits.
 
 use crate::model::NamespaceId;
+use crate::model::namespace::NamespaceColor;
 use serde::{Deserialize, Serialize};
 
 /// The resource limits of a namespace.
@@ -46,5 +47,10 @@ pub(crate) enum NamespaceCommand {
         id: NamespaceId,
         role: String,
         like: Option<String>,
+    },
+    /// Needs feature level 5.
+    SetColor {
+        id: NamespaceId,
+        color: Option<NamespaceColor>,
     },
 }

@@ -7,7 +7,9 @@ use crate::model::{Compare, CompareTarget, KeyRange};
 pub(in crate::service) fn is_mutating(command: &Command) -> bool {
     match command {
         Command::Txn(txn) => has_writes(txn),
-        Command::Fenced { command, .. } | Command::In { command, .. } => is_mutating(command),
+        Command::Fenced { command, .. } | Command::In { command, .. } | Command::Annotated { command, .. } => {
+            is_mutating(command)
+        }
         Command::LeaseRenew { .. } => false,
         _ => true,
     }

@@ -113,6 +113,7 @@ struct Notes {
     account_changes: Vec<AccountChange>,
     /// Users or roles were changed by somebody else at the same moment.
     has_raced: bool,
+    message: Option<String>,
     /// The request is a dry run.
     is_dry_run: bool,
     /// The operation is one that dashboards poll.
@@ -193,6 +194,10 @@ impl Trail {
     pub(crate) fn record_token(&self, id: NamedTokenId, name: Option<String>) {
         let mut notes = self.notes.lock();
         (notes.token_id, notes.token_name) = (Some(id), name);
+    }
+
+    pub(crate) fn record_message(&self, message: &str) {
+        self.notes.lock().message = Some(message.to_owned());
     }
 
     pub(crate) fn record_action(&self, name: &'static str) {
@@ -402,6 +407,9 @@ impl Trail {
         if let Some(revision) = &notes.revision {
             line.add_json_field("revision", revision);
         }
+        if let Some(message) = &notes.message {
+            line.add_string_field("message", message);
+        }
         if notes.is_dry_run {
             line.add_json_field("dry_run", &true);
         }
@@ -532,7 +540,7 @@ impl Notes {
     fn add_command_targets(&mut self, command: &Command, succeeded: Option<bool>, reads: &AuditedReads) {
         match command {
             Command::Txn(txn) => self.add_txn_targets(txn, succeeded, reads),
-            Command::Fenced { command, .. } | Command::In { command, .. } => {
+            Command::Fenced { command, .. } | Command::In { command, .. } | Command::Annotated { command, .. } => {
                 self.add_command_targets(command, succeeded, reads)
             }
             Command::LeaseGrant { id, .. }
@@ -540,9 +548,11 @@ impl Notes {
             | Command::LeaseRevoke { id, .. } => self.add_target(AuditTarget::Lease(*id)),
             Command::TtlSet { key, .. } | Command::TtlClear { key } => self.add_target(AuditTarget::Key(key.clone())),
             Command::Auth(command) => self.add_auth_targets(command),
-            Command::Revert(revert) => {
-                revert.changes.iter().for_each(|change| self.add_target(AuditTarget::Key(change.key.clone())))
-            }
+            Command::Revert(_) | Command::Reverts(_) => command
+                .list_reverts()
+                .iter()
+                .flat_map(|revert| &revert.changes)
+                .for_each(|change| self.add_target(AuditTarget::Key(change.key.clone()))),
             Command::LeaseRenew { .. }
             | Command::Compact { .. }
             | Command::Restore(_)

@@ -1,6 +1,6 @@
 //! The history of keys: finds the revision at a given time, lists changes, reverts them, and compacts.
 
-use crate::machine::OWNERS_FEATURE_LEVEL;
+use crate::machine::{FEATURE_LEVEL_0_4, OWNERS_FEATURE_LEVEL};
 use crate::model::failure::TooMany;
 use crate::model::log::{Command, Reply};
 use crate::model::{
@@ -8,6 +8,8 @@ use crate::model::{
     KeyValue, Rejection, Revert, Reverted, Revision, limits,
 };
 use crate::service::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, to_millis};
+use bytes::Bytes;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A point in history, given as a revision or as a time.
@@ -58,8 +60,35 @@ pub struct RevertReply {
     pub revision: Revision,
 }
 
+/// The size of a plan. It goes on counting beyond the limits, so that the error reports the real size.
+#[derive(Debug, Default)]
+pub(super) struct PlanSize {
+    keys: usize,
+    bytes: usize,
+}
+
+impl PlanSize {
+    /// Returns whether the plan is still within the limits.
+    pub(super) fn add_change(&mut self, key: &Bytes, value: Option<&Bytes>) -> bool {
+        self.keys += 1;
+        self.bytes += key.len() + value.map_or(0, Bytes::len);
+        self.check().is_ok()
+    }
+
+    pub(super) fn check(&self) -> Result<(), Rejection> {
+        if self.keys > limits::REVERT_KEYS_MAX {
+            let (count, limit) = (self.keys as u64, limits::REVERT_KEYS_MAX as u64);
+            return Err(Rejection::TooManyOps { what: TooMany::Keys, count, limit });
+        }
+        if self.bytes > limits::REVERT_BYTES_MAX {
+            return Err(Rejection::TooLarge { bytes: self.bytes as u64, limit: limits::REVERT_BYTES_MAX as u64 });
+        }
+        Ok(())
+    }
+}
+
 /// Past revisions never change, so reading them needs no further barrier.
-const STALE_READ: ReadOptions =
+pub(super) const STALE_READ: ReadOptions =
     ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
 
 impl Past<'_> {
@@ -98,6 +127,11 @@ impl Past<'_> {
     #[must_use]
     pub fn find_time(self, revision: Revision) -> Option<u64> {
         self.core.view().find_revision_time(revision).ok().flatten()
+    }
+
+    /// Returns the message that a revision was written with. It checks no rights.
+    pub(crate) fn find_message(self, revision: Revision) -> Option<Arc<str>> {
+        self.core.view().find_message(revision)
     }
 
     /// Lists the newest changes in a range.
@@ -177,18 +211,13 @@ impl Past<'_> {
         };
         let (range, to, leased) = (op.range, op.to, op.leased);
         let mut plan = RevertPlan { range, seen, to, leased, changes: Vec::new(), left: 0 };
-        let (mut keys, mut size) = (0, 0);
+        let mut size = PlanSize::default();
         loop {
             let page = self.diff(context, STALE_READ, diff.clone()).await?.body;
             for difference in page.items {
                 if !leased && is_attached_to_lease(&difference) {
                     plan.left += 1;
-                    continue;
-                }
-                size += difference.key.len() + difference.after.as_ref().map_or(0, |kv| kv.value.len());
-                keys += 1;
-                // Beyond a limit, keep counting so that the error reports the real size.
-                if keys <= limits::REVERT_KEYS_MAX && size <= limits::REVERT_BYTES_MAX {
+                } else if size.add_change(&difference.key, difference.after.as_ref().map(|kv| &kv.value)) {
                     plan.changes.push(difference);
                 }
             }
@@ -197,13 +226,7 @@ impl Past<'_> {
                 break;
             }
         }
-        if keys > limits::REVERT_KEYS_MAX {
-            let (count, limit) = (keys as u64, limits::REVERT_KEYS_MAX as u64);
-            return Err(Rejection::TooManyOps { what: TooMany::Keys, count, limit }.into());
-        }
-        if size > limits::REVERT_BYTES_MAX {
-            return Err(Rejection::TooLarge { bytes: size as u64, limit: limits::REVERT_BYTES_MAX as u64 }.into());
-        }
+        size.check()?;
         Ok(Answer::new(header, plan))
     }
 
@@ -218,16 +241,28 @@ impl Past<'_> {
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<RevertReply>, Failure> {
         let RevertPlan { range, seen, leased, changes, .. } = plan;
-        if changes.iter().any(|change| change.after.is_some()) {
-            self.service.disk().ensure_cluster_has_space()?;
-        }
-        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
         let reverted = |change: Difference| Reverted {
             key: change.key,
             value: change.after.map(|KeyValue { value, content_type, .. }| (value, content_type)),
         };
         let changes = changes.into_iter().map(reverted).collect();
-        let command = Command::Revert(Revert { range, seen, leased, changes });
+        self.propose_reverts(context, vec![Revert { range, seen, leased, changes }], idempotency).await
+    }
+
+    pub(crate) async fn propose_reverts(
+        self,
+        context: &Context,
+        reverts: Vec<Revert>,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Answer<RevertReply>, Failure> {
+        if reverts.iter().flat_map(|revert| &revert.changes).any(|change| change.value.is_some()) {
+            self.service.disk().ensure_cluster_has_space()?;
+        }
+        let (command, level) = match <[Revert; 1]>::try_from(reverts) {
+            Ok([revert]) => (Command::Revert(revert), OWNERS_FEATURE_LEVEL),
+            Err(reverts) => (Command::Reverts(reverts), FEATURE_LEVEL_0_4),
+        };
+        self.service.settings().ensure_feature_level(context, level).await?;
         let Answer { header, body, replayed } = self.core.propose(context, command, idempotency).await?;
         match body {
             Reply::Reverted { written, deleted, revision } => {
@@ -268,7 +303,7 @@ impl Past<'_> {
 }
 
 /// Whether the key is attached to a lease now or, if it has been deleted, was at the target revision.
-fn is_attached_to_lease(difference: &Difference) -> bool {
+pub(super) fn is_attached_to_lease(difference: &Difference) -> bool {
     difference.before.as_ref().or(difference.after.as_ref()).is_some_and(|kv| kv.lease != 0)
 }
 

@@ -3,6 +3,7 @@
 pub mod compactor;
 pub(super) mod dry_run;
 pub(super) mod history;
+pub(super) mod plans;
 pub(super) mod ratelimits;
 
 use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};

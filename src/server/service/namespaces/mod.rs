@@ -11,9 +11,11 @@ pub(crate) mod request_limit;
 
 use super::core::Namespace;
 use super::{Answer, Context, Header, NamespaceTable, ReadOptions, Service};
+use crate::machine::FEATURE_LEVEL_0_4;
 use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, Stats, View};
 use crate::model::group::{GROUP_0, GroupCommand, GroupId, Placement};
 use crate::model::log::{Command, NamespaceCommand, NamespaceLimits, Reply};
+use crate::model::namespace::NamespaceColor;
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::{Caller, Failure, NamespaceId, Need, Rejection, Revision, Why};
 use futures_util::future::join_all;
@@ -369,6 +371,27 @@ impl NamespaceTable<'_> {
         let set = Command::Namespace(NamespaceCommand::Set { id, limits, hosts: hosts.clone() });
         let header = self.propose_change(context, set, self.core.group_table().group_of_namespace(id)).await?;
         Ok(Answer::new(header, NamespaceDetails { limits, hosts, ..current }))
+    }
+
+    /// Returns a namespace's colour, as far as this member knows.
+    pub(crate) fn find_color(self, name: &str) -> Option<NamespaceColor> {
+        self.core.table_view().find_namespace_color(name)
+    }
+
+    pub(crate) async fn set_color(
+        self,
+        context: &Context,
+        name: &str,
+        color: Option<NamespaceColor>,
+    ) -> Result<(), Failure> {
+        let id = self.require_changeable(name, context).await?;
+        self.core.propose(context, Command::Namespace(NamespaceCommand::SetColor { id, color }), None).await.map(drop)
+    }
+
+    /// Fails unless the caller may set colours, and all members know them.
+    pub(crate) async fn prepare_for_color(self, context: &Context) -> Result<(), Failure> {
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
+        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await
     }
 
     /// Deletes a namespace and everything in it.

@@ -2,7 +2,7 @@
 
 mod namespaces;
 
-use super::versions::print_diff as line_diff;
+use super::versions::{print_diff as line_diff, print_message, print_table_with_messages};
 use crate::args::{Below, Diff, Log, Revert, Undelete};
 use crate::client::{Method, Request, TextOrBase64};
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
@@ -57,6 +57,7 @@ struct Item {
     revision: i64,
     at: Option<String>,
     by: Option<String>,
+    message: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -182,25 +183,32 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
                 let value = escape_bytes(&decode_text_or_base64(item.value.as_ref(), item.value_base64.as_ref()));
                 let (what, key) = (item.describe_change(), item.escaped_key());
                 let (at, by) = (item.at.unwrap_or_default(), item.by.unwrap_or_default());
-                Ok(vec![item.revision.to_string(), at, by, what, key, value])
+                Ok((vec![item.revision.to_string(), at, by, what, key, value], item.message))
             };
             let rows = items.iter().map(row).collect::<Result<Vec<_>, CliError>>()?;
             super::versions::note_cluster_user_writes(&items);
-            session.out.print_table(&["REVISION", "AT", "BY", "CHANGE", "KEY", "VALUE"], rows)
+            print_table_with_messages(&mut session.out, &["REVISION", "AT", "BY", "CHANGE", "KEY", "VALUE"], rows)
         }
     }
 }
 
 pub(crate) async fn show_diff(session: &mut Session, args: &Diff) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    if let Some(other) = &args.with {
-        return Box::pin(namespaces::compare(session, mode, args, other)).await;
-    }
+    let differs = match &args.with {
+        Some(other) => Box::pin(namespaces::compare(session, mode, args, other)).await?,
+        None => compare_revisions(session, mode, args).await?,
+    };
+    session.out.flush()?;
+    if differs && args.exit_code { Err(CliError::SilentExit(exit::CONDITION_FAILED)) } else { Ok(()) }
+}
+
+/// Prints the differences, and returns whether there are any.
+async fn compare_revisions(session: &mut Session, mode: Mode, args: &Diff) -> Result<bool, CliError> {
     let request = with_key_or_prefix(Request::new(Method::Get, "/v1/diff"), &args.below);
     let request = request.with_optional_param("from", args.from.as_ref()).with_optional_param("to", args.to.as_ref());
     let mut request = request.flag("keys_only", args.keys);
     if session.print_if_curl(&request)? {
-        return Ok(());
+        return Ok(false);
     }
     let mut all: Vec<Value> = Vec::new();
     let (mut ends, mut count) = (None, 0);
@@ -224,14 +232,12 @@ pub(crate) async fn show_diff(session: &mut Session, args: &Diff) -> Result<(), 
     match (mode, ends) {
         (Mode::Json, Some((from, to))) => {
             let point = |point: &Point| json!({ "revision": point.revision, "at": point.at });
-            session.out.print_json(&json!({ "from": point(&from), "to": point(&to), "items": all }))
+            session.out.print_json(&json!({ "from": point(&from), "to": point(&to), "items": all }))?;
         }
-        (Mode::Human, _) if count == 0 => {
-            print_note("no differences");
-            Ok(())
-        }
-        _ => Ok(()),
+        (Mode::Human, _) if count == 0 => print_note("no differences"),
+        _ => {}
     }
+    Ok(count > 0)
 }
 
 /// Prints how a key changed, when and by whom, followed by a diff of its value.
@@ -245,6 +251,7 @@ fn print_key_diff(session: &mut Session, item: &Value, keys_only: bool) -> Resul
     if keys_only {
         return Ok(());
     }
+    print_message(&mut session.out, item.message.as_deref())?;
     line_diff(
         &mut session.out,
         &State::value_or_empty(item.before.as_ref()),

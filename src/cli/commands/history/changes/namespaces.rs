@@ -137,8 +137,8 @@ async fn refill_both(session: &mut Session, from: &mut Side, to: &mut Side) -> R
     })
 }
 
-/// Prints what differs from the session's namespace to the namespace `other`.
-pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, other: &str) -> Result<(), CliError> {
+/// Prints what differs from the session's namespace to the namespace `other`, and returns whether anything does.
+pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, other: &str) -> Result<bool, CliError> {
     session.reject_curl("diff --with")?;
     // Without `--ns`, the member chooses the namespace from the token or the host name.
     let own = session.client.namespace().map(str::to_owned);
@@ -172,7 +172,7 @@ pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, othe
         Mode::Human if !differs => print_note("no differences"),
         _ => {}
     }
-    Ok(())
+    Ok(differs)
 }
 
 fn print_pair(session: &mut Session, pair: &Pair, heading: &str, keys_only: bool) -> Result<(), CliError> {

@@ -5,7 +5,7 @@
 
 use crate::client::Entry;
 use crate::exit::CliError;
-use crate::formats::render::env_name;
+use crate::formats::render::env_name_in_own_case;
 use crate::output::escape_bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,13 +30,27 @@ pub(super) struct Environment {
 pub(super) struct Layer<'a> {
     environment: &'a mut Environment,
     prefix: &'a [u8],
+    keeps_case: bool,
     keys_by_name: BTreeMap<String, Vec<u8>>,
 }
 
 impl Environment {
-    pub(super) fn add_layer<'a>(&'a mut self, prefix: &'a [u8]) -> Layer<'a> {
+    pub(super) fn from_variables(variables: BTreeMap<String, String>) -> Self {
+        Self { variables, ..Self::default() }
+    }
+
+    pub(super) fn variables(&self) -> &BTreeMap<String, String> {
+        &self.variables
+    }
+
+    pub(super) fn require_keys_in_every_prefix(&self) -> Result<(), CliError> {
+        let problem = self.empty_prefixes.first().map(|prefix| format!("no key begins with {}", escape_bytes(prefix)));
+        problem.map_or(Ok(()), |problem| Err(CliError::other(problem)))
+    }
+
+    pub(super) fn add_layer<'a>(&'a mut self, prefix: &'a [u8], keeps_case: bool) -> Layer<'a> {
         self.empty_prefixes.insert(prefix.to_vec());
-        Layer { environment: self, prefix, keys_by_name: BTreeMap::new() }
+        Layer { environment: self, prefix, keeps_case, keys_by_name: BTreeMap::new() }
     }
 
     pub(super) fn to_pairs(&self) -> Vec<(&str, String)> {
@@ -72,9 +86,12 @@ impl Layer<'_> {
     pub(super) fn add(&mut self, entry: &Entry) -> Result<(), CliError> {
         let key = entry.key_bytes();
         let refuse = |problem: &str| Err(CliError::other(format!("{}: {problem}", escape_bytes(&key))));
-        let Some(name) = env_name(&key, self.prefix) else {
+        let Some(mut name) = env_name_in_own_case(&key, self.prefix) else {
             return refuse("the key cannot be converted to a variable name, so rename it");
         };
+        if !self.keeps_case {
+            name.make_ascii_uppercase();
+        }
         let Some(value) = String::from_utf8(entry.value_bytes()).ok().filter(|value| !value.contains('\0')) else {
             return refuse("the value is not text, so store it as base64 or under another prefix");
         };
@@ -107,7 +124,7 @@ mod tests {
     fn build(prefixes: &[&str], pairs: &[(&str, &str)]) -> Result<Environment, CliError> {
         let mut environment = Environment::default();
         for prefix in prefixes {
-            let mut layer = environment.add_layer(prefix.as_bytes());
+            let mut layer = environment.add_layer(prefix.as_bytes(), false);
             for (key, value) in pairs.iter().filter(|(key, _)| key.starts_with(prefix)) {
                 layer.add(&Entry {
                     key: Some((*key).to_owned()),

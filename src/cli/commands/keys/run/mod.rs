@@ -3,30 +3,27 @@
 //! Invariants: two instances of the command never run at once. A running command is stopped only for an environment
 //! that has been read completely, is valid and differs. This module must not know how keys become variables.
 
+mod cache;
 mod environment;
 
+use super::follow::{RETRY_DELAY, wait_for_changes_to_settle};
 use super::pages::Pager;
 use crate::args::RunArgs;
-use crate::client::{Error, Method, ReconnectingWatch, Request, WatchUpdate};
-use crate::exit::{CliError, WRAPPER_FAILED};
+use crate::client::{Method, Request};
+use crate::exit::{CliError, OUTCOME_UNKNOWN, UNAVAILABLE, WRAPPER_FAILED};
 use crate::guard::{CommandEnd, GuardedCommand, NO_DEADLINE};
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, is_from_terminal, signal_exit_code};
+use cache::Cache;
 use environment::Environment;
 use rustix::process::Signal;
-use std::time::Duration;
-use tokio::time::{sleep, timeout};
-
-/// The keys are read this often even without an event, because a member that is cut off keeps its watches open.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
-const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Changes that keep coming delay a restart by at most this many debounce periods.
-const DEBOUNCE_PERIODS_MAX: u32 = 10;
+use tokio::time::sleep;
 
 pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), CliError> {
     session.reject_curl("run")?;
-    let mut source = Source { session, args, revision: None };
-    let mut environment = source.read().await.map_err(|error| CliError::Failed {
+    let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace(), args));
+    let mut source = Source { session, args, revision: None, cache };
+    let mut environment = source.read_or_load().await.map_err(|error| CliError::Failed {
         message: error.message(),
         hint: error.hint(),
         code: WRAPPER_FAILED,
@@ -91,16 +88,37 @@ struct Source<'a> {
     args: &'a RunArgs,
     /// The revision of the last read, even if its keys made no valid environment.
     revision: Option<i64>,
+    cache: Option<Cache<'a>>,
 }
 
 impl Source<'_> {
+    /// Falls back to the cache in an outage. A refusal is no outage: the cache must not get around it.
+    async fn read_or_load(&mut self) -> Result<Environment, CliError> {
+        match (self.read().await, &self.cache) {
+            (Err(error), Some(cache)) if matches!(error.exit_code(), UNAVAILABLE | OUTCOME_UNKNOWN) => {
+                match cache.load() {
+                    Ok(environment) => {
+                        print_note(&format!(
+                            "run: {}; starting with the variables in {}",
+                            error.message(),
+                            cache.path.display()
+                        ));
+                        Ok(environment)
+                    }
+                    Err(unusable) => Err(error.with_hint(format!("the cache cannot be used: {}", unusable.message()))),
+                }
+            }
+            (read, _) => read,
+        }
+    }
+
     /// Reads all prefixes at one revision.
     async fn read(&mut self) -> Result<Environment, CliError> {
         let (mut environment, mut revision) = (Environment::default(), None);
         for prefix in &self.args.prefixes {
             let request = Request::new(Method::Get, "/v1/kv").with("prefix", &prefix.0);
             let mut pager = Pager::new(request.with_optional_param("revision", revision));
-            let mut layer = environment.add_layer(&prefix.0);
+            let mut layer = environment.add_layer(&prefix.0, self.args.keep_case);
             while let Some(page) = pager.next_page(self.session).await? {
                 revision = Some(page.revision);
                 if let Err(error) = page.items.iter().try_for_each(|entry| layer.add(entry)) {
@@ -110,6 +128,12 @@ impl Source<'_> {
             }
         }
         self.revision = revision;
+        if self.args.fail_if_empty {
+            environment.require_keys_in_every_prefix()?;
+        }
+        if let Some(Err(error)) = self.cache.as_ref().map(|cache| cache.save(&environment)) {
+            print_note(&format!("run: the cache cannot be written: {}", error.message()));
+        }
         Ok(environment)
     }
 
@@ -117,10 +141,9 @@ impl Source<'_> {
     async fn wait_for_other_environment(&mut self, current: &Environment) -> Environment {
         let mut reported = None;
         loop {
-            // Without a watch, this falls back to polling. If the cause is an outage, the read reports it.
-            if self.wait_for_changes_to_settle().await.is_err() {
-                sleep(RETRY_DELAY).await;
-            }
+            let watch = Request::new(Method::Get, "/v1/watch");
+            let watch = self.args.prefixes.iter().fold(watch, |watch, prefix| watch.append_param("prefix", &prefix.0));
+            wait_for_changes_to_settle(&self.session.client, watch, self.revision, self.args.debounce).await;
             match self.read().await {
                 Ok(environment) if !environment.has_same_variables(current) => return environment,
                 Ok(_) => {
@@ -139,23 +162,4 @@ impl Source<'_> {
             }
         }
     }
-
-    /// Returns when the keys should be read again.
-    async fn wait_for_changes_to_settle(&self) -> Result<(), Error> {
-        let request = Request::new(Method::Get, "/v1/watch").with("values", "false");
-        let request =
-            self.args.prefixes.iter().fold(request, |request, prefix| request.append_param("prefix", &prefix.0));
-        let mut watch = ReconnectingWatch::new(&self.session.client, request, self.revision);
-        let Ok(first) = timeout(RECHECK_INTERVAL, wait_for_event(&mut watch)).await else { return Ok(()) };
-        first?;
-        let debounce = self.args.debounce;
-        let settle = async { while let Ok(Ok(())) = timeout(debounce, wait_for_event(&mut watch)).await {} };
-        timeout(debounce.saturating_mul(DEBOUNCE_PERIODS_MAX), settle).await.ok();
-        Ok(())
-    }
-}
-
-async fn wait_for_event(watch: &mut ReconnectingWatch<'_>) -> Result<(), Error> {
-    while let WatchUpdate::Bookmark(_) | WatchUpdate::Synced(_) = watch.next().await? {}
-    Ok(())
 }

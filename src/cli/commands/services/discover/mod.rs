@@ -1,11 +1,10 @@
 //! `discover`: shows the instances of a service as a list, as a stream of changes, or in a file rendered from a
 //! template (`render_loop`).
 
-mod mask;
 mod render_loop;
-mod template;
 
 use crate::args::Discover;
+use crate::commands::templates;
 use crate::exit::CliError;
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::{Session, print_note};
@@ -44,7 +43,7 @@ pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(
     match (&kept, &args.template) {
         (Some(kept), _) => kept.update_once(&roster).await,
         (None, Some(template)) => {
-            session.out.print_value(template::render_file(template, &args.services, &roster)?.as_bytes())
+            session.out.print_value(templates::render_instances(template, &args.services, &roster)?.as_bytes())
         }
         (None, None) => print_instances(&mut session.out, mode, &roster),
     }

@@ -3,20 +3,15 @@
 //! Invariant: the file is always complete. If rendering or writing fails, the file stays as it was and the error is
 //! reported.
 
-use super::template;
 use crate::args::Discover;
-use crate::commands::transfer::export::AtomicFile;
+use crate::commands::templates;
+use crate::commands::templates::target::{notify_program, replace_file};
 use crate::env::host_time;
 use crate::exit::CliError;
-use crate::session::destination;
 use crate::session::print_note;
-use rustix::process::{Pid, kill_process};
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::Path;
 use std::time::Duration;
 use tenure_client::internal::discover::InstanceList;
-use tokio::process::Command;
 use tokio::sync::watch;
 
 /// A burst of changes delays rendering by at most this many debounce intervals.
@@ -42,7 +37,7 @@ impl RenderedFile<'_> {
                 return CliError::other("the watch for changes stopped unexpectedly");
             }
             let roster = rosters.borrow_and_update().clone().unwrap_or_default();
-            match self.write_if_changed(&roster) {
+            match self.write_if_changed(&roster).await {
                 Ok(has_changed) => is_due |= has_changed,
                 Err(error) => {
                     print_note(&format!("discover: {}; leaving {} unchanged", error.message(), self.file.display()))
@@ -89,11 +84,11 @@ impl RenderedFile<'_> {
 
     /// Renders the file once, and notifies the program if it changed.
     pub(super) async fn update_once(&self, roster: &InstanceList) -> Result<(), CliError> {
-        if self.write_if_changed(roster)? { self.notify_program().await } else { Ok(()) }
+        if self.write_if_changed(roster).await? { self.notify_program().await } else { Ok(()) }
     }
 
     /// Renders the template into the file. Returns whether the file changed.
-    fn write_if_changed(&self, roster: &InstanceList) -> Result<bool, CliError> {
+    async fn write_if_changed(&self, roster: &InstanceList) -> Result<bool, CliError> {
         for name in &self.args.services {
             let count = roster.addressable_instances(name).count();
             if count < self.args.at_least {
@@ -103,39 +98,10 @@ impl RenderedFile<'_> {
                 )));
             }
         }
-        let text = template::render_file(self.template, &self.args.services, roster)?;
-        // Replace the target of a symlink, not the link itself.
-        let file = std::fs::canonicalize(self.file).unwrap_or_else(|_| PathBuf::from(self.file));
-        if std::fs::read(&file).is_ok_and(|there| there == text.as_bytes()) {
-            return Ok(false);
-        }
-        let former = std::fs::metadata(&file).ok();
-        let mut target = AtomicFile::create(&file)?;
-        target.write_bytes(text.as_bytes())?;
-        target.commit()?;
-        if let Some(former) = former {
-            // Only root can restore another user's ownership, so a failure is ignored.
-            std::os::unix::fs::chown(&file, Some(former.uid()), Some(former.gid())).ok();
-        }
-        Ok(true)
+        replace_file(self.file, &templates::render_instances(self.template, &self.args.services, roster)?, None).await
     }
 
     async fn notify_program(&self) -> Result<(), CliError> {
-        if let (Some(signal), Some(path)) = (self.args.signal, &self.args.pid_file) {
-            let shown = path.display().to_string();
-            let text = crate::env::read_small_text(path).map_err(|error| CliError::io(&shown, &error))?;
-            let pid = text.trim().parse().ok().filter(|pid| *pid > 0).and_then(Pid::from_raw);
-            let pid = pid.ok_or_else(|| CliError::other(format!("{shown} does not contain a process ID")))?;
-            return kill_process(pid, signal).map_err(|error| CliError::io(&shown, &error.into()));
-        }
-        let Some((program, arguments)) = self.args.command.split_first() else { return Ok(()) };
-        let mut command = Command::new(program);
-        command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
-        destination::pass_to_child(command.as_std_mut());
-        match command.status().await {
-            Ok(status) if status.success() => Ok(()),
-            Ok(status) => Err(CliError::other(format!("{} failed: {status}", program.display()))),
-            Err(error) => Err(CliError::from_spawn_error(program, &error)),
-        }
+        notify_program(self.args.signal.zip(self.args.pid_file.as_deref()), &self.args.command).await
     }
 }

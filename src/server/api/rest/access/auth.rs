@@ -176,6 +176,9 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     accounts::write_string_array(&mut json, "roles", &roles);
     accounts::write_string_or_null(&mut json, "via", via);
     json.write_string("namespace", call.service.namespace().map_or(DEFAULT_NAME, |name| name));
+    if let Some(color) = call.service.namespace().and_then(|name| call.service.namespace_table().find_color(name)) {
+        json.write_string("namespace_color", color.name());
+    }
     if name.is_some() {
         json.write_string("user_namespace", home.namespace().map_or(DEFAULT_NAME, |name| name));
         if is_guest {

@@ -13,7 +13,9 @@ use crate::api::rest::codec::fields::Fields;
 use crate::api::rest::codec::query::AllowedParams;
 use crate::model::group::GroupId;
 use crate::model::log::NamespaceLimits;
+use crate::model::namespace::NamespaceColor;
 use crate::service::{Answer, KnownMember, LimitsAndHosts, NamespaceDetails};
+use crate::service::{Context, Service, mark_outcome_unknown};
 use hyper::StatusCode;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -88,6 +90,25 @@ fn take_limit_field<'a>(
     }
 }
 
+/// Returns `Some(None)` for `null`, which removes the colour.
+fn take_color_field(fields: &mut Fields<'_>) -> Result<Option<Option<NamespaceColor>>, Problem> {
+    if fields.take_null("color") {
+        return Ok(Some(None));
+    }
+    let Some(name) = fields.take_string("color")? else { return Ok(None) };
+    let color = NamespaceColor::ALL.into_iter().find(|color| color.name() == name);
+    let expected = format!("one of {}", NamespaceColor::ALL.map(NamespaceColor::name).join(", "));
+    color.map(|color| Some(Some(color))).ok_or_else(|| fields.invalid_field_error("color", &expected))
+}
+
+/// Sets the colour after the other settings have been changed, so a failure leaves the outcome open.
+async fn set_color(call: &Call, context: &Context, name: &str, color: Option<NamespaceColor>) -> Result<(), Problem> {
+    if context.dry_run.is_some() {
+        return Ok(());
+    }
+    Ok(call.service.namespace_table().set_color(context, name, color).await.map_err(mark_outcome_unknown)?)
+}
+
 fn take_group_field(fields: &mut Fields<'_>) -> Result<Option<GroupId>, Problem> {
     let wrong = fields.invalid_field_error("group", "a group's number, such as 1");
     fields.take_int("group")?.map(GroupId::try_from).transpose().map_err(|_| wrong)
@@ -101,7 +122,13 @@ fn format_duration(ms: u64) -> String {
 }
 
 /// `holders` are the members that answer without relaying. A list leaves them out.
-fn write_namespace(json: &mut Writer, info: &NamespaceDetails, group: GroupId, holders: Option<&[KnownMember]>) {
+fn write_namespace(
+    json: &mut Writer,
+    service: &Service,
+    info: &NamespaceDetails,
+    group: GroupId,
+    holders: Option<&[KnownMember]>,
+) {
     let NamespaceDetails { name, limits, hosts, usage, is_stopped } = info;
     let maybe = |json: &mut Writer, name: &str, count: Option<u64>| match count {
         Some(count) => json.write_u64(name, count),
@@ -121,6 +148,9 @@ fn write_namespace(json: &mut Writer, info: &NamespaceDetails, group: GroupId, h
     maybe(json, "max_requests", limits.requests);
     maybe(json, "max_watches", limits.watches);
     write_string_array(json, "hosts", hosts);
+    if let Some(color) = service.namespace_table().find_color(name) {
+        json.write_string("color", color.name());
+    }
     if *is_stopped {
         json.write_bool("stopped", true);
     }
@@ -148,8 +178,10 @@ fn respond_with_namespace(
     answer: Answer<NamespaceDetails>,
     group: GroupId,
 ) -> Outcome {
-    let holders = call.service.groups().list_holders(group);
-    respond_with_json(call, status, answer.header, |json| write_namespace(json, &answer.body, group, Some(&holders)))
+    let (service, holders) = (call.service.clone(), call.service.groups().list_holders(group));
+    respond_with_json(call, status, answer.header, |json| {
+        write_namespace(json, &service, &answer.body, group, Some(&holders))
+    })
 }
 
 pub(crate) async fn list_namespaces(call: &mut Call) -> Outcome {
@@ -159,7 +191,7 @@ pub(crate) async fn list_namespaces(call: &mut Call) -> Outcome {
         call.service.namespace_table().list_details(&call.build_context(&query)?, parse_read_options(&query)?).await?;
     let service = call.service.clone();
     respond_with_list(call, "namespaces", &answer, |json, info| {
-        write_namespace(json, info, service.namespace_table().group_of(&info.name), None);
+        write_namespace(json, &service, info, service.namespace_table().group_of(&info.name), None);
     })
 }
 
@@ -181,10 +213,16 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let mut fields = parse_body_fields(&body)?;
     let name = fields.take_string("name")?.ok_or_else(|| missing_field_error("name"))?.into_owned();
     let wanted = SettingsPatch::from_fields(&mut fields)?;
-    let group = take_group_field(&mut fields)?;
+    let (group, color) = (take_group_field(&mut fields)?, take_color_field(&mut fields)?.flatten());
     fields.reject_unknown_fields()?;
+    if color.is_some() {
+        call.service.namespace_table().prepare_for_color(&context).await?;
+    }
     let (answer, group) =
         call.service.namespace_table().add(&context, &name, group, |now| wanted.apply_to(now)).await?;
+    if color.is_some() {
+        set_color(call, &context, &name, color).await?;
+    }
     let reply = respond_with_namespace(call, StatusCode::CREATED, answer, group)?;
     Ok(with_location_header(call, reply, "namespaces", &name))
 }
@@ -194,8 +232,17 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let (context, body) = read_write_request(call).await?;
     let mut fields = parse_body_fields(&body)?;
     let wanted = SettingsPatch::from_fields(&mut fields)?;
+    // Removing a colour that is not there must work before all members know colours.
+    let has_color = call.service.namespace_table().find_color(&name).is_some();
+    let color = take_color_field(&mut fields)?.filter(|color| color.is_some() || has_color);
     fields.reject_unknown_fields()?;
+    if color.is_some() {
+        call.service.namespace_table().prepare_for_color(&context).await?;
+    }
     let answer = call.service.namespace_table().change_settings(&context, &name, |now| wanted.apply_to(now)).await?;
+    if let Some(color) = color {
+        set_color(call, &context, &name, color).await?;
+    }
     let group = call.service.namespace_table().group_of(&name);
     respond_with_namespace(call, StatusCode::OK, answer, group)
 }

@@ -8,6 +8,7 @@ pub(super) mod fields;
 pub(super) mod idempotency;
 pub(in crate::api) mod keys;
 pub(super) mod media;
+pub(crate) mod message;
 pub(in crate::api) mod query;
 pub(super) mod response;
 mod revision;

@@ -8,7 +8,7 @@ pub(in crate::machine) mod verify;
 use super::file::BlockOffsets;
 use crate::machine::image::{
     ATTACHMENTS, AUTH, BLOCK_LENGTH_BYTES, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES,
-    LIMITS, NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
+    LIMITS, MESSAGES, NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
 };
 use crate::machine::state::auth::PortableAuth;
 use crate::machine::state::hash;
@@ -173,6 +173,12 @@ impl ImageLoader {
             HEADER => self.load_header(codec::decode("the image's header", &content)?),
             LEASES => self.load_leases(codec::decode("the image's leases", &content)?),
             OWNERS => self.load_lease_owners(codec::decode("the image's owners of leases", &content)?),
+            MESSAGES => {
+                for (revision, message) in codec::decode::<Vec<_>>("the image's messages", &content)? {
+                    self.root.messages.insert(revision, message, &mut self.root.sum);
+                }
+                Ok(())
+            }
             VALUE_LIMIT => {
                 self.root.set_max_value_size(Some(codec::decode("the image's limit of values", &content)?));
                 Ok(())

@@ -28,7 +28,7 @@ impl Method {
 }
 
 /// The first segments of the paths under `/v1/` that are scoped to a namespace.
-const NAMESPACED_ROUTES: [&str; 24] = [
+const NAMESPACED_ROUTES: &[&str] = &[
     "kv",
     "txn",
     "import",
@@ -37,6 +37,8 @@ const NAMESPACED_ROUTES: [&str; 24] = [
     "log",
     "diff",
     "revert",
+    "apply",
+    "undo",
     "counters",
     "ttl",
     "leases",

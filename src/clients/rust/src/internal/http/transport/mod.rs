@@ -61,6 +61,14 @@ pub struct Client {
     /// The index of the endpoint to try first, normally the last one that responded.
     current: Arc<AtomicUsize>,
     attempts: Arc<Mutex<VecDeque<Attempt>>>,
+    /// The value of `Tenure-Message` for every request that may write.
+    message_header: Option<Arc<str>>,
+}
+
+/// Makes every write of the client carry this message.
+#[must_use]
+pub fn attach_message(client: Client, message: Option<&str>) -> Client {
+    Client { message_header: message.map(|text| super::encode_component(text.as_bytes()).into()), ..client }
 }
 
 impl Client {
@@ -80,7 +88,13 @@ impl Client {
             .tls_backend_preconfigured(tls.to_http1().config())
             .build()
             .map_err(|error| Error::from_local_error("HTTP client", &error))?;
-        Ok(Self { http, options: Arc::new(options), current: Arc::default(), attempts: Arc::default() })
+        Ok(Self {
+            http,
+            options: Arc::new(options),
+            current: Arc::default(),
+            attempts: Arc::default(),
+            message_header: None,
+        })
     }
 
     #[must_use]
@@ -126,7 +140,10 @@ impl Client {
     #[must_use]
     pub fn prepare_request(&self, request: &Request) -> Request {
         let tell = self.options.send_timeout && !request.streams && request.path.starts_with("/v1/");
-        let request = self.add_namespace(request);
+        let mut request = self.add_namespace(request);
+        if let Some(message) = self.message_header.as_deref().filter(|_| request.method != super::Method::Get) {
+            request = request.header("Tenure-Message", message);
+        }
         if tell { request.with("timeout", format_api_duration(self.options.timeout)) } else { request }
     }
 

@@ -1,0 +1,147 @@
+//! The arguments of `apply`, `undo` and `render`.
+
+use super::shared::{RawBytes, Retry, parse_signal_name, raw_bytes_parser};
+use crate::completion::key_completer;
+use crate::formats::Form;
+use crate::node::config::parse;
+use crate::session::fence::Fence;
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgGroup, Args};
+use rustix::process::Signal;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+const APPLY_HELP: &str = "\
+Keys that differ from the sources are written, and keys that the sources lack are deleted, all at one revision or not \
+at all. Unchanged keys are not written, and keys on leases are left alone. One apply can change up to 10,000 keys or \
+8 MiB.
+
+Exit codes: 4 if somebody has changed the prefix since the plan was made, or if --check finds a difference.";
+
+#[derive(Debug, Args)]
+#[command(after_help = APPLY_HELP)]
+#[command(group = ArgGroup::new("origin").required(true).multiple(true).args(["sources", "from_ns", "from_context"]))]
+pub(crate) struct Apply {
+    /// Files in any format that `import` reads, or directories in which each file is a key. Later ones override earlier
+    /// ones, and `-` reads standard input
+    #[arg(value_name = "FILE|DIR")]
+    pub(crate) sources: Vec<PathBuf>,
+    /// The prefix to make equal to the sources, such as shop/
+    #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", required_unless_present = "all")]
+    pub(crate) prefix: Option<RawBytes>,
+    /// Make the whole namespace equal to the sources
+    #[arg(long, conflicts_with = "prefix")]
+    pub(crate) all: bool,
+    /// Take the keys under the same prefix in this namespace as the first source
+    #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) from_ns: Option<String>,
+    /// Take the keys under the same prefix in this context's cluster as the first source
+    #[arg(long, value_name = "CONTEXT", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) from_context: Option<String>,
+    /// Neither write nor delete these keys: a key, a folder such as db/, or a pattern with * and ?. You can leave out
+    /// the prefix, and repeat the option
+    #[arg(long, value_name = "PATTERN", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) exclude: Vec<String>,
+    /// Keep the keys that the sources lack, so that nothing is deleted
+    #[arg(long)]
+    pub(crate) keep_extra: bool,
+    /// Accept a source without keys
+    #[arg(long)]
+    pub(crate) allow_empty: bool,
+    /// Format of the files [default: detected from each file's name and contents]
+    #[arg(long, value_name = "FORM")]
+    pub(crate) from: Option<Form>,
+    /// Separator that joins nested names into a key, such as the slash in db/host
+    #[arg(long, value_name = "TEXT", default_value = "/")]
+    pub(crate) separator: String,
+    /// For YAML with several documents: the Spring profiles to use [default: the profiles that the file activates]
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    pub(crate) profile: Vec<String>,
+    /// Fail if the prefix has changed since this revision, which an earlier --dry-run has printed
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
+    pub(crate) unchanged_since: Option<i64>,
+    /// Only show the plan, and exit with 4 if it has any change
+    #[arg(long)]
+    pub(crate) check: bool,
+    #[command(flatten)]
+    pub(crate) approval: Approval,
+}
+
+/// How a plan is approved and carried out.
+#[derive(Debug, Args)]
+pub(crate) struct Approval {
+    /// Only show the plan
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Do not ask for confirmation. Without a terminal, nothing is changed unless you give this
+    #[arg(short, long)]
+    pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) fence: Fence,
+    #[command(flatten)]
+    pub(crate) retry: Retry,
+}
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Exit codes: 4 if one of the revision's keys has changed since; 9 if the history no longer has it."
+)]
+pub(crate) struct Undo {
+    /// The revision whose changes to reverse, as `tenure log` shows it
+    #[arg(value_name = "REVISION", required_unless_present = "prefix", value_parser = clap::value_parser!(i64).range(2..))]
+    pub(crate) revision: Option<i64>,
+    /// Undo the newest revision that changed this prefix. With REVISION, undo only its changes under this prefix
+    #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX")]
+    pub(crate) prefix: Option<RawBytes>,
+    #[command(flatten)]
+    pub(crate) approval: Approval,
+}
+
+const RENDER_HELP: &str = "\
+The template is Jinja. It reads keys with these functions, all at one revision:
+
+  {{ key(\"shop/db/pool\") }}          a key's value; a missing key is an error
+  {{ key(\"shop/db/pool\", 10) }}      the same, with a default
+  {{ tree(\"shop/\").db.pool }}        the keys under a prefix as nested data, in which JSON values are parsed
+
+A value that is more than a plain word needs a filter: `| quote`, `| tojson`, or `| safe` to insert it unchanged.
+
+The --to file is replaced atomically, and only if its contents change. On any error, the last good file stays. After \
+each update, COMMAND is run or the signal is sent, with retries until that succeeds.";
+
+#[derive(Debug, Args)]
+#[command(after_help = RENDER_HELP)]
+pub(crate) struct Render {
+    /// The Jinja template
+    #[arg(value_name = "TEMPLATE")]
+    pub(crate) template: PathBuf,
+    /// Write the result to this file, and keep it up to date [default: print the result and exit]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) to: Option<PathBuf>,
+    /// Write the --to file once and exit
+    #[arg(long, requires = "to")]
+    pub(crate) once: bool,
+    /// Shell command that must accept the new contents before they replace the --to file, such as 'nginx -t -c {}'.
+    /// {} stands for the path of the new file
+    #[arg(long, value_name = "COMMAND", requires = "to", value_parser = parse_check_command)]
+    pub(crate) check: Option<String>,
+    /// Update the --to file once the keys have not changed for this long, or after ten times as long if changes keep
+    /// coming
+    #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "to")]
+    pub(crate) debounce: Duration,
+    /// Signal, such as HUP, to send to the --pid-file process after each update of the --to file
+    #[arg(long, value_name = "NAME", value_parser = parse_signal_name, requires_all = ["pid_file", "to"])]
+    pub(crate) signal: Option<Signal>,
+    /// File that contains the id of the process to send --signal to
+    #[arg(long, value_name = "FILE", requires = "signal")]
+    pub(crate) pid_file: Option<PathBuf>,
+    /// Command to run, without a shell, after each update of the --to file
+    #[arg(last = true, value_name = "COMMAND", requires = "to", conflicts_with = "signal")]
+    pub(crate) command: Vec<OsString>,
+}
+
+fn parse_check_command(command: &str) -> Result<String, &'static str> {
+    let problem = "put {} where the command takes the file, or it would check the old one";
+    if command.contains("{}") { Ok(command.to_owned()) } else { Err(problem) }
+}

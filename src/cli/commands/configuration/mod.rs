@@ -1,0 +1,200 @@
+//! `apply` and `undo`: get a plan from the member, show it, and carry out exactly that plan or nothing.
+
+mod plan;
+pub(crate) mod render;
+mod sources;
+
+use crate::args::{Apply, Approval, Global, Undo};
+use crate::client::{Answer, Method, Request, quote};
+use crate::commands::keys::copy::{build_item, with_bytes};
+use crate::commands::keys::write::{Summary, print_response};
+use crate::exit::{CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, print_note, with_idempotency_key};
+use plan::{Plan, count};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+#[derive(Debug, Deserialize)]
+struct Done {
+    revision: i64,
+    written: u64,
+    deleted: u64,
+}
+
+pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
+    if prefix.is_empty() && !args.all {
+        return Err(CliError::Usage(
+            "an empty prefix matches every key; use --all if that is what you want".to_owned(),
+        ));
+    }
+    if args.from_ns.is_some() || args.from_context.is_some() {
+        session.reject_curl("apply with --from-ns or --from-context")?;
+    }
+    if prefix.last().is_some_and(u8::is_ascii_alphanumeric) && !args.sources.is_empty() {
+        let shown = escape_bytes(prefix);
+        print_note(&format!(
+            "warning: names are added to {shown} without a slash, and every key that begins with it is affected. Did you mean --prefix {shown}/?"
+        ));
+    }
+    let mut body = build_apply(args, prefix, &sources::read_sources(session, args, global, prefix).await?);
+    let (approval, is_preview) = (&args.approval, args.approval.dry_run || args.check);
+    let request = approval.fence.add_to_request(Request::new(Method::Post, "/v1/apply"));
+    let trial = request.clone().with_json_body(&body).flag(if args.check { "plan_only" } else { "dry_run" }, true);
+    let request = with_idempotency_key(request, &approval.retry);
+    if session.is_curl_mode() {
+        return session.print_if_curl(&if is_preview { trial } else { request.with_json_body(&body) }).map(drop);
+    }
+    let answer = match session.send(&trial).await {
+        // A pipeline that shows plans in pull requests should need no right to write.
+        Err(error) if approval.dry_run && error.exit_code() == DENIED => {
+            let answer = session.send(&trial.flag("plan_only", true)).await?;
+            print_note(&format!("you could not apply this plan yourself: {}", error.message()));
+            answer
+        }
+        answer => answer.map_err(explain_failed_apply)?,
+    };
+    let plan = show_plan(session, mode, &answer, is_preview)?;
+    let mut place = if prefix.is_empty() { "all keys".to_owned() } else { escape_bytes(prefix) };
+    place.extend(session.client.namespace().map(|name| format!(" in {name}")));
+    if mode == Mode::Human && (is_preview || plan.items.is_empty()) {
+        let changes = if plan.items.is_empty() { "No changes".to_owned() } else { plan.count_changes() };
+        session.out.print_line(format!(
+            "{changes} to {place} at revision {}.{}",
+            plan.unchanged_since,
+            plan.describe_rest()
+        ))?;
+        session.out.flush()?;
+    }
+    if args.check && !plan.items.is_empty() {
+        return Err(CliError::SilentExit(CONDITION_FAILED));
+    }
+    if is_preview || (mode == Mode::Human && plan.items.is_empty()) {
+        if mode == Mode::Human && !plan.items.is_empty() {
+            print_note(&format!("to apply this plan later, add --unchanged-since {}", plan.unchanged_since));
+        }
+        return Ok(());
+    }
+    plan.require_approval(approval, &format!("Apply {} to {place}?", plan.count_changes()))?;
+    if !is_repeatable(approval) {
+        body["unchanged_since"] = plan.unchanged_since.into();
+    }
+    let answer = session.send(&request.with_json_body(&body)).await.map_err(explain_failed_apply)?;
+    print_result(session, mode, &answer)
+}
+
+/// Whether a second run must send the same request. It then cannot name a revision that the first has found.
+fn is_repeatable(approval: &Approval) -> bool {
+    approval.yes && approval.retry.idempotency_key.is_some()
+}
+
+fn build_apply(args: &Apply, prefix: &[u8], keys: &sources::Keys) -> Value {
+    let start = String::from_utf8_lossy(prefix);
+    // It is safer to exclude too much, so a pattern counts both as it is and below the prefix.
+    let to_patterns = |typed: &String| {
+        let pattern = if typed.ends_with('/') { format!("{typed}*") } else { typed.clone() };
+        let is_whole = pattern.starts_with(&*start);
+        (!is_whole).then(|| format!("{start}{pattern}")).into_iter().chain([pattern])
+    };
+    let body = json!({
+        "items": keys.iter().map(|(key, entry)| build_item(key, entry)).collect::<Vec<_>>(),
+        "exclude": args.exclude.iter().flat_map(to_patterns).collect::<Vec<_>>(),
+        "keep_extra": args.keep_extra,
+        "allow_empty": args.allow_empty,
+        "unchanged_since": args.unchanged_since,
+        "all": args.all,
+    });
+    if args.all { body } else { with_bytes(body, "prefix", prefix) }
+}
+
+/// Prints the plan for people. Programs get it only if it is the result: as JSON, or as the number of changes.
+fn show_plan(session: &mut Session, mode: Mode, answer: &Answer, is_result: bool) -> Result<Plan, CliError> {
+    let plan: Plan = answer.json()?;
+    if mode == Mode::Human {
+        plan.print_changes(&mut session.out)?;
+    } else if is_result {
+        print_response(session, mode, answer, |_: Value| Summary::new("", plan.items.len()))?;
+        session.out.flush()?;
+    }
+    Ok(plan)
+}
+
+fn print_result(session: &mut Session, mode: Mode, answer: &Answer) -> Result<(), CliError> {
+    if answer.header("idempotency-replayed").is_some() {
+        print_note("nothing was changed now: this is the result of an earlier command with the same idempotency key");
+    }
+    print_response(session, mode, answer, |Done { revision, written, deleted }| {
+        Summary::new(
+            format!("wrote {written} and deleted {}, revision {revision}", count(deleted, "key", "keys")),
+            revision,
+        )
+    })
+}
+
+/// Returns the key whose change made a plan fail, and the revision of that change.
+fn find_conflict(error: &CliError) -> Option<(String, i64)> {
+    let CliError::Client(error) = error else { return None };
+    let more = &error.problem()?.more;
+    Some((more.get("key")?.as_str()?.to_owned(), more.get("changed_at")?.as_i64()?))
+}
+
+fn explain_failed_apply(error: CliError) -> CliError {
+    if let Some((key, revision)) = find_conflict(&error) {
+        let (shown, look) = (escape_bytes(key.as_bytes()), quote(key.as_bytes()));
+        let error = error.with_message(format!(
+            "{shown} was changed at revision {revision}, after the plan was made, so nothing was applied"
+        ));
+        return error.with_hint(format!("`tenure log {look}` shows that change; then make a new plan"));
+    }
+    match error.exit_code() {
+        OUTCOME_UNKNOWN => error.with_hint("either all changes were applied or none: --check shows which".to_owned()),
+        _ => error,
+    }
+}
+
+pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliError> {
+    let (mode, approval) = (session.mode.require_one_of(Mode::WITH_VALUE)?, &args.approval);
+    let bare = approval.fence.add_to_request(Request::new(Method::Post, "/v1/undo"));
+    let mut request = bare.clone().with_optional_param("revision", args.revision);
+    if let Some(prefix) = &args.prefix {
+        request = request.with("prefix", &prefix.0);
+    }
+    if session
+        .print_if_curl(&with_idempotency_key(request.clone(), &approval.retry).flag("dry_run", approval.dry_run))?
+    {
+        return Ok(());
+    }
+    // A second run would find the undo itself, or a conflict with it.
+    if approval.dry_run || !is_repeatable(approval) {
+        let answer = session.send(&request.clone().flag("dry_run", true)).await.map_err(explain_failed_undo)?;
+        let plan = show_plan(session, mode, &answer, approval.dry_run)?;
+        let mut name = format!("revision {}", plan.undoes.revision);
+        name.extend(
+            plan.undoes.message.as_ref().and_then(|text| text.lines().next()).map(|line| format!(" ({line:?})")),
+        );
+        if mode == Mode::Human && (approval.dry_run || plan.items.is_empty()) {
+            let changes = if plan.items.is_empty() { "no changes".to_owned() } else { plan.count_changes() };
+            return session.out.print_line(format!("Undoing {name} makes {changes}.{}", plan.describe_rest()));
+        }
+        if approval.dry_run {
+            return Ok(());
+        }
+        plan.require_approval(approval, &format!("Undo {name} with {}?", plan.count_changes()))?;
+        if args.revision.is_none() {
+            request = bare.with("revision", plan.undoes.revision.to_string());
+        }
+    }
+    let answer = session.send(&with_idempotency_key(request, &approval.retry)).await.map_err(explain_failed_undo)?;
+    print_result(session, mode, &answer)
+}
+
+fn explain_failed_undo(error: CliError) -> CliError {
+    let Some((key, revision)) = find_conflict(&error) else { return error };
+    let message =
+        format!("{} was changed again at revision {revision}, so nothing was undone", escape_bytes(key.as_bytes()));
+    error
+        .with_message(message)
+        .with_hint("to go back anyway, and lose the later changes, use `tenure revert --to`".to_owned())
+}

@@ -1,0 +1,138 @@
+//! Shows the plan of an apply or an undo, and asks whether to carry it out.
+
+use crate::args::Approval;
+use crate::client::Entry;
+use crate::commands::history::versions::print_diff;
+use crate::commands::keys::write::{ask_confirmation, can_prompt};
+use crate::exit::{self, CliError};
+use crate::output::{Printer, escape_bytes};
+use crate::session::print_note;
+use owo_colors::Style;
+use serde::Deserialize;
+
+/// A longer value is shown as a diff below its key.
+const INLINE_VALUE_BYTES_MAX: usize = 60;
+const KEY_COLUMN_CHARS_MAX: usize = 50;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Plan {
+    pub(super) items: Vec<Change>,
+    pub(super) unchanged_since: i64,
+    pub(super) undoes: Undone,
+    unchanged: u64,
+    excluded: u64,
+    left_alone: u64,
+    watched: Vec<Watched>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct Undone {
+    pub(super) revision: i64,
+    pub(super) message: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Watched {
+    watchers: u64,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Change {
+    /// Only its key is set.
+    #[serde(flatten)]
+    name: Entry,
+    before: Option<Entry>,
+    after: Option<Entry>,
+}
+
+pub(super) fn count(number: u64, one: &str, several: &str) -> String {
+    format!("{number} {}", if number == 1 { one } else { several })
+}
+
+/// Returns a value that fits on its key's line.
+fn format_inline(entry: &Entry) -> Option<String> {
+    if let Some(size) = entry.size {
+        return Some(format!("({size} bytes)"));
+    }
+    let value = entry.value_bytes();
+    if value.len() > INLINE_VALUE_BYTES_MAX || value.trim_ascii_end().contains(&b'\n') {
+        return None;
+    }
+    let needs_quotes = value.is_empty() || value.trim_ascii() != value;
+    Some(if needs_quotes { format!("\"{}\"", escape_bytes(&value)) } else { escape_bytes(&value) })
+}
+
+impl Change {
+    fn print(&self, out: &mut Printer, width: usize) -> Result<(), CliError> {
+        let (sign, style, values) = match (&self.before, &self.after) {
+            (_, None) => ('-', Style::new().red(), Some(String::new())),
+            (None, Some(after)) => ('+', Style::new().green(), format_inline(after)),
+            (Some(before), Some(after)) if before.size.is_none() && before.value_bytes() == after.value_bytes() => {
+                let [old, new] = [before, after]
+                    .map(|entry| escape_bytes(entry.content_type.as_deref().unwrap_or("none").as_bytes()));
+                ('~', Style::new().yellow(), Some(format!("content type {old} → {new}")))
+            }
+            (Some(before), Some(after)) => {
+                let values = format_inline(before).zip(format_inline(after));
+                ('~', Style::new().yellow(), values.map(|(old, new)| format!("{old} → {new}")))
+            }
+        };
+        let key = escape_bytes(&self.name.key_bytes());
+        let line = format!("{sign} {key:<width$}  {}", values.as_deref().unwrap_or_default());
+        let line = out.colourize(line.trim_end(), style);
+        out.print_raw_line(line)?;
+        if values.is_some() {
+            return Ok(());
+        }
+        let [before, after] = [&self.before, &self.after].map(|entry| entry.as_ref().map(Entry::value_bytes));
+        print_diff(out, &before.unwrap_or_default(), &after.unwrap_or_default())
+    }
+}
+
+impl Plan {
+    pub(super) fn print_changes(&self, out: &mut Printer) -> Result<(), CliError> {
+        let widths = self.items.iter().map(|change| escape_bytes(&change.name.key_bytes()).chars().count());
+        let width = widths.max().unwrap_or(0).min(KEY_COLUMN_CHARS_MAX);
+        self.items.iter().try_for_each(|change| change.print(out, width))?;
+        out.flush()
+    }
+
+    pub(super) fn count_changes(&self) -> String {
+        count(self.items.len() as u64, "change", "changes")
+    }
+
+    /// Returns a sentence about what stays as it is, and who will notice the rest. It begins with a space, or is empty.
+    pub(super) fn describe_rest(&self) -> String {
+        let keys = |number| count(number, "key is", "keys are");
+        let watchers = self.watched.iter().map(|watched| watched.watchers).sum();
+        let parts = [
+            (self.unchanged, format!("{} unchanged", keys(self.unchanged))),
+            (self.excluded, format!("{} excluded", keys(self.excluded))),
+            (self.left_alone, format!("{} left alone because of a lease", keys(self.left_alone))),
+            (watchers, format!("{} will be notified", count(watchers, "watcher", "watchers"))),
+        ];
+        let parts: Vec<_> = parts.into_iter().filter(|(number, _)| *number > 0).map(|(_, text)| text).collect();
+        match parts.split_last() {
+            None => String::new(),
+            Some((only, [])) => format!(" {only}."),
+            Some((last, others)) => format!(" {}, and {last}.", others.join(", ")),
+        }
+    }
+
+    /// Returns only if the plan may be carried out.
+    pub(super) fn require_approval(&self, approval: &Approval, question: &str) -> Result<(), CliError> {
+        if approval.yes || self.items.is_empty() {
+            return Ok(());
+        }
+        if !can_prompt() {
+            let problem = "nothing was changed, because there is no terminal to ask on: add --yes, or --dry-run";
+            return Err(CliError::Usage(problem.to_owned()));
+        }
+        if ask_confirmation(&format!("{question}{}", self.describe_rest()))? {
+            return Ok(());
+        }
+        print_note("nothing was changed");
+        Err(CliError::SilentExit(exit::OTHER))
+    }
+}

@@ -1,0 +1,175 @@
+//! Reads the sources of an apply: files, directories, and the same prefix in another namespace or cluster.
+//!
+//! Invariant: a source is read completely, or the apply fails, because a key that is missed would be deleted.
+
+use crate::args::{Apply, Global};
+use crate::client::{Entry, Method, Request, bytes_to_json_field};
+use crate::commands::keys::pages::Pager;
+use crate::exit::CliError;
+use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
+use crate::model::limits::KEY_BYTES_MAX;
+use crate::output::escape_bytes;
+use crate::session::{Session, print_note};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+/// A deeper directory is probably a loop of symbolic links.
+const DIRECTORY_DEPTH_MAX: usize = 32;
+
+/// The values of whole keys.
+pub(super) type Keys = BTreeMap<Vec<u8>, Entry>;
+
+pub(super) async fn read_sources(
+    session: &mut Session,
+    args: &Apply,
+    global: &Global,
+    prefix: &[u8],
+) -> Result<Keys, CliError> {
+    let mut all = Keys::new();
+    let mut add = |shown: &str, keys: Keys| {
+        if keys.is_empty() && !args.allow_empty {
+            let error = CliError::other(format!("{shown} has no keys, so nothing was changed"));
+            return Err(error.with_hint("if that is intended, add --allow-empty".to_owned()));
+        }
+        if let Some(key) = keys.keys().find(|key| key.is_empty() || key.len() > KEY_BYTES_MAX) {
+            let problem = format!("{shown}: the key {:?} must have 1 to {KEY_BYTES_MAX} bytes", escape_bytes(key));
+            return Err(CliError::other(problem));
+        }
+        all.extend(keys);
+        Ok(())
+    };
+    if let Some(name) = args.from_context.as_ref().or(args.from_ns.as_ref()) {
+        let shown = format!("{} in {name}", escape_bytes(prefix));
+        let read = read_other_store(session, args, global, prefix).await;
+        add(
+            &shown,
+            read.map_err(|error| {
+                let message = format!("cannot read {shown}: {}", error.message());
+                error.with_message(message)
+            })?,
+        )?;
+    }
+    for path in &args.sources {
+        let shown = if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() };
+        let mut keys = Keys::new();
+        if path.is_dir() {
+            read_directory(path, prefix, 0, &mut keys)?;
+        } else {
+            keys = read_file(path, &shown, args, prefix)?;
+        }
+        add(&shown, keys)?;
+    }
+    Ok(all)
+}
+
+async fn read_other_store(
+    session: &mut Session,
+    args: &Apply,
+    global: &Global,
+    prefix: &[u8],
+) -> Result<Keys, CliError> {
+    let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
+    let mut page = match (&args.from_context, args.from_ns.as_deref()) {
+        (Some(context), namespace) => {
+            Pager::new(request).read_all(&mut Session::open(&global.for_other_context(context, namespace))?).await?
+        }
+        (None, namespace) => {
+            Pager::new(request.with_namespace(namespace.unwrap_or_default())).read_all(session).await?
+        }
+    };
+    page.drop_leased_items();
+    Ok(page.items.into_iter().map(|entry| (entry.key_bytes(), entry)).collect())
+}
+
+/// Adds each file as a key with exactly its bytes. Names that begin with a dot, such as `.git`, are skipped.
+fn read_directory(directory: &Path, prefix: &[u8], depth: usize, keys: &mut Keys) -> Result<(), CliError> {
+    let unreadable = |error| CliError::io(&directory.display().to_string(), &error);
+    if depth > DIRECTORY_DEPTH_MAX {
+        return Err(CliError::other(format!(
+            "{} is nested too deeply; check for a loop of links",
+            directory.display()
+        )));
+    }
+    for found in std::fs::read_dir(directory).map_err(unreadable)? {
+        let found = found.map_err(unreadable)?;
+        let (path, name) = (found.path(), found.file_name().into_encoded_bytes());
+        let (key, shown) = ([prefix, &name].concat(), path.display().to_string());
+        if name.starts_with(b".") {
+            continue;
+        }
+        let kind = std::fs::metadata(&path).map_err(|error| CliError::io(&shown, &error))?;
+        if kind.is_dir() {
+            read_directory(&path, &[&key, &b"/"[..]].concat(), depth + 1, keys)?;
+        } else if kind.is_file() {
+            let (field, text) = bytes_to_json_field("value", &read_bytes(&path, &shown)?);
+            let (value, value_base64) = if field == "value" { (Some(text), None) } else { (None, Some(text)) };
+            keys.insert(key, Entry { value, value_base64, ..Entry::default() });
+        } else {
+            return Err(CliError::other(format!("{shown} is neither a file nor a directory")));
+        }
+    }
+    Ok(())
+}
+
+fn read_bytes(path: &Path, shown: &str) -> Result<Vec<u8>, CliError> {
+    let unreadable = |error| CliError::io(shown, &error);
+    let reader: Box<dyn Read> = if path == Path::new("-") {
+        Box::new(std::io::stdin())
+    } else {
+        Box::new(File::open(path).map_err(unreadable)?)
+    };
+    let mut bytes = Vec::new();
+    reader.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(unreadable)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(CliError::other(format!("{shown} is longer than {} MiB", FILE_BYTES_MAX >> 20)));
+    }
+    Ok(bytes)
+}
+
+fn read_file(path: &Path, shown: &str, args: &Apply, prefix: &[u8]) -> Result<Keys, CliError> {
+    let refused = |why: String| CliError::other(format!("{shown}: {why}"));
+    let named = args.from.or_else(|| formats::detect_by_file_name(path));
+    let mut text = formats::decode_text(read_bytes(path, shown)?, named).map_err(refused)?;
+    if text.trim().is_empty() {
+        return Ok(Keys::new());
+    }
+    let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
+    if form != Form::Ndjson {
+        let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: None };
+        let converted = formats::convert(&text, form, layout).map_err(refused)?;
+        converted.format_notes().for_each(|note| print_note(&format!("{shown}, {note}")));
+        text = converted.pairs.iter().map(Pair::to_ndjson).collect();
+    }
+    let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
+    let parse = |(line, number)| parse_entry(line).map_err(|why| refused(format!("line {number}: {why}")));
+    let mut entries = lines.map(parse).collect::<Result<Vec<_>, _>>()?;
+    let leased = entries.extract_if(.., |entry| entry.lease.is_some() || entry.ttl_ms.is_some()).count();
+    if leased > 0 {
+        print_note(&format!("{shown}: keys on leases are left out: {leased}"));
+    }
+    let is_export = matches!(form, Form::Ndjson | Form::Entries | Form::Consul | Form::Etcdctl);
+    let has_prefix = is_export && entries.iter().all(|entry| entry.key_bytes().starts_with(prefix));
+    let prefix = if has_prefix { b"" } else { prefix };
+    Ok(entries.into_iter().map(|entry| ([prefix, &entry.key_bytes()].concat(), entry)).collect())
+}
+
+fn parse_entry(line: &str) -> Result<Entry, String> {
+    let fields: Value = serde_json::from_str(line).map_err(|error| error.to_string())?;
+    let mut entry: Entry = serde_json::from_value(fields.clone()).map_err(|error| error.to_string())?;
+    if let Some(json) = fields.get("value_json").filter(|_| entry.value.is_none() && entry.value_base64.is_none()) {
+        entry.value = Some(json.to_string());
+        entry.content_type.get_or_insert_with(|| "application/json".to_owned());
+    }
+    let is_given = |text: &Option<String>, base64: &Option<String>| {
+        text.is_some() || base64.as_ref().is_some_and(|encoded| STANDARD.decode(encoded).is_ok())
+    };
+    if !is_given(&entry.key, &entry.key_base64) || !is_given(&entry.value, &entry.value_base64) {
+        return Err("an entry needs a key and a value, as text or as valid base64".to_owned());
+    }
+    Ok(entry)
+}

@@ -1,0 +1,44 @@
+//! The file from which `run` starts its command during an outage.
+//!
+//! Invariant: the file is used only with the options that it was written with.
+
+use super::environment::Environment;
+use crate::args::RunArgs;
+use crate::commands::transfer::export::AtomicFile;
+use crate::exit::CliError;
+use crate::output::escape_bytes;
+use serde_json::{Value, json};
+use std::path::Path;
+
+pub(super) struct Cache<'a> {
+    pub(super) path: &'a Path,
+    options: Value,
+}
+
+impl<'a> Cache<'a> {
+    pub(super) fn new(path: &'a Path, namespace: Option<&str>, args: &RunArgs) -> Self {
+        let prefixes: Vec<_> = args.prefixes.iter().map(|prefix| escape_bytes(&prefix.0)).collect();
+        Self { path, options: json!({ "namespace": namespace, "prefixes": prefixes, "keep_case": args.keep_case }) }
+    }
+
+    pub(super) fn save(&self, environment: &Environment) -> Result<(), CliError> {
+        let text = json!({ "options": self.options, "variables": environment.variables() }).to_string() + "\n";
+        if std::fs::read(self.path).is_ok_and(|there| there == text.as_bytes()) {
+            return Ok(());
+        }
+        let mut file = AtomicFile::create(self.path)?;
+        file.write_bytes(text.as_bytes())?;
+        file.commit()
+    }
+
+    pub(super) fn load(&self) -> Result<Environment, CliError> {
+        let shown = self.path.display().to_string();
+        let bytes = std::fs::read(self.path).map_err(|error| CliError::io(&shown, &error))?;
+        let damaged = |error: serde_json::Error| CliError::other(format!("{shown} is damaged: {error}"));
+        let saved: Value = serde_json::from_slice(&bytes).map_err(damaged)?;
+        if saved["options"] != self.options {
+            return Err(CliError::other(format!("{shown} was written with another --ns, --prefix or --keep-case")));
+        }
+        serde_json::from_value(saved["variables"].clone()).map(Environment::from_variables).map_err(damaged)
+    }
+}

@@ -1,0 +1,183 @@
+//! Turns the keys under a prefix back into nested data.
+//!
+//! Invariant: reading the YAML or JSON gives exactly the same keys and values. Where a key is also a folder, the keys in
+//! that folder keep the slash in their names.
+
+use super::render::{YAML_NAME_CHARS_MAX, quote_for_yaml};
+use super::{Form, Layout, convert};
+use crate::client::Entry;
+use crate::exit::CliError;
+use crate::output::escape_bytes;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Deeper keys keep their slashes, because readers limit the nesting.
+const DEPTH_MAX: usize = 32;
+/// Words that a reader of YAML 1.1 does not take as text.
+const YAML_WORDS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"];
+
+#[derive(Debug)]
+pub(crate) enum Nested<'a> {
+    Leaf(&'a Entry),
+    Map(BTreeMap<String, Nested<'a>>),
+}
+
+impl<'a> Nested<'a> {
+    pub(crate) fn from_entries(entries: &'a [Entry], prefix: &[u8]) -> Result<Self, CliError> {
+        let name = |entry: &'a Entry| {
+            let name = entry.key.as_deref().and_then(|key| key.get(prefix.len()..));
+            let problem = || format!("{}: the name is not text; use `tenure export`", escape_bytes(&entry.key_bytes()));
+            Ok((name.ok_or_else(|| CliError::other(problem()))?, entry))
+        };
+        Ok(Self::from_names(entries.iter().map(name).collect::<Result<_, CliError>>()?, 0))
+    }
+
+    fn from_names(entries: BTreeMap<&'a str, &'a Entry>, depth: usize) -> Self {
+        let (mut members, mut folders) = (BTreeMap::new(), BTreeMap::<_, BTreeMap<_, _>>::new());
+        for (&name, &entry) in &entries {
+            match name.split_once('/').filter(|(folder, _)| depth < DEPTH_MAX && !entries.contains_key(folder)) {
+                Some((folder, rest)) => drop(folders.entry(folder).or_default().insert(rest, entry)),
+                None => drop(members.insert(name.to_owned(), Self::Leaf(entry))),
+            }
+        }
+        members.extend(folders.into_iter().map(|(name, inner)| (name.to_owned(), Self::from_names(inner, depth + 1))));
+        Self::Map(members)
+    }
+
+    /// Returns the data for a template: values that are stored as JSON are parsed, and the others are text.
+    pub(crate) fn to_data(&self) -> Result<Value, CliError> {
+        match self {
+            Self::Leaf(entry) => {
+                let text = require_text(entry)?;
+                Ok(is_json(entry).then(|| serde_json::from_str(text).ok()).flatten().unwrap_or_else(|| text.into()))
+            }
+            Self::Map(members) => members.iter().map(|(name, inner)| Ok((name.clone(), inner.to_data()?))).collect(),
+        }
+    }
+
+    pub(crate) fn to_json_text(&self) -> Result<String, CliError> {
+        let mut text = String::new();
+        self.write_json(&mut text, 0)?;
+        Ok(text + "\n")
+    }
+
+    fn write_json(&self, out: &mut String, indent: usize) -> Result<(), CliError> {
+        match self {
+            Self::Leaf(entry) => {
+                let text = require_text(entry)?;
+                out.push_str(&if can_stay_bare(entry, text, Form::Json) {
+                    text.to_owned()
+                } else {
+                    quote_for_yaml(text)
+                });
+            }
+            Self::Map(members) if members.is_empty() => out.push_str("{}"),
+            Self::Map(members) => {
+                for (at, (name, inner)) in members.iter().enumerate() {
+                    let (opening, margin) = (if at == 0 { '{' } else { ',' }, " ".repeat(indent + 2));
+                    out.push_str(&format!("{opening}\n{margin}{}: ", quote_for_yaml(name)));
+                    inner.write_json(out, indent + 2)?;
+                }
+                out.push_str(&format!("\n{}}}", " ".repeat(indent)));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn to_yaml(&self) -> String {
+        let mut text = String::new();
+        self.write_yaml(&mut text, 0);
+        if text.is_empty() { "{}\n".to_owned() } else { text }
+    }
+
+    fn write_yaml(&self, out: &mut String, indent: usize) {
+        let (Self::Map(members), margin) = (self, " ".repeat(indent)) else { return };
+        for (name, inner) in members {
+            let name = format_yaml_text(name);
+            out.push_str(&match name.chars().count() > YAML_NAME_CHARS_MAX {
+                true => format!("{margin}? {name}\n{margin}:"),
+                false => format!("{margin}{name}:"),
+            });
+            if let Self::Leaf(entry) = inner {
+                out.push(' ');
+                out.push_str(&match entry.value.as_deref() {
+                    Some(text) if can_stay_bare(entry, text, Form::Yaml) => text.to_owned(),
+                    Some(text) => format_yaml_text(text),
+                    None => format!("!!binary {}", STANDARD.encode(entry.value_bytes())),
+                });
+            }
+            out.push('\n');
+            inner.write_yaml(out, indent + 2);
+        }
+    }
+}
+
+pub(crate) fn require_text(entry: &Entry) -> Result<&str, CliError> {
+    let problem = || CliError::other(format!("{}: the value is not text", escape_bytes(&entry.key_bytes())));
+    entry.value.as_deref().ok_or_else(problem)
+}
+
+fn is_json(entry: &Entry) -> bool {
+    entry.content_type.as_deref() == Some("application/json")
+}
+
+/// Whether a value is a number, a boolean or a list that is read back unchanged without quotes.
+fn can_stay_bare(entry: &Entry, text: &str, form: Form) -> bool {
+    let is_candidate = match serde_json::from_str(text) {
+        Ok(Value::Number(_) | Value::Bool(_)) => true,
+        Ok(Value::Array(_) | Value::Object(_)) => is_json(entry) && text.is_ascii(),
+        _ => false,
+    };
+    let layout = Layout { separator: "/", profiles: &[], documents: None };
+    is_candidate
+        && convert(&format!("{{\"v\": {text}}}"), form, layout)
+            .is_ok_and(|read| matches!(&read.pairs[..], [pair] if pair.key == b"v" && pair.value == text.as_bytes()))
+}
+
+fn format_yaml_text(text: &str) -> String {
+    let is_plain = text.starts_with(|c: char| c.is_ascii_alphabetic())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "_-./".contains(c))
+        && !YAML_WORDS.iter().any(|word| word.eq_ignore_ascii_case(text));
+    if is_plain { text.to_owned() } else { quote_for_yaml(text) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn entry(key: &str, value: &str, is_json: bool) -> Entry {
+        let content_type = is_json.then(|| "application/json".to_owned());
+        Entry { key: Some(format!("p/{key}")), value: Some(value.to_owned()), content_type, ..Entry::default() }
+    }
+
+    #[test]
+    fn folders_become_maps() {
+        let pairs = [("db/pool", "20"), ("db/host", "db1"), ("on", "no"), ("on/call", "007"), ("ports", "[1,2]")];
+        let entries = pairs.map(|(key, value)| entry(key, value, key == "ports"));
+        let expected = "db:\n  host: db1\n  pool: 20\n\"on\": \"no\"\non/call: \"007\"\nports: [1,2]\n";
+        assert_eq!(Nested::from_entries(&entries, b"p/").unwrap().to_yaml(), expected);
+    }
+
+    proptest! {
+        #[test]
+        fn output_reads_back_as_the_same_keys(
+            pairs in prop::collection::btree_map(
+                "(a|b|/|<<|1|null|ü| ){1,5}",
+                (r#"1\.10|-0|1e3|null|~| 1|\[1, 2\]|\[1\.0,"a",null\]|\{\}|\{"a":1\}|True|(?s:.{0,6})"#, any::<bool>()),
+                1..8,
+            )
+        ) {
+            let entries: Vec<_> = pairs.iter().map(|(key, (value, is_json))| entry(key, value, *is_json)).collect();
+            let tree = Nested::from_entries(&entries, b"p/").unwrap();
+            for (form, text) in [(Form::Yaml, tree.to_yaml()), (Form::Json, tree.to_json_text().unwrap())] {
+                let read = convert(&text, form, Layout { separator: "/", profiles: &[], documents: None }).unwrap();
+                let read: BTreeMap<_, _> = read.pairs.into_iter().map(|pair| (pair.key, pair.value)).collect();
+                let expected = pairs.iter().map(|(key, (value, _))| (key.clone().into_bytes(), value.clone().into_bytes()));
+                prop_assert_eq!(read, expected.collect::<BTreeMap<_, _>>(), "{}", text);
+            }
+        }
+    }
+}

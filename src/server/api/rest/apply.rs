@@ -1,0 +1,220 @@
+//! `POST /v1/apply` makes a prefix equal to a list of keys, and `POST /v1/undo` reverses one revision. Both make a plan,
+//! and then show it or carry it out at one revision.
+
+use super::changes::write_value_object;
+use super::codec::dry_run::write_keys_and_watchers;
+use super::codec::fields::{Fields, QueryOrBodyParams};
+use super::codec::idempotency;
+use super::codec::message::{TENURE_MESSAGE, write_message};
+use super::codec::query::AllowedParams;
+use super::codec::response::ValueDisplay;
+use super::revert::write_counts;
+use super::txn::parse_content_type;
+use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
+use crate::api::errors::problem::Problem;
+use crate::api::errors::status::Code;
+use crate::api::json::{Value, Writer};
+use crate::api::receive;
+use crate::model::limits::APPLY_BODY_BYTES_MAX;
+use crate::model::{HIDDEN_PREFIX, Idempotency, KeyPattern, KeyRange};
+use crate::service::{Answer, ApplyOp, ChangePlan, Context, PlannedChange, TypedValue};
+use bytes::Bytes;
+use hyper::StatusCode;
+use std::collections::BTreeMap;
+
+const APPLY: AllowedParams = AllowedParams { allowed: &[&["plan_only"], WRITE, NAMESPACE, ALWAYS] };
+const UNDO: AllowedParams = AllowedParams { allowed: &[&["revision", "prefix"], WRITE, NAMESPACE, ALWAYS] };
+/// Every key is matched against every pattern.
+const EXCLUDE_PATTERNS_MAX: usize = 256;
+
+pub(crate) async fn apply(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&APPLY)?;
+    let context = call.build_context(&query)?;
+    call.require_content_type(&["application/json"])?;
+    let body = receive::read_body_up_to(call, call.state.options.request_bytes_max.max(APPLY_BODY_BYTES_MAX)).await?;
+    let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
+    let planned = call.service.past().plan_apply(&context, parse_apply(&body)?).await?;
+    let ChangePlan { seen, unchanged, excluded, .. } = planned.body;
+    let is_plan_only = query.get_flag("plan_only")?;
+    let mut json = Writer::with_capacity(256);
+    json.begin_object();
+    json.write_u64("unchanged", unchanged);
+    json.write_u64("excluded", excluded);
+    if is_plan_only || context.dry_run.is_some() {
+        json.write_i64("unchanged_since", seen);
+    }
+    if !is_plan_only {
+        return try_or_carry_out(call, &context, planned, idempotency, json).await;
+    }
+    call.dry_run = None;
+    call.trail.iter().for_each(|trail| trail.mark_dry_run());
+    write_plan(&mut json, &planned);
+    json.end_object();
+    call.json_response(StatusCode::OK, Some(planned.header), json)
+}
+
+pub(crate) async fn undo(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&UNDO)?;
+    let context = call.build_context(&query)?;
+    call.require_content_type(&["application/json"])?;
+    let body = receive::read_whole_body(call).await?;
+    let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
+    let mut scalars = QueryOrBodyParams::new(&query, &body)?;
+    let (revision, prefix) = (scalars.take_int("revision")?, scalars.take_bytes("prefix", "prefix_base64")?);
+    scalars.reject_unknown_fields()?;
+    let (revision, range) = match (revision, prefix.map(KeyRange::prefix)) {
+        (Some(..2), _) => return Err(Problem::invalid_parameter("revision", "`revision` must be 2 or more")),
+        (Some(revision), range) => (revision, range.unwrap_or_else(KeyRange::all)),
+        (None, Some(range)) => (call.service.past().find_newest_change(&context, range).await?, KeyRange::all()),
+        (None, None) => return Err(Problem::invalid_parameter("revision", "give `revision`, `prefix`, or both")),
+    };
+    let planned = call.service.past().plan_undo(&context, revision, range).await?;
+    if !call.parts.headers.contains_key(TENURE_MESSAGE) {
+        call.service = call.service.with_message(&context, &format!("Undo revision {revision}")).await?;
+    }
+    let mut json = Writer::with_capacity(256);
+    json.begin_object();
+    json.write_field_name("undoes");
+    json.begin_object();
+    json.write_i64("revision", revision);
+    // Only a key in the plan shows that the caller may read the message.
+    if !planned.body.changes.is_empty() {
+        write_message(&mut json, &call.service, revision);
+    }
+    json.end_object();
+    try_or_carry_out(call, &context, planned, idempotency, json).await
+}
+
+/// Completes the object that `json` has begun.
+async fn try_or_carry_out(
+    call: &mut Call,
+    context: &Context,
+    planned: Answer<ChangePlan>,
+    idempotency: Option<Idempotency>,
+    mut json: Writer,
+) -> Outcome {
+    // Skip the generic dry-run response, because this one reports the changes in full.
+    let dry_run = call.dry_run.take();
+    let idempotency = idempotency.filter(|_| dry_run.is_none());
+    let answer = call.service.past().propose_reverts(context, planned.body.to_reverts(), idempotency).await?;
+    if let Some(dry_run) = dry_run {
+        write_plan(&mut json, &planned);
+        write_keys_and_watchers(call, &mut json, &dry_run.take().unwrap_or_default()).await;
+    } else {
+        json.write_i64("revision", answer.body.revision);
+        write_counts(&mut json, answer.body.written, answer.body.deleted, planned.body.left_alone);
+    }
+    json.end_object();
+    idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
+}
+
+fn write_plan(json: &mut Writer, Answer { header, body: plan, .. }: &Answer<ChangePlan>) {
+    let written = plan.changes.iter().filter(|change| change.after.is_some()).count() as u64;
+    json.write_bool("dry_run", true);
+    json.write_i64("revision", header.revision);
+    write_counts(json, written, plan.changes.len() as u64 - written, plan.left_alone);
+    json.write_field_name("items");
+    json.begin_array();
+    for PlannedChange { key, before, after } in &plan.changes {
+        json.begin_object();
+        json.write_store_key(key);
+        let change = match (before, after) {
+            (None, _) => "added",
+            (_, None) => "removed",
+            _ => "changed",
+        };
+        json.write_string("change", change);
+        if let Some(before) = before {
+            json.write_field_name("before");
+            write_value_object(
+                json,
+                before,
+                ValueDisplay::from_keys_only(before.value.len() as u64 != before.value_size),
+            );
+        }
+        if let Some((value, content_type)) = after {
+            json.write_field_name("after");
+            json.begin_object();
+            json.write_utf8_or_base64("value", "value_base64", value);
+            content_type.iter().for_each(|content_type| json.write_string("content_type", content_type));
+            json.end_object();
+        }
+        json.end_object();
+    }
+    json.end_array();
+}
+
+fn parse_apply(body: &[u8]) -> Result<ApplyOp, Problem> {
+    let mut fields = Fields::from_optional_body(body)?;
+    let prefix = match (take_prefix(&mut fields, "prefix", "prefix_base64")?, fields.take_bool("all")? == Some(true)) {
+        (Some(prefix), false) if !prefix.is_empty() => prefix,
+        (None, true) => Bytes::new(),
+        _ => {
+            let problem = Problem::new(Code::RangeRequired, "the request does not say which keys it is about");
+            return Err(problem.with_hint("give a non-empty `prefix`, or `all` for the whole namespace"));
+        }
+    };
+    let delete_prefix = take_prefix(&mut fields, "delete_prefix", "delete_prefix_base64")?;
+    if delete_prefix.as_ref().is_some_and(|other| other.starts_with(&prefix) || prefix.starts_with(other)) {
+        return Err(fields.invalid_field_error("delete_prefix", "outside `prefix`: the two must not overlap"));
+    }
+    let (items, exclude) = (take_items(&mut fields, &prefix)?, take_patterns(&mut fields)?);
+    let seen = fields.take_int("unchanged_since")?;
+    if seen.is_some_and(|seen| seen < 1) {
+        return Err(fields.invalid_field_error("unchanged_since", "a revision"));
+    }
+    let mut take_flag = |name| fields.take_bool(name).map(Option::unwrap_or_default);
+    let (keeps_extra, includes_leased) = (take_flag("keep_extra")?, take_flag("leased")?);
+    let may_be_empty = take_flag("allow_empty")?;
+    fields.reject_unknown_fields()?;
+    if items.is_empty() && !may_be_empty {
+        let problem = Problem::invalid_body("`items` is missing or empty").with_string_field("parameter", "items");
+        return Err(problem.with_hint("to delete all keys under the prefix, add `allow_empty`"));
+    }
+    Ok(ApplyOp { prefix, items, exclude, keeps_extra, includes_leased, delete_prefix, seen })
+}
+
+fn take_prefix(
+    fields: &mut Fields<'_>,
+    name: &'static str,
+    base64_name: &'static str,
+) -> Result<Option<Bytes>, Problem> {
+    match fields.take_bytes(name, base64_name)? {
+        Some(prefix) if prefix.starts_with(HIDDEN_PREFIX) => Err(fields.invalid_field_error(name, "outside _tenure/")),
+        prefix => Ok(prefix),
+    }
+}
+
+fn take_items(fields: &mut Fields<'_>, prefix: &Bytes) -> Result<BTreeMap<Bytes, TypedValue>, Problem> {
+    let mut items = BTreeMap::new();
+    for (at, node) in fields.take_array("items")?.into_iter().enumerate() {
+        let mut item = Fields::from_object(node, format!("items[{at}]"))?;
+        let key = item.require_key()?;
+        if !key.starts_with(prefix) || key.starts_with(HIDDEN_PREFIX) {
+            return Err(item.invalid_field_error("key", "under the prefix, and outside _tenure/"));
+        }
+        let value = item.take_value()?.ok_or_else(|| item.invalid_field_error("value", "given"))?;
+        let content_type = parse_content_type(&mut item, value.is_json)?;
+        if items.insert(key, (value.value, content_type)).is_some() {
+            return Err(item.invalid_field_error("key", "unique: an earlier item has the same key"));
+        }
+        item.reject_unknown_fields()?;
+    }
+    Ok(items)
+}
+
+fn take_patterns(fields: &mut Fields<'_>) -> Result<Vec<KeyPattern>, Problem> {
+    let nodes = fields.take_array("exclude")?;
+    if nodes.len() > EXCLUDE_PATTERNS_MAX {
+        return Err(
+            fields.invalid_field_error("exclude", &format!("a list of at most {EXCLUDE_PATTERNS_MAX} patterns"))
+        );
+    }
+    let parse = |value: Value<'_>| match value {
+        Value::String(text) => {
+            KeyPattern::parse(text.as_bytes()).map_err(|why| Problem::invalid_parameter("exclude", why))
+        }
+        _ => Err(fields.invalid_field_error("exclude", "a list of strings")),
+    };
+    nodes.into_iter().map(|node| parse(node.value)).collect()
+}

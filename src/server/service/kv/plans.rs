@@ -1,0 +1,192 @@
+//! Plans an apply or an undo as reverts, which carry their values and fail if their ranges have changed since the plan.
+//!
+//! Invariants: a plan reads at one revision and changes nothing. Its memory is bounded by the limits of a revert.
+
+use super::history::{PlanSize, STALE_READ, is_attached_to_lease};
+use crate::model::{
+    Caller, ChangesOp, DeleteReason, DiffOp, Failure, HistoryItem, KeyPattern, KeyRange, KeyValue, ListOp, Need,
+    Rejection, Revert, Reverted, Revision, limits,
+};
+use crate::service::{Answer, Context, Past, ReadOptions};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// A value and its content type.
+pub(crate) type TypedValue = (Bytes, Option<String>);
+
+/// A request to make the keys under a prefix equal to `items`.
+#[derive(Debug)]
+pub(crate) struct ApplyOp {
+    pub(crate) prefix: Bytes,
+    pub(crate) items: BTreeMap<Bytes, TypedValue>,
+    /// Keys that are neither written nor deleted.
+    pub(crate) exclude: Vec<KeyPattern>,
+    pub(crate) keeps_extra: bool,
+    /// Keys on leases are treated like any other.
+    pub(crate) includes_leased: bool,
+    /// Another prefix, whose keys are deleted in the same revision.
+    pub(crate) delete_prefix: Option<Bytes>,
+    /// The revision to plan at. `None` uses the current one.
+    pub(crate) seen: Option<Revision>,
+}
+
+#[derive(Debug)]
+pub(crate) struct PlannedChange {
+    pub(crate) key: Bytes,
+    /// Once the plan holds too many bytes of former values, the others have only their size.
+    pub(crate) before: Option<KeyValue>,
+    pub(crate) after: Option<TypedValue>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ChangePlan {
+    pub(crate) seen: Revision,
+    /// In key order.
+    pub(crate) changes: Vec<PlannedChange>,
+    pub(crate) unchanged: u64,
+    pub(crate) excluded: u64,
+    /// Keys that differ, but are attached to leases.
+    pub(crate) left_alone: u64,
+    /// The ranges that must not have changed since `seen`, in key order.
+    ranges: Vec<KeyRange>,
+    includes_leased: bool,
+    size: PlanSize,
+    former_bytes: usize,
+}
+
+impl ChangePlan {
+    fn add_change(&mut self, key: Bytes, mut before: Option<KeyValue>, after: Option<TypedValue>) {
+        if !self.size.add_change(&key, after.as_ref().map(|(value, _)| value)) {
+            return;
+        }
+        if let Some(before) = &mut before {
+            self.former_bytes += before.value.len();
+            if self.former_bytes > limits::REVERT_BYTES_MAX {
+                before.value = Bytes::new();
+            }
+        }
+        self.changes.push(PlannedChange { key, before, after });
+    }
+
+    /// Plans one key of an apply.
+    fn add_key(&mut self, op: &ApplyOp, key: Bytes, stored: Option<KeyValue>, wanted: Option<TypedValue>) {
+        // Most sources have no content types, so leaving one out is no reason to write a key.
+        let is_same = stored.as_ref().zip(wanted.as_ref()).is_some_and(|(stored, (value, content_type))| {
+            stored.value == value && (content_type.is_none() || stored.content_type == *content_type)
+        });
+        if op.exclude.iter().any(|pattern| pattern.matches(&key)) {
+            self.excluded += 1;
+        } else if is_same || (wanted.is_none() && op.keeps_extra && key.starts_with(&op.prefix)) {
+            self.unchanged += 1;
+        } else if !op.includes_leased && stored.as_ref().is_some_and(|stored| stored.lease != 0) {
+            self.left_alone += 1;
+        } else {
+            self.add_change(key, stored, wanted);
+        }
+    }
+
+    pub(crate) fn to_reverts(&self) -> Vec<Revert> {
+        let mut changes = self.changes.iter().peekable();
+        let to_revert = |range: &KeyRange| {
+            let inside = std::iter::from_fn(|| changes.next_if(|change| range.contains(&change.key)));
+            let changes =
+                inside.map(|change| Reverted { key: change.key.clone(), value: change.after.clone() }).collect();
+            Revert { range: range.clone(), seen: self.seen, leased: self.includes_leased, changes }
+        };
+        self.ranges.iter().map(to_revert).collect()
+    }
+}
+
+impl Past<'_> {
+    /// # Errors
+    /// `TooManyOps` or `TooLarge` if more would change than in one revert.
+    pub(crate) async fn plan_apply(self, context: &Context, mut op: ApplyOp) -> Result<Answer<ChangePlan>, Failure> {
+        let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
+        let seen = op.seen.unwrap_or(view.revision());
+        drop(view);
+        let mut plan = ChangePlan { seen, includes_leased: op.includes_leased, ..ChangePlan::default() };
+        let mut ranges: Vec<_> = op.delete_prefix.iter().chain([&op.prefix]).cloned().map(KeyRange::prefix).collect();
+        ranges.sort_by(|one, other| one.start.cmp(&other.start));
+        for range in &ranges {
+            let mut list =
+                ListOp { revision: seen, ..ListOp::at_latest_revision(range.clone(), limits::LIST_PAGE_DEFAULT) };
+            loop {
+                let page = self.service.kv().list(context, STALE_READ, list.clone()).await?.body;
+                for stored in page.items {
+                    let wanted = op.items.remove(&stored.key);
+                    plan.add_key(&op, stored.key.clone(), Some(stored), wanted);
+                }
+                list.resume = page.next;
+                if list.resume.is_none() {
+                    break;
+                }
+                tokio::task::yield_now().await;
+            }
+        }
+        for (key, wanted) in std::mem::take(&mut op.items) {
+            plan.add_key(&op, key, None, Some(wanted));
+        }
+        plan.size.check()?;
+        plan.changes.sort_by(|one, other| one.key.cmp(&other.key));
+        Ok(Answer::new(header, ChangePlan { ranges, ..plan }))
+    }
+
+    /// Returns the newest revision that changed the range, other than through leases.
+    pub(crate) async fn find_newest_change(self, context: &Context, range: KeyRange) -> Result<Revision, Failure> {
+        let mut op = ChangesOp { range, before: None, limit: limits::HISTORY_PAGE_MAX, keys_only: true };
+        loop {
+            let page = self.list_changes(context, ReadOptions::default(), op.clone()).await?.body;
+            let newest = page.items.iter().find_map(|changed| match &changed.item {
+                HistoryItem::Put(kv, _) => (kv.lease == 0).then_some(kv.mod_revision),
+                HistoryItem::Delete { revision, reason, .. } => (*reason == DeleteReason::Deleted).then_some(*revision),
+            });
+            match (newest, page.next) {
+                (Some(revision), _) => return Ok(revision),
+                (None, next @ Some(_)) => op.before = next,
+                (None, None) => {
+                    let problem = "the history has no change under this prefix".to_owned();
+                    return Err(Rejection::Invalid { field: "prefix".to_owned(), problem }.into());
+                }
+            }
+        }
+    }
+
+    /// Plans the reverse of what a revision did within `range`. The caller needs rights only for the keys that it changed.
+    pub(crate) async fn plan_undo(
+        self,
+        context: &Context,
+        revision: Revision,
+        range: KeyRange,
+    ) -> Result<Answer<ChangePlan>, Failure> {
+        let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
+        // This refusal names no key that the caller may not read.
+        let may_read_all = view.require_access(&context.caller, &Need::Read(range.clone()));
+        drop(view);
+        let system = Context::new(Caller::System, context.timeout);
+        let (limit, bytes_max) = (limits::LIST_PAGE_DEFAULT, limits::LIST_PAGE_BYTES_MAX);
+        let mut diff = DiffOp { range, from: revision, to: revision - 1, resume: None, limit, bytes_max };
+        let mut plan = ChangePlan { seen: revision, ..ChangePlan::default() };
+        loop {
+            let page = self.diff(&system, STALE_READ, diff.clone()).await?.body;
+            let view = self.core.view();
+            for difference in page.items {
+                let key = KeyRange::key(difference.key.clone());
+                context.audit_read(&key);
+                view.require_access(&context.caller, &Need::Read(key)).or_else(|_| may_read_all.clone())?;
+                if is_attached_to_lease(&difference) {
+                    plan.left_alone += 1;
+                } else {
+                    let after = difference.after.map(|kv| (kv.value, kv.content_type));
+                    plan.add_change(difference.key, difference.before, after);
+                }
+            }
+            diff.resume = page.next;
+            if diff.resume.is_none() {
+                break;
+            }
+        }
+        plan.size.check()?;
+        let ranges = plan.changes.iter().map(|change| KeyRange::key(change.key.clone())).collect();
+        Ok(Answer::new(header, ChangePlan { ranges, ..plan }))
+    }
+}
