@@ -118,6 +118,42 @@ test("saving keeps the type, the lease, the line ends and large numbers; the TTL
   assert.equal((await read("exact")).lease, undefined);
 });
 
+test("saving invalid JSON or YAML asks first, and still cannot overwrite a newer change", async () => {
+  await put("typo", '{"max":5}', { "content-type": "application/json" });
+  const { page, pane, value, button, see, saved } = await open("typo");
+  await value.fill('{"max":6,}');
+  await button("Save").click();
+  await page.getByRole("dialog", { name: "Save invalid JSON?" }).waitFor();
+  await checkAccessibility(page);
+  await button("Cancel").click();
+  assert.equal((await read("typo")).value, '{"max":5}');
+  await page.keyboard.press("Control+s");
+  await button("Save anyway").waitFor();
+  await put("typo", '{"max":7}', { "content-type": "application/json" });
+  await see("root changed this key");
+  await button("Save anyway").click();
+  await button("Keep only my draft").click();
+  assert.equal((await read("typo")).value, '{"max":7}');
+  await button("Save").click();
+  await button("Save anyway").click();
+  await saved();
+  assert.equal((await read("typo")).value, '{"max":6,}');
+
+  await page.evaluate(async () => (location.hash = (await import("./core/key-links.js")).newKeyLink("")));
+  await pane.getByLabel("Key", { exact: true }).fill("typo.yaml");
+  await pane.getByLabel("Type").selectOption("application/yaml");
+  await value.fill("pool: 5\n  host: db");
+  await button("Create").click();
+  await page.getByRole("dialog", { name: "Save invalid YAML?" }).getByText("Line 2").waitFor();
+  await assert.rejects(read("typo.yaml"), /key-not-found/);
+  await button("Save anyway").click();
+  await pane.getByRole("heading", { name: "typo.yaml" }).waitFor();
+  await value.fill("pool: 5\nhost: db");
+  await button("Save").click();
+  await saved();
+  assert.equal((await read("typo.yaml")).value, "pool: 5\nhost: db");
+});
+
 test("the history is live, and Restore and Delete wait for a change to be seen", async () => {
   const { revision: first } = await put("past", "first");
   await put("past", "second");

@@ -1,7 +1,8 @@
 // What the editor does to a value's text.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { editableText, formatJson, looksLikeJson, restoreLineEnds, splitJsonLine } from "../../pages/keys/key/text.js";
+import { editableText, findMalformed, formatJson, looksLikeJson, restoreLineEnds, splitJsonLine } from "../../pages/keys/key/text.js";
 
 test("formatting JSON changes only white space", () => {
   const text = String.raw`{"b":9007199254740993,"2":1.10,"b":"\u00e9 \" , {","e":[ ],"n":[1e400,{}]}`;
@@ -33,4 +34,43 @@ test("JSON is recognised by its type or its beginning", () => {
 test("colouring keeps every character of a line", () => {
   for (const line of [`  "a" : "b\\"", -1.5e3, true`, `"open`, `"a\\`, ""]) assert.equal(splitJsonLine(line).map(({ text }) => text).join(""), line);
   assert.deepEqual(splitJsonLine(`"a": ["1", 1]`).flatMap(({ kind }) => kind ?? []), ["name", "string", "literal"]);
+});
+
+test("only the content type decides which format a value must have", () => {
+  const types = ["application/json", "application/ld+json; charset=utf-8", "application/yaml", "text/x-yaml", "text/plain", "application/x-ndjson", undefined];
+  assert.deepEqual(types.map((type) => findMalformed("{", type)?.format), ["JSON", "JSON", "YAML", "YAML", undefined, undefined, undefined]);
+});
+
+test("typos in YAML are found, with their line", () => {
+  const typos = [
+    ["a:\n\tb: 1", "Line 2 is indented with a tab"],
+    ["a:\n    b: 1\n  c: 2", "Line 3 does not line up"],
+    ["a: 1\n- b", "Line 2 does not line up"],
+    ["a: 1\n  b: 2", "Line 2 has a key, but continues"],
+    ["a: 1\nb:2", "Line 2 needs a colon"],
+    ["a: b: c", "Line 1 has a colon in its value"],
+    ["a: 1\r\nb: 2\r\na: 3", "Line 3 repeats the key a"],
+    ['a: "b\nc: d', 'Line 1 opens a " that is never closed'],
+    ["a: [1,\n  2", "Line 1 opens a [ that is never closed"],
+    ["a: {b: [1}", "Line 1 closes a [ with a }"],
+    ["a: 'it's'", "Line 1 has text after its closing quote"],
+  ];
+  for (const [text, reason] of typos) assert.equal(findMalformed(text, "application/yaml")?.reason.slice(0, reason.length), reason);
+});
+
+test("valid YAML raises no alarm", () => {
+  const texts = [
+    "",
+    "just text\nover two lines",
+    "url: http://a:80/#b # c: d\nnote: it's [not a list\n  and goes on",
+    "a:\n- b: 1\n  c: 2\n- b: 1\n- - d\ne:\n  b: 1",
+    'script: |\n  a: b: "\n  \tc\nnext: >-\n  d',
+    "a: &base\n  b: !!str 1\nc:\n  <<: *base\n  <<: *base",
+    "a: 1\n---\na: 2\n...\n",
+    `{"a":"]", b: [it's, 'c''c', d\n  "e], # }\n}`,
+    'a: "b\n  c: \\" d"',
+    "? [a, b]\n: c\n[d]: e",
+    readFileSync(new URL("../../../../openapi.yaml", import.meta.url), "utf8"),
+  ];
+  for (const text of texts) assert.equal(findMalformed(text, "application/yaml"), undefined, text.slice(0, 80));
 });

@@ -79,6 +79,7 @@ embed! {
     "pages/keys/key/text.js",
     "pages/keys/key/ttl.js",
     "pages/keys/key/value.js",
+    "pages/keys/key/yaml.js",
     "pages/keys/page.css",
     "pages/keys/page.js",
     "pages/keys/tree/browser.js",

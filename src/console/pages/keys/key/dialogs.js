@@ -1,4 +1,4 @@
-// The dialogs that delete a key and restore a version. They act on the entry that they show.
+// The dialogs that delete a key, restore a version and confirm a malformed value. They act on the entry that they show.
 import { useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
 import { count } from "../../../core/format.js";
@@ -55,3 +55,10 @@ export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
     <${Changes} title="What changes" before=${shown} after=${version} />
   <//>`;
 }
+
+/** @param {{ malformed: import("./text.js").Malformed, onSave: () => unknown, onClose: () => void }} props */
+export const MalformedDialog = ({ malformed: { format, reason }, onSave, onClose }) => html`<${FormDialog} title=${`Save invalid ${format}?`}
+  kind="danger" submit="Save anyway" onSubmit=${onSave} onClose=${onClose}>
+  <${Notice} tone="warn" title=${`This value is not valid ${format}`}><p>${reason}</p><//>
+  <p>The key's type says that it holds ${format}, so programs that read it may fail.</p>
+<//>`;

@@ -11,8 +11,10 @@ import { Card } from "../../../parts/layout.js";
 import { Breadcrumbs } from "../breadcrumbs.js";
 import { CodeEditor } from "./code.js";
 import { putRequest } from "./data.js";
+import { MalformedDialog } from "./dialogs.js";
 import { OtherDrafts, useDraft } from "./drafts.js";
 import { useSaveShortcut } from "./shortcut.js";
+import { findMalformed } from "./text.js";
 import { TTL_HINT, explainBadTtl } from "./ttl.js";
 
 /** @typedef {{ name: string, text: string, ttl: string, type: string }} NewKey */
@@ -26,6 +28,7 @@ export function NewKeyPanel({ prefix }) {
   const [draft, updateDraft] = useDraft(newKeyLink(prefix), prefix ? `a new key in ${prefix}` : "a new key");
   const { name, text, ttl, type } = draft ?? blank;
   const [taken, setTaken] = useState("");
+  const [malformed, setMalformed] = useState(/** @type {import("./text.js").Malformed | undefined} */ (undefined));
   const root = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => root.current?.querySelector("input")?.focus(), []);
   useSaveShortcut(() => root.current?.querySelector("form")?.requestSubmit());
@@ -48,6 +51,10 @@ export function NewKeyPanel({ prefix }) {
     toast(`Created ${name}.`);
     if (root.current) location.hash = keyLink(name);
   };
+  const submit = () => {
+    const found = findMalformed(text, type);
+    return found ? setMalformed(found) : create();
+  };
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
   const hint = name.startsWith("base64:") ? "The text after base64: is decoded into the bytes of the key." : "Slashes create folders, as in app/db/host.";
   const actions = html`
@@ -56,7 +63,7 @@ export function NewKeyPanel({ prefix }) {
   `;
   return html`<${Breadcrumbs} path=${`${folder}…`} /><${Card} class="key-panel" icon="plus" title="New key">
     <div ref=${root}>
-      <${Form} submit="Create" disabled=${name === ""} onSubmit=${create} actions=${actions}>
+      <${Form} submit="Create" disabled=${name === ""} onSubmit=${submit} actions=${actions}>
         <${Field} label="Key" class="mono" hint=${hint} value=${name} onChange=${change("name")} />
         <div class="field"><span class="key-label">Value</span><${CodeEditor} text=${text} contentType=${type} onChange=${change("text")} /></div>
         <div class="key-columns">
@@ -68,6 +75,7 @@ export function NewKeyPanel({ prefix }) {
         <//>`}
       <//>
     </div>
+    ${malformed && html`<${MalformedDialog} malformed=${malformed} onSave=${create} onClose=${() => setMalformed(undefined)} />`}
     <${OtherDrafts} except=${newKeyLink(prefix)} />
   <//>`;
 }

@@ -2,8 +2,10 @@
 import { diff } from "../../../core/diff.js";
 import { fromBase64 } from "../../../core/entries.js";
 import { hex } from "../../../core/format.js";
+import { findYamlError } from "./yaml.js";
 
 /** @typedef {import("../../../core/entries.js").Valued} Valued */
+/** @typedef {{ format: "JSON" | "YAML", reason: string }} Malformed */
 
 /** Control characters other than white space and the escape of terminal colours. */
 const UNPRINTABLE = /[^\P{Cc}\t\n\f\r\u{80}-\u{9f}]/u;
@@ -11,6 +13,8 @@ const ESCAPE = "\x1b";
 const LINE_END = /\r\n?|\n/g;
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
 const JSON_COLOURED = /("[^"\\]*(?:\\.[^"\\]*)*"?)(\s*:)?|-?\d[\d.eE+-]*|\b(?:true|false|null)\b/g;
+const JSON_TYPE = /^[^;]*[/+]json\s*(;|$)/i;
+const YAML_TYPE = /^[^;]*[/+](x-)?ya?ml\s*(;|$)/i;
 const INDENT_MAX = 64;
 
 /** @param {Valued} valued */
@@ -41,7 +45,7 @@ export function restoreLineEnds(text, original) {
 }
 
 /** Whether a value is meant to be JSON. `[section]` begins an INI file. @param {string} text @param {string} [contentType] */
-export const looksLikeJson = (text, contentType = "") => /[/+]json\s*(;|$)/i.test(contentType) || /^\s*(\{|\[(?![a-z][\w .-]*\]))/i.test(text);
+export const looksLikeJson = (text, contentType = "") => JSON_TYPE.test(contentType) || /^\s*(\{|\[(?![a-z][\w .-]*\]))/i.test(text);
 
 /** Returns why a text is not JSON, or `undefined` if it is. @param {string} text */
 export function findJsonError(text) {
@@ -50,6 +54,16 @@ export function findJsonError(text) {
   } catch (error) {
     return /** @type {Error} */ (error).message;
   }
+}
+
+/**
+ * Returns why a text does not have the format that its content type names, if that is JSON or YAML.
+ * @param {string} text @param {string} [contentType] @returns {Malformed | undefined}
+ */
+export function findMalformed(text, contentType = "") {
+  const isJson = JSON_TYPE.test(contentType);
+  const reason = isJson ? findJsonError(text) : YAML_TYPE.test(contentType) ? findYamlError(text) : undefined;
+  return reason === undefined ? undefined : { format: isJson ? "JSON" : "YAML", reason };
 }
 
 /** Indents valid JSON. It changes only white space, because parsing would round numbers and reorder names. @param {string} text */

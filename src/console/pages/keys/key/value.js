@@ -1,5 +1,5 @@
 // The tab "Value": the editor, and what the user can do when the key changes under a draft.
-import { useLayoutEffect, useMemo, useRef } from "../../../vendor/hooks.js";
+import { useLayoutEffect, useMemo, useRef, useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
 import { merge } from "../../../core/diff.js";
 import { count, hex, size } from "../../../core/format.js";
@@ -11,8 +11,9 @@ import { Badge } from "../../../parts/figures.js";
 import { ChangeSentence, Changes } from "./changes.js";
 import { CodeEditor } from "./code.js";
 import { putRequest } from "./data.js";
+import { MalformedDialog } from "./dialogs.js";
 import { useSaveShortcut } from "./shortcut.js";
-import { bytesOf, editableText, restoreLineEnds } from "./text.js";
+import { bytesOf, editableText, findMalformed, restoreLineEnds } from "./text.js";
 
 /**
  * @typedef {import("./data.js").Entry} Entry
@@ -29,6 +30,7 @@ const HEX_BYTES_MAX = 64 * 1024;
  */
 export function ValueTab({ name, snapshot: { entry, latest }, source, draft, updateDraft, writer, canWrite, news }) {
   const { run, isBusy, error } = useAction();
+  const [malformed, setMalformed] = useState(/** @type {import("./text.js").Malformed | undefined} */ (undefined));
   const root = useRef(/** @type {HTMLElement | null} */ (null));
   const stored = useMemo(() => editableText(source), [source.value]);
   const bytes = useMemo(() => bytesOf(source), [source.value, source.value_base64]);
@@ -47,7 +49,7 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
     run(() => {});
     root.current?.querySelector("textarea")?.focus();
   };
-  const save = () => {
+  const write = () => {
     if (!draft || !canWrite) return;
     if (hasConflict) return toast("Not saved. Choose first what to do with the other change.");
     run(async () => {
@@ -56,6 +58,11 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
       if (root.current?.querySelector(".key-actions:focus-within")) root.current.querySelector("textarea")?.focus();
       toast(`Saved ${name}.`);
     });
+  };
+  const save = () => {
+    const found = draft && canWrite && !hasConflict ? findMalformed(draft.text, content.content_type) : undefined;
+    if (found) setMalformed(found);
+    else write();
   };
   useSaveShortcut(save);
 
@@ -90,6 +97,7 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
       <${Changes} title="What you change" before=${hasConflict ? draft.base : entry} after=${content} />
       ${hasConflict && html`<${Changes} title=${`What they changed, up to revision ${count(entry.mod_revision)}`} before=${draft.base} after=${entry} />`}
     </div>`}
+    ${malformed && html`<${MalformedDialog} malformed=${malformed} onSave=${write} onClose=${() => setMalformed(undefined)} />`}
   </div>`;
 }
 
