@@ -114,7 +114,7 @@ export function Dialog({ title, onClose, wide, children }) {
   useLayoutEffect(() => {
     const element = /** @type {HTMLDialogElement} */ (dialog.current);
     element.showModal();
-    /** @type {HTMLElement | null} */ (element.querySelector("input:not([readonly]), select, textarea"))?.focus();
+    /** @type {HTMLElement | null} */ (element.querySelector("input:not([readonly], [data-no-autofocus]), select, textarea"))?.focus();
     return () => element.close();
   }, []);
   return html`<dialog ref=${dialog} class=${wide ? "wide" : undefined} aria-label=${title} onClose=${() => dialog.current && onClose()}>

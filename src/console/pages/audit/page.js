@@ -1,7 +1,7 @@
 // The audit log: the newest lines of all members, as far as they still have them in memory.
 import { useState } from "../../vendor/hooks.js";
 import { get } from "../../core/api.js";
-import { count, plural, time } from "../../core/format.js";
+import { count, plural, shorten, time } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { Button, Dialog, Field, SearchField } from "../../parts/controls.js";
@@ -13,7 +13,7 @@ import { Bounded } from "../../parts/lists.js";
 import { describeOperation } from "./sentences.js";
 
 /**
- * @typedef {{ time: string, member: string, user?: string, by: string, address?: string, operation: string, namespace?: string,
+ * @typedef {{ time: string, member: string, user?: string, by: string, address?: string, operation: string, namespace?: string, message?: string,
  *   on?: Record<string, unknown>[], result: "done" | "refused" | "failed" | "unknown", request_id?: string,
  *   claim?: Record<string, unknown>, compared?: Record<string, unknown>[], dry_run?: boolean, replayed?: boolean, changed?: boolean, follow_up?: boolean,
  *   refusal?: { reason: string } }} Line
@@ -22,6 +22,8 @@ import { describeOperation } from "./sentences.js";
 
 const QUERY = { limit: 1000 };
 const ROWS_STEP = 50;
+/** The details of a line have the whole message. */
+const MESSAGE_CHARS_MAX = 200;
 const TONES = /** @type {const} */ ({ done: "good", refused: "bad", failed: "warn", unknown: "warn" });
 const RESULTS = [{ value: "", title: "All results" }, ...Object.keys(TONES).map((value) => ({ value, title: `Only ${value}` }))];
 
@@ -82,7 +84,7 @@ function Log({ audit: { members, items } }) {
 const keyOf = (line) => `${line.member} ${line.time} ${line.request_id || JSON.stringify(line.on)}`;
 
 /** @param {Line} line */
-function describeTargets({ on: touched = [], claim, compared = [], namespace, refusal }) {
+function describeTargets({ on: touched = [], claim, compared = [], namespace, message, refusal }) {
   // A claim's key and lease say less than its name.
   const on = claim ? [claim] : [...touched, ...compared];
   const [[kind, name] = []] = Object.entries(on[0] ?? {});
@@ -90,6 +92,7 @@ function describeTargets({ on: touched = [], claim, compared = [], namespace, re
     ${namespace && html`<${Badge} icon="layers">${namespace}<//> `}
     ${kind && html`${kind !== "key" && html`<span class="dim">${kind} </span>`}<code>${String(name)}</code>`}
     ${on.length > 1 && html` <span class="dim numeric">and ${count(on.length - 1)} more</span>`}
+    ${message && html`<p class="small">“${shorten(message, MESSAGE_CHARS_MAX)}”</p>`}
     ${refusal && html`<p class="dim small">${refusal.reason}</p>`}
   `;
 }

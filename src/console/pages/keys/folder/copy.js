@@ -7,6 +7,7 @@ import { html } from "../../../core/html.js";
 import { Field, FormDialog } from "../../../parts/controls.js";
 import { Loaded, Notice } from "../../../parts/feedback.js";
 import { Meter } from "../../../parts/figures.js";
+import { MessageField } from "../message.js";
 import { OutdatedNotice, Preview, toFolder, usePreview } from "./preview.js";
 import { copyTree, isConflict, planCopy } from "./trees.js";
 
@@ -17,6 +18,7 @@ const LABELS = { added: "Create", changed: "Overwrite", removed: "" };
 /** @param {{ prefix: string, onClose: () => void }} props */
 export function CopyDialog({ prefix, onClose }) {
   const [text, setText] = useState("");
+  const [message, setMessage] = useState("");
   const [progress, setProgress] = useState(/** @type {{ written: number, total: number, hasFailed?: boolean } | null} */ (null));
   const closed = useUnmountSignal();
   const target = prefix.endsWith("/") ? toFolder(text) : text;
@@ -31,7 +33,7 @@ export function CopyDialog({ prefix, onClose }) {
     let written = 0;
     setProgress({ written, total });
     try {
-      await copyTree(/** @type {CopyPlan} */ (plan), (number) => setProgress({ written: (written = number), total }), closed);
+      await copyTree(/** @type {CopyPlan} */ (plan), message, (number) => setProgress({ written: (written = number), total }), closed);
     } catch (error) {
       if (closed.aborted) toast(`The copy to ${target} stopped after ${count(written)} of ${plural(total, "key")}.`);
       setProgress({ written, total, hasFailed: true });
@@ -57,6 +59,7 @@ export function CopyDialog({ prefix, onClose }) {
       ${!isRunning && [prefix, target].map((watched) => html`<${OutdatedNotice} prefix=${watched} revision=${plan.revision} onRenew=${preview.reload} />`)}
       <${CopyPreview} plan=${plan} />
     `}<//>`}
+    <${MessageField} value=${message} onChange=${setMessage} readonly=${isRunning} />
     ${isRunning && html`<div>
       <${Meter} label="Keys copied" value=${progress.written} max=${progress.total} />
       <p class="dim small">Copied ${count(progress.written)} of ${plural(progress.total, "key")}. If you cancel, those stay.</p>

@@ -10,11 +10,12 @@ import { Empty, Loaded } from "../../../parts/feedback.js";
 import { Ago, Badge } from "../../../parts/figures.js";
 import { Icon } from "../../../parts/icon.js";
 import { Differences, loadDifferences } from "./compare.js";
+import { UndoDialog } from "./undo.js";
 import { nameWithin } from "./values.js";
 
 /**
  * @typedef {import("./values.js").Named & { type: "put" | "delete", revision: number, version: number, reason?: string,
- *   at?: string, by?: string }} LoggedChange
+ *   at?: string, by?: string, message?: string }} LoggedChange
  * @typedef {{ revision: number, changes: LoggedChange[], isPartial: boolean }} Group
  */
 
@@ -39,6 +40,7 @@ async function loadPage(prefix, before, signal) {
 /** @param {{ prefix: string, onRestore: (revision: number) => void }} props */
 export function History({ prefix, onRestore }) {
   const [starts, setStarts] = useState(/** @type {number[]} */ ([]));
+  const [undone, setUndone] = useState(/** @type {number | null} */ (null));
   const before = starts.at(-1);
   const state = useLoaded((signal) => loadPage(prefix, before, signal), [prefix, before], { watch: before ? undefined : prefix });
   const oldest = state.data?.hasOlder && state.data.groups.at(-1)?.revision;
@@ -50,7 +52,7 @@ export function History({ prefix, onRestore }) {
           <p>Every write to these keys appears here, with its time and author.</p>
         <//>`
         : html`<ol class="plain folder-history" aria-label="Revisions">
-          ${groups.map((group) => html`<${Revision} key=${group.revision} prefix=${prefix} group=${group} onRestore=${onRestore} />`)}
+          ${groups.map((group) => html`<${Revision} key=${group.revision} prefix=${prefix} group=${group} onRestore=${onRestore} onUndo=${setUndone} />`)}
         </ol>`}
       ${!hasOlder && compacted > 0 && html`<p class="dim small">The history up to revision ${compacted} has been compacted.</p>`}
     `}<//>
@@ -61,6 +63,7 @@ export function History({ prefix, onRestore }) {
         <${Button} icon="arrow-right" aria-disabled=${!oldest} onClick=${() => oldest && setStarts([...starts, oldest])}>Older<//>
       </div>
     </div>
+    ${undone !== null && html`<${UndoDialog} prefix=${prefix} revision=${undone} onClose=${() => setUndone(null)} />`}
   `;
 }
 
@@ -70,16 +73,17 @@ function kindOf({ type, version, reason }) {
   return reason === "expired" ? "expired" : "deleted";
 }
 
-/** @param {{ prefix: string, group: Group, onRestore: (revision: number) => void }} props */
-function Revision({ prefix, group: { revision, changes, isPartial }, onRestore }) {
+/** @param {{ prefix: string, group: Group, onRestore: (revision: number) => void, onUndo: (revision: number) => void }} props */
+function Revision({ prefix, group: { revision, changes, isPartial }, onRestore, onUndo }) {
   const [isOpen, setOpen] = useState(false);
-  const [{ at, by }] = changes;
+  const [{ at, by, message }] = changes;
   const names = changes.slice(0, NAMES_MAX).map((change) => nameWithin(change, prefix)).join(", ");
   return html`<li>
     <div class="folder-revision">
       <button type="button" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
         <${Icon} name=${isOpen ? "chevron-down" : "chevron-right"} />
         <span class="grow">
+          ${message && html`<span class=${isOpen ? "folder-message" : "folder-message truncate"}>${message}</span>`}
           <code class="truncate">${names}${changes.length > NAMES_MAX && ", …"}</code>
           <span class="dim small">Revision ${revision}${at && html` · <${Ago} at=${at} />`}${by && ` · by ${by}`}</span>
         </span>
@@ -88,6 +92,7 @@ function Revision({ prefix, group: { revision, changes, isPartial }, onRestore }
           : [...Map.groupBy(changes, kindOf)].map(([kind, { length }]) => html`<${Badge} tone=${TONES[kind]}>${count(length)} ${kind}<//>`)}
         </span>
       </button>
+      <${Button} kind="quiet" icon="undo-2" label=${`Undo revision ${revision}`} onClick=${() => onUndo(revision)}><span class="wide-only">Undo</span><//>
       <${Button} kind="quiet" icon="rotate-ccw" label=${`Restore to revision ${revision}`} onClick=${() => onRestore(revision)} />
     </div>
     ${isOpen && html`<${RevisionDetail} prefix=${prefix} revision=${revision} onRestore=${onRestore} />`}

@@ -1,6 +1,6 @@
 // What the previews share. A preview stands still, so that an action does exactly what the user has seen.
 import { useMemo, useState } from "../../../vendor/hooks.js";
-import { get } from "../../../core/api.js";
+import { ask, get, problemOf } from "../../../core/api.js";
 import { count } from "../../../core/format.js";
 import { useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
@@ -21,6 +21,14 @@ export function usePreview(load, inputs) {
   const state = useLoaded(async (signal) => (kept.data ??= await load(signal)), [kept]);
   return { ...state, reload: () => setRound((known) => known + 1) };
 }
+
+/** Asks what a write would change. @param {string} path @param {import("../../../core/api.js").Options} options */
+export const askDryRun = (path, options) =>
+  ask("POST", path, { ...options, query: { dry_run: true } }).catch((error) => {
+    // A dry run changes nothing, even if its answer is lost.
+    delete problemOf(error)?.applied;
+    throw error;
+  });
 
 /**
  * Renews the preview if a write is refused because keys have changed.

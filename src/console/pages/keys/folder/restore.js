@@ -7,6 +7,7 @@ import { useDebounced } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
 import { FormDialog } from "../../../parts/controls.js";
 import { Loaded, Notice } from "../../../parts/feedback.js";
+import { MessageField, withMessage } from "../message.js";
 import { AN_HOUR_AGO, MomentFields, describeRevision, markIfOldest, toPoint } from "./moment.js";
 import { OutdatedNotice, Preview, renewOnConflict, usePreview } from "./preview.js";
 import { LISTED_MAX } from "./trees.js";
@@ -20,13 +21,14 @@ import { toChange } from "./values.js";
 
 const LABELS = { added: "Bring back", changed: "Change back", removed: "Delete" };
 
-/** @param {string} prefix @param {object} fields @param {AbortSignal} [signal] */
-const revert = (prefix, fields, signal) => ask("POST", "/v1/revert", { signal, ...jsonBody({ ...(prefix ? { prefix } : { all: true }), ...fields }) });
+/** @param {string} prefix @param {object} fields @param {{ signal?: AbortSignal, message?: string }} options */
+const revert = (prefix, fields, { signal, message = "" }) =>
+  ask("POST", "/v1/revert", withMessage({ signal, ...jsonBody({ ...(prefix ? { prefix } : { all: true }), ...fields }) }, message));
 
 /** @param {string} prefix @param {string | number} to @param {AbortSignal} signal */
 async function planRestore(prefix, to, signal) {
   /** @type {DryRun} */
-  const { items, ...plan } = await revert(prefix, { to, dry_run: true }, signal).catch((error) => {
+  const { items, ...plan } = await revert(prefix, { to, dry_run: true }, { signal }).catch((error) => {
     const problem = problemOf(error);
     // A dry run changes nothing, even if its answer is lost.
     if (problem) delete problem.applied;
@@ -44,6 +46,7 @@ async function planRestore(prefix, to, signal) {
 /** @param {{ prefix: string, moment?: import("./moment.js").Moment, onClose: () => void }} props */
 export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) {
   const [moment, setMoment] = useState(first);
+  const [message, setMessage] = useState("");
   const point = toPoint(moment);
   const isSettled = useDebounced(point) === point && point !== undefined;
   const preview = usePreview(async (signal) => (isSettled ? planRestore(prefix, point, signal) : undefined), [prefix, point, isSettled]);
@@ -52,7 +55,7 @@ export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) 
   const restore = async () => {
     // An age such as "1h" would mean a later revision by now.
     const to = plan?.to.revision;
-    await renewOnConflict(revert(prefix, { to, unchanged_since: plan?.unchanged_since }), preview.reload, "restored");
+    await renewOnConflict(revert(prefix, { to, unchanged_since: plan?.unchanged_since }, { message }), preview.reload, "restored");
     toast(`Restored ${plural(total, "key")} to revision ${to}.`);
   };
   return html`<${FormDialog} wide title=${`Restore ${prefix || "all keys"}`} kind="danger" submit=${total ? `Restore ${plural(total, "key")}` : "Restore"}
@@ -62,6 +65,7 @@ export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) 
       <${OutdatedNotice} prefix=${prefix} revision=${plan.unchanged_since} onRenew=${preview.reload} />
       <${RestorePreview} plan=${plan} />
     `}<//>`}
+    <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }
 

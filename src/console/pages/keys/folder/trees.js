@@ -1,6 +1,7 @@
 // Compares and copies trees of any size, a page at a time. Both trees are read at one revision.
 import { ask, call, get, hasCode, jsonBody } from "../../../core/api.js";
 import { fromBase64, keyAddress } from "../../../core/entries.js";
+import { withMessage } from "../message.js";
 import { isSameContent, toChange } from "./values.js";
 
 /**
@@ -128,16 +129,18 @@ export async function planCopy(source, target, signal) {
   return plan;
 }
 
-/** @param {Write[]} step */
-function writeStep(step) {
-  if (step.length > 1 || txnBytes(step) <= TXN_BYTES_MAX) return ask("POST", "/v1/txn", { query: { strict: true }, ...jsonBody(buildTxn(step)) });
+/** @param {Write[]} step @param {string} message */
+function writeStep(step, message) {
+  if (step.length > 1 || txnBytes(step) <= TXN_BYTES_MAX) {
+    return ask("POST", "/v1/txn", withMessage({ query: { strict: true }, ...jsonBody(buildTxn(step)) }, message));
+  }
   // A value that is too long as JSON still fits into a request as it is.
   const [{ name, source, target }] = step;
   const { path, query } = keyAddress(name);
   /** @type {Record<string, string>} */
   const headers = target ? { "if-match": `"${target.mod_revision}"` } : { "if-none-match": "*" };
   if (source.content_type) headers["content-type"] = source.content_type;
-  return call("PUT", path, { query, headers, body: source.value ?? fromBase64(source.value_base64 ?? "") });
+  return call("PUT", path, withMessage({ query, headers, body: source.value ?? fromBase64(source.value_base64 ?? "") }, message));
 }
 
 /** Whether a write was refused because its keys are no longer what the preview has shown. @param {unknown} error */
@@ -147,14 +150,15 @@ export const isConflict = (error) => hasCode(error, "txn-not-succeeded", "precon
  * Carries out a plan, in key order. Each step is atomic, and the first failure ends the copy. It does not use
  * `/v1/import`, which cannot check that the keys it overwrites are still the ones that were shown.
  * @param {CopyPlan} plan
+ * @param {string} message
  * @param {(written: number) => void} onProgress
  * @param {AbortSignal} signal Stops the copy between two steps, so that the count stays exact.
  */
-export async function copyTree(plan, onProgress, signal) {
+export async function copyTree(plan, message, onProgress, signal) {
   let written = 0;
   for await (const step of readSteps(plan, signal)) {
     signal.throwIfAborted();
-    await writeStep(step);
+    await writeStep(step, message);
     onProgress((written += step.length));
     // Reading on could fail, although the copy is complete.
     if (written === plan.created + plan.overwritten) return;

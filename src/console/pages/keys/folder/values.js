@@ -5,7 +5,7 @@ import { hex, size } from "../../../core/format.js";
 /**
  * @typedef {import("../../../core/entries.js").Named} Named
  * @typedef {import("../../../core/entries.js").Valued & { content_type?: string }} Content
- * @typedef {Named & { before?: Content, after?: Content }} Difference
+ * @typedef {Named & { before?: Content, after?: Content, message?: string }} Difference
  */
 
 /** A multiple of three, so that it can be cut from base64. */
@@ -32,12 +32,14 @@ function toText(content) {
 export const nameWithin = (named, prefix) => named.key?.slice(prefix.lastIndexOf("/") + 1) || nameOf(named);
 
 /** @param {Difference} difference @returns {import("../../../parts/change-list.js").Change} */
-export function toChange({ before, after, ...named }) {
+export function toChange({ before, after, message, ...named }) {
   const change = { name: nameOf(named), before: before && toText(before), after: after && toText(after) };
-  if (!before || !after) return change;
+  const reason = message && `Message: ${message}`;
+  if (!before || !after) return reason ? { ...change, note: reason } : change;
   const notes = [
     before.content_type !== after.content_type && `Content type: ${before.content_type ?? "none"} before, ${after.content_type ?? "none"} after.`,
     change.before === change.after && before.value_base64 !== after.value_base64 && `The values differ after the first ${DUMP_BYTES_MAX} bytes.`,
+    reason,
   ];
   return { ...change, note: notes.filter(Boolean).join(" ") || undefined };
 }

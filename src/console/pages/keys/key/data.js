@@ -5,17 +5,19 @@ import { keyAddress, nameOf, parseName } from "../../../core/entries.js";
 import { useLoaded } from "../../../core/hooks.js";
 import { isRoot, readableParts } from "../../../core/rights.js";
 import { identity } from "../../../core/session.js";
+import { withMessage } from "../message.js";
 import { bytesOf } from "./text.js";
 
 /**
  * @typedef {import("../../../core/entries.js").Entry} Entry
  * @typedef {import("../../../core/entries.js").Valued & { content_type?: string }} Content
  * @typedef {Content & { type: "put" | "delete", revision: number, version: number, size?: number, at?: string, by?: string,
- *   reason?: "deleted" | "expired" | "lease_revoked" }} Version
+ *   message?: string, reason?: "deleted" | "expired" | "lease_revoked" }} Version
  * @typedef {{ items: Version[], more: boolean, compacted_before?: number }} History
  * @typedef {{ entry: Entry | null, latest?: Version, revision: number }} Snapshot
  *   `latest` is the change that left the key in this state. `revision` orders snapshots.
- * @typedef {{ put: (content: Content, over: Entry | null) => Promise<Entry>, remove: (entry: Entry) => Promise<void> }} Writer
+ * @typedef {{ put: (content: Content, over: Entry | null, message: string) => Promise<Entry>,
+ *   remove: (entry: Entry, message: string) => Promise<void> }} Writer
  */
 
 const UNWATCHED_EVERY_MS = 3000;
@@ -54,13 +56,17 @@ async function readKey(name, signal) {
   return { ...found, latest: items[0] };
 }
 
-/** Returns the request that writes over an entry and keeps its TTL, or that creates the key. @param {string} name @param {Content} content @param {Entry | null} over */
-export function putRequest(name, content, over, ttl = "") {
+/**
+ * Returns the request that writes over an entry and keeps its TTL, or that creates the key.
+ * @param {string} name @param {Content} content @param {Entry | null} over
+ */
+export function putRequest(name, content, over, { ttl = "", message = "" } = {}) {
   const { path, query } = keyAddress(parseName(name));
   /** @type {Record<string, string>} */
   const headers = over ? { "If-Match": `"${over.mod_revision}"` } : { "If-None-Match": "*" };
   if (content.content_type) headers["Content-Type"] = content.content_type;
-  return { path, options: { query: { ...query, keep_ttl: over !== null, ttl: ttl || undefined }, headers, body: content.value ?? bytesOf(content) } };
+  const options = { query: { ...query, keep_ttl: over !== null, ttl: ttl || undefined }, headers, body: content.value ?? bytesOf(content) };
+  return { path, options: withMessage(options, message) };
 }
 
 /**
@@ -75,9 +81,9 @@ export function useKey(name) {
   const data = own.frozen ?? (isBehind ? own.written : loaded.data);
   useEffect(() => void (isBehind || setOwn((now) => ({ ...now, written: undefined }))), [isBehind]);
 
-  /** @param {"PUT" | "DELETE"} method @param {Content} content @param {Entry | null} over */
-  const send = async (method, content, over) => {
-    const { path, options } = putRequest(name, content, over);
+  /** @param {"PUT" | "DELETE"} method @param {Content} content @param {Entry | null} over @param {string} message */
+  const send = async (method, content, over, message) => {
+    const { path, options } = putRequest(name, content, over, { message });
     const sent = method === "PUT" ? options : { query: { ...options.query, keep_ttl: false }, headers: options.headers };
     setOwn((now) => ({ ...now, frozen: data }));
     try {
@@ -97,7 +103,10 @@ export function useKey(name) {
     }
   };
   /** @type {Writer} */
-  const writer = { put: (content, over) => send("PUT", content, over), remove: async (entry) => void (await send("DELETE", {}, entry)) };
+  const writer = {
+    put: (content, over, message) => send("PUT", content, over, message),
+    remove: async (entry, message) => void (await send("DELETE", {}, entry, message)),
+  };
   return { state: { ...loaded, data }, writer, ownRevision: own.revision };
 }
 

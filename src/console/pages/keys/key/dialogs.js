@@ -5,6 +5,7 @@ import { count } from "../../../core/format.js";
 import { html } from "../../../core/html.js";
 import { Button, FormDialog } from "../../../parts/controls.js";
 import { Notice } from "../../../parts/feedback.js";
+import { MessageField } from "../message.js";
 import { ChangeSentence, Changes } from "./changes.js";
 
 /** @typedef {import("./data.js").Snapshot} Snapshot */
@@ -29,20 +30,23 @@ function useShownEntry({ entry, latest }, canGoOn = true) {
 /** @param {Props} props */
 export function DeleteDialog({ name, snapshot, writer, onClose }) {
   const { shown, isOutdated, notice } = useShownEntry(snapshot, snapshot.entry !== null);
+  const [message, setMessage] = useState("");
   if (!shown) return null;
-  const remove = () => writer.remove(shown).then(() => toast(`Deleted ${name}.`));
+  const remove = () => writer.remove(shown, message).then(() => toast(`Deleted ${name}.`));
   return html`<${FormDialog} title="Delete this key?" wide kind="danger" submit="Delete key" disabled=${isOutdated} onSubmit=${remove} onClose=${onClose}>
     <p>This deletes <strong class="mono">${name}</strong> at revision ${count(shown.mod_revision)}. You can restore it from its history until that is compacted.</p>
     ${notice}
     <${Changes} title="What you delete" before=${shown} after=${null} />
+    <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }
 
 /** @param {Props & { version: import("./data.js").Version }} props */
 export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
   const { shown, isOutdated, notice } = useShownEntry(snapshot);
+  const [message, setMessage] = useState("");
   const { value, value_base64, content_type, revision } = version;
-  const restore = () => writer.put({ value, value_base64, content_type }, shown).then(() => toast(`Restored revision ${count(revision)} of ${name}.`));
+  const restore = () => writer.put({ value, value_base64, content_type }, shown, message).then(() => toast(`Restored revision ${count(revision)} of ${name}.`));
   return html`<${FormDialog} title=${`Restore revision ${count(revision)}?`} wide kind="danger" submit="Restore" disabled=${isOutdated}
     onSubmit=${restore} onClose=${onClose}>
     <p>
@@ -53,6 +57,7 @@ export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
     </p>
     ${notice}
     <${Changes} title="What changes" before=${shown} after=${version} />
+    <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }
 

@@ -56,12 +56,13 @@ export function HistoryTab({ name, current, onRestore }) {
 }
 
 /** @param {{ version: Version, isCurrent: boolean }} props */
-const VersionLabel = ({ version: { revision, reason, at, by, size: bytes }, isCurrent }) => html`
+const VersionLabel = ({ version: { revision, reason, at, by, message, size: bytes }, isCurrent }) => html`
   <span class="row">
     <strong>Revision ${count(revision)}</strong>
     ${isCurrent && html`<${Badge} tone="accent">Current<//>`}
     ${reason && html`<${Badge} tone="bad">${REASONS[reason]}<//>`}
   </span>
+  ${message && html`<span class="key-message">${message}</span>`}
   <span class="dim small">${[at && time(at), by, bytes !== undefined && size(bytes)].filter(Boolean).join(" · ")}</span>
 `;
 

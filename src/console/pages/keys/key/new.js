@@ -9,6 +9,7 @@ import { CopyAsCurl } from "../../../parts/copy.js";
 import { Notice } from "../../../parts/feedback.js";
 import { Card } from "../../../parts/layout.js";
 import { Breadcrumbs } from "../breadcrumbs.js";
+import { MessageField } from "../message.js";
 import { CodeEditor } from "./code.js";
 import { putRequest } from "./data.js";
 import { MalformedDialog } from "./dialogs.js";
@@ -17,16 +18,16 @@ import { useSaveShortcut } from "./shortcut.js";
 import { findMalformed } from "./text.js";
 import { TTL_HINT, explainBadTtl } from "./ttl.js";
 
-/** @typedef {{ name: string, text: string, ttl: string, type: string }} NewKey */
+/** @typedef {{ name: string, text: string, ttl: string, type: string, message: string }} NewKey */
 
 const TYPES = ["", "application/json", "application/yaml", "text/plain"].map((value) => ({ value, title: value || "Not set" }));
 
 /** @param {{ prefix: string }} props */
 export function NewKeyPanel({ prefix }) {
-  const blank = { name: prefix, text: "", ttl: "", type: "" };
+  const blank = { name: prefix, text: "", ttl: "", type: "", message: "" };
   /** @type {[NewKey | undefined, (update: (draft: NewKey | undefined) => NewKey | undefined) => void]} */
   const [draft, updateDraft] = useDraft(newKeyLink(prefix), prefix ? `a new key in ${prefix}` : "a new key");
-  const { name, text, ttl, type } = draft ?? blank;
+  const { name, text, ttl, type, message } = draft ?? blank;
   const [taken, setTaken] = useState("");
   const [malformed, setMalformed] = useState(/** @type {import("./text.js").Malformed | undefined} */ (undefined));
   const root = useRef(/** @type {HTMLElement | null} */ (null));
@@ -38,7 +39,7 @@ export function NewKeyPanel({ prefix }) {
       const next = { ...(now ?? blank), [field]: value };
       return JSON.stringify(next) === JSON.stringify(blank) ? undefined : next;
     });
-  const request = putRequest(name, { value: text, content_type: type }, null, ttl.trim());
+  const request = putRequest(name, { value: text, content_type: type }, null, { ttl: ttl.trim(), message });
   const create = async () => {
     setTaken("");
     try {
@@ -70,6 +71,7 @@ export function NewKeyPanel({ prefix }) {
           <${Field} label="Type" hint="Clients get it back with the value." options=${TYPES} value=${type} onChange=${change("type")} />
           <${Field} label="TTL (optional)" hint=${`The key then expires. ${TTL_HINT}`} value=${ttl} onChange=${change("ttl")} />
         </div>
+        <${MessageField} value=${message} onChange=${change("message")} />
         ${taken !== "" && taken === name && html`<${Notice} tone="bad" title="This key exists already">
           <p>Nothing was overwritten. Choose another name, or open <a href=${keyLink(taken)}>${taken}</a>.</p>
         <//>`}

@@ -8,6 +8,7 @@ import { Button, useAction } from "../../../parts/controls.js";
 import { CopyAsCurl, CopyButton, saveFile } from "../../../parts/copy.js";
 import { Notice, Problem } from "../../../parts/feedback.js";
 import { Badge } from "../../../parts/figures.js";
+import { MessageField, findMessageError } from "../message.js";
 import { ChangeSentence, Changes } from "./changes.js";
 import { CodeEditor } from "./code.js";
 import { putRequest } from "./data.js";
@@ -17,7 +18,7 @@ import { bytesOf, editableText, findMalformed, restoreLineEnds } from "./text.js
 
 /**
  * @typedef {import("./data.js").Entry} Entry
- * @typedef {{ base: Entry, text: string }} Draft `text` is an edit of `base`, with LF line ends.
+ * @typedef {{ base: Entry, text: string, message?: string }} Draft `text` is an edit of `base`, with LF line ends.
  * @typedef {(update: (draft: Draft | undefined) => Draft | undefined) => void} UpdateDraft
  */
 
@@ -37,13 +38,15 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
   const dump = useMemo(() => (stored === null ? hex(bytes.subarray(0, HEX_BYTES_MAX)) : ""), [bytes]);
   const isBinary = stored === null && !draft;
   const text = draft?.text ?? stored ?? dump;
+  const message = draft?.message ?? "";
   const hasConflict = draft && entry && (entry.value !== draft.base.value || entry.create_revision !== draft.base.create_revision);
   const content = { value: draft && restoreLineEnds(draft.text, stored === null ? "" : (source.value ?? "")), content_type: source.content_type };
 
   // A draft ends when it equals what is stored. During a save, what is stored is about to change.
   useLayoutEffect(() => void (!isBusy && entry && draft?.text === stored && updateDraft(() => undefined)));
 
-  const edit = (/** @type {string} */ text) => updateDraft((now) => ({ base: now?.base ?? source, text }));
+  const edit = (/** @type {string} */ text) => updateDraft((now) => ({ ...now, base: now?.base ?? source, text }));
+  const setMessage = (/** @type {string} */ message) => updateDraft((now) => now && { ...now, message });
   const resolve = (/** @type {Draft | undefined} */ next) => {
     updateDraft(() => next);
     run(() => {});
@@ -53,9 +56,11 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
     if (!draft || !canWrite) return;
     if (hasConflict) return toast("Not saved. Choose first what to do with the other change.");
     run(async () => {
-      const base = await writer.put(content, entry);
+      const refusal = findMessageError(message);
+      if (refusal) throw new Error(refusal);
+      const base = await writer.put(content, entry, message);
       updateDraft((now) => (now && now.text !== draft.text ? { base, text: now.text } : undefined));
-      if (root.current?.querySelector(".key-actions:focus-within")) root.current.querySelector("textarea")?.focus();
+      if (root.current?.querySelector(":is(.key-actions, input):focus-within")) root.current.querySelector("textarea")?.focus();
       toast(`Saved ${name}.`);
     });
   };
@@ -65,6 +70,12 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
     else write();
   };
   useSaveShortcut(save);
+  const saveOnEnter = (/** @type {KeyboardEvent} */ event) => {
+    if (event.key !== "Enter" || event.isComposing) return;
+    // The same key press would otherwise close the dialog that saving may open.
+    event.preventDefault();
+    save();
+  };
 
   const download = () => saveFile(name.split("/").findLast(Boolean) ?? "value", new Blob([bytes], { type: "application/octet-stream" }));
   const status = html`
@@ -86,11 +97,12 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
       onChange=${canWrite && !isBinary ? edit : undefined} />
     ${isBinary && bytes.length > HEX_BYTES_MAX && html`<p class="dim">The first ${size(HEX_BYTES_MAX)} are shown. Download the value to see all of it.</p>`}
     ${!canWrite && html`<p class="dim">You cannot change this key: you need permission to write <code>${name}</code>.</p>`}
+    ${draft && canWrite && html`<${MessageField} value=${message} onChange=${setMessage} onKeyDown=${saveOnEnter} />`}
     <${Problem} error=${error} />
     ${(draft || (canWrite && !isBinary)) && html`<div class="row key-actions">
       <${Button} kind="primary" icon="save" disabled=${!draft || hasConflict || !canWrite} aria-busy=${isBusy} aria-keyshortcuts="Control+S Meta+S" onClick=${save}>Save<//>
       ${draft && html`<${Button} icon="undo-2" onClick=${() => resolve(undefined)}>Discard draft<//>`}
-      ${draft && !hasConflict && html`<${CopyAsCurl} method="PUT" ...${putRequest(name, content, entry)} />`}
+      ${draft && !hasConflict && html`<${CopyAsCurl} method="PUT" ...${putRequest(name, content, entry, { message })} />`}
       <span class="key-hint dim small wide-only"><kbd>${navigator.platform.startsWith("Mac") ? "Cmd" : "Ctrl"}</kbd> <kbd>S</kbd> saves</span>
     </div>`}
     ${draft && html`<div class="key-columns">
@@ -117,8 +129,8 @@ function Conflict({ draft, entry, latest, onResolve }) {
         : "Your draft is untouched. The two changes, shown below, touch different lines: merge them, then save."}
     </p>
     <div class="row">
-      ${merged !== null && html`<${Button} kind="primary" icon="git-compare" onClick=${() => onResolve({ base: entry, text: merged })}>Merge both changes<//>`}
-      <${Button} onClick=${() => onResolve({ base: entry, text: draft.text })}>Keep only my draft<//>
+      ${merged !== null && html`<${Button} kind="primary" icon="git-compare" onClick=${() => onResolve({ ...draft, base: entry, text: merged })}>Merge both changes<//>`}
+      <${Button} onClick=${() => onResolve({ ...draft, base: entry })}>Keep only my draft<//>
     </div>
   <//>`;
 }

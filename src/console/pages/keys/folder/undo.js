@@ -1,0 +1,78 @@
+// Reverses what one revision changed in a folder, and keeps all other changes.
+import { useState } from "../../../vendor/hooks.js";
+import { toast } from "../../../core/announce.js";
+import { ask, hasCode, jsonBody, problemOf } from "../../../core/api.js";
+import { nameOf } from "../../../core/entries.js";
+import { plural } from "../../../core/format.js";
+import { html } from "../../../core/html.js";
+import { FormDialog } from "../../../parts/controls.js";
+import { Loaded, Notice } from "../../../parts/feedback.js";
+import { MessageField, withMessage } from "../message.js";
+import { Preview, askDryRun, usePreview } from "./preview.js";
+import { LISTED_MAX } from "./trees.js";
+import { toChange } from "./values.js";
+
+/**
+ * @typedef {{ undoes: { revision: number, message?: string }, written: number, deleted: number, left_alone: number,
+ *   items: import("./values.js").Difference[] }} DryRun
+ * @typedef {{ plan?: DryRun, conflict?: string }} Outcome `conflict` says why the revision cannot be undone.
+ */
+
+const LABELS = { added: "Bring back", changed: "Change back", removed: "Delete" };
+
+/** @param {string} prefix @param {number} revision */
+const undoRequest = (prefix, revision) => jsonBody({ revision, prefix: prefix || undefined });
+
+/** Names the key whose later change prevents the undo, and throws any other error. @param {unknown} error */
+function describeConflict(error) {
+  if (!hasCode(error, "precondition-failed")) throw error;
+  const problem = /** @type {import("./values.js").Named & { changed_at?: number }} */ (problemOf(error));
+  return problem.changed_at ? `${nameOf(problem)} was changed again at revision ${problem.changed_at}.` : "One of its keys was changed again.";
+}
+
+/** @param {string} prefix @param {number} revision @param {AbortSignal} signal @returns {Promise<Outcome>} */
+const planUndo = (prefix, revision, signal) =>
+  askDryRun("/v1/undo", { ...undoRequest(prefix, revision), signal }).then((plan) => ({ plan }), (error) => ({ conflict: describeConflict(error) }));
+
+/** @param {{ prefix: string, revision: number, onClose: () => void }} props */
+export function UndoDialog({ prefix, revision, onClose }) {
+  const [message, setMessage] = useState("");
+  const preview = usePreview((signal) => planUndo(prefix, revision, signal), [prefix, revision]);
+  const plan = preview.data?.plan;
+  const total = plan ? plan.written + plan.deleted : 0;
+  const undo = async () => {
+    await ask("POST", "/v1/undo", withMessage(undoRequest(prefix, revision), message)).catch((error) => {
+      const conflict = describeConflict(error);
+      preview.reload();
+      throw new Error(`Nothing was undone: ${conflict}`);
+    });
+    toast(`Undid revision ${revision}.`);
+  };
+  return html`<${FormDialog} wide title=${`Undo revision ${revision}`} kind="danger" submit=${total ? `Undo ${plural(total, "change")}` : "Undo"}
+    disabled=${total === 0} onSubmit=${undo} onClose=${onClose}>
+    <${Loaded} state=${preview}>${(/** @type {Outcome} */ { plan, conflict }) => plan
+      ? html`<${UndoPreview} prefix=${prefix} plan=${plan} />`
+      : html`<${Notice} tone="warn" title="This revision cannot be undone">
+        <p>${conflict} Edit the keys, or restore the folder to just before this revision.</p>
+      <//>`}<//>
+    <${MessageField} value=${message} onChange=${setMessage} />
+  <//>`;
+}
+
+/** @param {{ prefix: string, plan: DryRun }} props */
+function UndoPreview({ prefix, plan: { undoes, written, deleted, left_alone, items } }) {
+  const missing = items.filter(({ before }) => !before).length;
+  const counts = [
+    { number: missing, text: "to bring back", tone: "good" },
+    { number: written - missing, text: "to change back", tone: "warn" },
+    { number: deleted, text: "to delete", tone: "bad" },
+  ];
+  return html`
+    ${undoes.message && html`<p class="folder-message">${undoes.message}</p>`}
+    ${written + deleted === 0
+      ? html`<p>There is nothing to undo.</p>`
+      : html`<p>This reverses what the revision changed${prefix && html` in <code>${prefix}</code>`}, all at once. Other keys stay as they are.</p>
+        <${Preview} counts=${counts} total=${written + deleted} changes=${items.slice(0, LISTED_MAX).map(toChange)} labels=${LABELS} />`}
+    ${left_alone > 0 && html`<${Notice}><p>The undo leaves out ${plural(left_alone, "key")} with a lease or a TTL.</p><//>`}
+  `;
+}
