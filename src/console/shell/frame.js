@@ -1,11 +1,10 @@
 // What surrounds every page: the navigation, the namespace, the user, and the state of the connection.
 import { useEffect, useState } from "../vendor/hooks.js";
 import { toast } from "../core/announce.js";
-import { call, get } from "../core/api.js";
+import { call } from "../core/api.js";
 import { time } from "../core/format.js";
-import { useLoaded } from "../core/hooks.js";
 import { html } from "../core/html.js";
-import { isClusterUser, isRoot } from "../core/rights.js";
+import { useNamespaceNames } from "../core/namespaces.js";
 import { linkTo } from "../core/route.js";
 import { chooseNamespace, connection, identity, namespace } from "../core/session.js";
 import { useStore } from "../core/store.js";
@@ -52,15 +51,11 @@ export function Frame({ page, me, children }) {
 
 /** @param {{ current: string }} props */
 function NamespaceChooser({ current }) {
-  const canList = isRoot() && isClusterUser();
-  const visited = Object.keys(identity.value?.namespace_roles ?? {});
-  const { data, reload } = useLoaded(async (signal) => canList && get("/v1/namespaces", {}, signal), [canList], { every: 10_000 });
-  /** @type {string[]} */
-  const names = data ? data.namespaces.map((/** @type {{ name: string }} */ { name }) => name) : ["default", ...visited];
+  const { names, reload } = useNamespaceNames();
   const choose = (/** @type {{ currentTarget: HTMLSelectElement }} */ event) => chooseNamespace(event.currentTarget.value);
   return html`<span class="namespace" title="Namespace">
     <${Icon} name="layers" />
-    ${canList || visited.length > 0
+    ${names.length > 0
       ? html`<select aria-label="Current namespace" value=${current} onChange=${choose} onFocus=${reload}>
           ${[...new Set([...names, current])].map((name) => html`<option key=${name}>${name}</option>`)}
         </select>`

@@ -1,4 +1,4 @@
-// Changes to configuration: their messages, and how they are undone.
+// Changes to configuration: their messages, and how they are undone and promoted.
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -100,4 +100,68 @@ test("the history groups a revision under its message, and Undo reverses only th
   await see(dialog, "This revision cannot be undone");
   assert.ok(await button(dialog, "Undo").isDisabled());
   assert.equal((await values("undo/")).later, "newer");
+});
+
+async function compareWith(panel, source) {
+  await panel.getByRole("tab", { name: "Compare" }).click();
+  await field(panel, "Compare with").selectOption("namespace");
+  await field(panel, "Source namespace").selectOption(source);
+}
+
+test("a folder is promoted from another namespace as planned, unless it has changed since", async () => {
+  const contents = {
+    staging: { pool: "25", host: "staging-db", same: "1", added: "<b>new</b>", "secret/a": "test" },
+    prod: { pool: "20", host: "prod-db", same: "1", legacy: "x", "secret/b": "real" },
+  };
+  for (const [name, entries] of Object.entries(contents)) {
+    await suite.api("POST", "/v1/namespaces", { name });
+    for (const [key, value] of Object.entries(entries)) await put(`shop/${key}?ns=${name}`, value);
+    await put(`shop/in-${name}?ns=${name}&ttl=1h`, "leased");
+  }
+  await suite.api("PUT", "/v1/kv/shop/image?ns=staging", Uint8Array.of(255, 0), { headers: { "content-type": "image/png" } });
+  const { page, panel, dialog } = await open("shop/", { ns: "prod" });
+  await compareWith(panel, "default");
+  await see(panel, "default has no keys to promote in shop/");
+  assert.ok(await button(panel, "Promote to prod…").isDisabled());
+  await field(panel, "Source namespace").selectOption("staging");
+  for (const text of ["3 to create", "2 to overwrite", "2 to delete", "1 unchanged", "1 skipped", "1 left alone", "<b>new</b>"]) await see(panel, text);
+  await field(panel, "Exclude keys").fill("shop/host\nshop/secret/*\n");
+  await see(panel, "1 to delete");
+  await field(panel, "Delete nothing").check();
+  await see(panel, "2 to create");
+  assert.equal(await panel.getByText("to delete").count(), 0);
+  await checkAccessibility(page);
+  await button(panel, "Promote to prod…").click();
+  await messageField(dialog).fill("Release 12");
+  await checkAccessibility(page);
+  await put("shop/pool?ns=prod", "21");
+  await button(dialog, "Apply 3 changes").click();
+  await see(dialog, "Nothing was promoted");
+  assert.equal((await values("shop/", "prod")).pool, "21");
+  await button(dialog, "Apply 3 changes").click();
+  await dialog.waitFor({ state: "detached" });
+  await see(panel, "There is nothing to promote from staging");
+  const promoted = { ...contents.prod, pool: "25", added: "<b>new</b>", image: undefined, "in-prod": "leased" };
+  assert.deepEqual(await values("shop/", "prod"), promoted);
+  const image = await suite.api("GET", "/v1/kv/shop/image?ns=prod&format=json");
+  assert.deepEqual([image.value_base64, image.content_type, await lastMessage("shop/", "prod")], ["/wA=", "image/png", "Release 12"]);
+
+  await field(panel, "Delete nothing").uncheck();
+  await button(panel, "Promote to prod…").click();
+  await button(dialog, "Apply 1 change").click();
+  await dialog.waitFor({ state: "detached" });
+  assert.equal((await values("shop/", "prod")).legacy, undefined);
+});
+
+test("all keys of a namespace are promoted in one revision, however many pages they fill", async () => {
+  for (const name of ["large", "blank"]) await suite.api("POST", "/v1/namespaces", { name });
+  const lines = Array.from({ length: 1200 }, (_, at) => JSON.stringify({ key: `n/${at}`, value: `${at}` }));
+  await suite.api("POST", "/v1/import?ns=large", lines.join("\n"), { headers: { "content-type": "application/x-ndjson" } });
+  const { panel, dialog } = await open("", { ns: "blank" });
+  await compareWith(panel, "large");
+  await button(panel, "Promote to blank…").click();
+  await button(dialog, "Apply 1,200 changes").click();
+  await dialog.waitFor({ state: "detached" });
+  const { items } = await suite.api("GET", "/v1/kv?prefix=n/&limit=10000&ns=blank");
+  assert.deepEqual([items.length, new Set(items.map(({ mod_revision }) => mod_revision)).size], [1200, 1]);
 });

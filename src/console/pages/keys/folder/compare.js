@@ -1,20 +1,27 @@
-// How a folder differs from its own past, or from another folder.
+// How a folder differs from its own past, from another folder, or from the same folder in another namespace.
 import { useState } from "../../../vendor/hooks.js";
 import { get } from "../../../core/api.js";
 import { count, plural } from "../../../core/format.js";
 import { useDebounced, useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
+import { useNamespaceNames } from "../../../core/namespaces.js";
+import { shownNamespace } from "../../../core/session.js";
 import { ChangeList } from "../../../parts/change-list.js";
 import { Button, Field } from "../../../parts/controls.js";
 import { Empty, Loaded } from "../../../parts/feedback.js";
 import { AN_HOUR_AGO, MomentFields, describeRevision, markIfOldest, toPoint } from "./moment.js";
 import { Preview, toFolder } from "./preview.js";
+import { NamespaceDifferences } from "./promote.js";
 import { LISTED_MAX, compareTrees } from "./trees.js";
 import { toChange } from "./values.js";
 
 /** @typedef {{ from: import("./moment.js").PastRevision, items: import("./values.js").Difference[], more: boolean }} DiffPage */
 
-const MODES = [{ value: "past", title: "An earlier state" }, { value: "folder", title: "Another folder" }];
+const MODES = [
+  { value: "past", title: "An earlier state" },
+  { value: "folder", title: "Another folder" },
+  { value: "namespace", title: "Another namespace" },
+];
 const FOLDER_LABELS = { added: "Only there", changed: "Different", removed: "Only here" };
 /** Comparing folders reads both of them, so it is repeated less often than other lists. */
 const FOLDERS_EVERY_MS = 120_000;
@@ -24,19 +31,28 @@ export function Compare({ prefix, onRestore }) {
   const [mode, setMode] = useState("past");
   const [moment, setMoment] = useState(AN_HOUR_AGO);
   const [text, setText] = useState("");
+  const [source, setSource] = useState("");
+  const others = useNamespaceNames().names.filter((name) => name !== shownNamespace());
+  const sources = [{ value: "", title: "Choose one" }, ...others.map((name) => ({ value: name, title: name }))];
+  const modes = MODES.filter(({ value }) => value === mode || !((value === "folder" && !prefix) || (value === "namespace" && others.length === 0)));
   const point = useDebounced(toPoint(moment));
   const other = useDebounced(prefix.endsWith("/") ? toFolder(text) : text, 300);
   return html`
     <div class="row folder-fields">
-      ${prefix && html`<${Field} label="Compare with" options=${MODES} value=${mode} onChange=${setMode} />`}
-      ${mode === "past"
-        ? html`<${MomentFields} label="Changes since" value=${moment} onChange=${setMoment} />`
-        : html`<${Field} label="Other folder" value=${text} onChange=${setText} />`}
+      ${modes.length > 1 && html`<${Field} label="Compare with" options=${modes} value=${mode} onChange=${setMode} />`}
+      ${mode === "past" && html`<${MomentFields} label="Changes since" value=${moment} onChange=${setMoment} />`}
+      ${mode === "folder" && html`<${Field} label="Other folder" value=${text} onChange=${setText} />`}
+      ${mode === "namespace" && html`<${Field} label="Source namespace" options=${sources} value=${source} onChange=${setSource} />`}
     </div>
     ${mode === "past" && point !== undefined && html`<${PastDifferences} prefix=${prefix} point=${point} onRestore=${onRestore} />`}
     ${mode === "folder" && (other
       ? html`<${FolderDifferences} prefix=${prefix} other=${other} />`
       : html`<${Empty} icon="git-compare" title="Name the other folder"><p>Keys are matched by their names within the two folders.</p><//>`)}
+    ${mode === "namespace" && (source
+      ? html`<${NamespaceDifferences} prefix=${prefix} source=${source} />`
+      : html`<${Empty} icon="git-compare" title="Choose the source namespace">
+        <p>You see what would change in ${shownNamespace()}, and can then promote those changes.</p>
+      <//>`)}
   `;
 }
 

@@ -49,6 +49,18 @@ async function* readTree(prefix, revision, signal) {
   } while (cursor);
 }
 
+/** Reads a whole tree of another namespace, at one revision. @param {string} prefix @param {string} ns @param {AbortSignal} signal */
+export async function readEntries(prefix, ns, signal) {
+  /** @type {Listing} */
+  let page = await get("/v1/kv", { ns, prefix }, signal);
+  const { revision, items } = page;
+  while (page.next) {
+    page = await get("/v1/kv", { ns, prefix, revision, cursor: page.next }, signal);
+    items.push(...page.items);
+  }
+  return items;
+}
+
 /** @param {Trees} trees @param {AbortSignal} signal @returns {AsyncGenerator<Pair>} */
 async function* readPairs({ source, target, revision }, signal) {
   const [sources, targets] = [readTree(source, revision, signal), readTree(target, revision, signal)];

@@ -1,0 +1,129 @@
+// Compares a folder with the same folder in another namespace, and makes it equal to that one in a single revision.
+import { useId, useState } from "../../../vendor/hooks.js";
+import { toast } from "../../../core/announce.js";
+import { ask, jsonBody } from "../../../core/api.js";
+import { plural } from "../../../core/format.js";
+import { useDebounced } from "../../../core/hooks.js";
+import { html } from "../../../core/html.js";
+import { shownNamespace } from "../../../core/session.js";
+import { Button, Checkbox, FormDialog } from "../../../parts/controls.js";
+import { Empty, Loaded } from "../../../parts/feedback.js";
+import { MessageField, withMessage } from "../message.js";
+import { OutdatedNotice, Preview, askDryRun, renewOnConflict, usePreview } from "./preview.js";
+import { LISTED_MAX, readEntries } from "./trees.js";
+import { toChange } from "./values.js";
+
+/**
+ * @typedef {{ unchanged_since: number, written: number, deleted: number, left_alone: number, unchanged: number, excluded: number,
+ *   items: import("./values.js").Difference[], watched?: { watchers: number }[] }} DryRun
+ * @typedef {Omit<DryRun, "items"> & { request: object, created: number, skipped: number,
+ *   changes: import("../../../parts/change-list.js").Change[] }} Plan `skipped` counts the source's keys that have a lease.
+ * @typedef {{ prefix: string, source: string }} Props `source` is the other namespace. The target is the one on the screen.
+ * @typedef {import("../../../core/hooks.js").Loaded<Plan | null | undefined>} PlanState
+ */
+
+const LABELS = { added: "Create", changed: "Overwrite", removed: "Delete" };
+
+/**
+ * Returns `null` if the source has no keys, because promoting it would empty the folder.
+ * @param {Props} from @param {{ exclude: string[], keep_extra: boolean }} choices @param {AbortSignal} signal @returns {Promise<Plan | null>}
+ */
+async function planPromotion({ prefix, source }, choices, signal) {
+  const entries = await readEntries(prefix, source, signal);
+  const lasting = entries.filter(({ lease }) => !lease);
+  if (lasting.length === 0) return null;
+  const request = {
+    ...(prefix ? { prefix } : { all: true }),
+    ...choices,
+    items: lasting.map(({ key, key_base64, value, value_base64, content_type }) => ({ key, key_base64, value, value_base64, content_type })),
+  };
+  /** @type {DryRun} */
+  const { items, ...counts } = await askDryRun("/v1/apply", { ...jsonBody(request), signal });
+  const created = items.filter(({ before }) => !before).length;
+  return { ...counts, request, created, skipped: entries.length - lasting.length, changes: items.slice(0, LISTED_MAX).map(toChange) };
+}
+
+/** @param {Props} props */
+export function NamespaceDifferences({ prefix, source }) {
+  const id = useId();
+  const [patterns, setPatterns] = useState("");
+  const [keepsExtra, setKeepsExtra] = useState(false);
+  const [isConfirming, setConfirming] = useState(false);
+  const isSettled = useDebounced(patterns, 400) === patterns;
+  const choices = { exclude: patterns.split("\n").map((line) => line.trim()).filter(Boolean), keep_extra: keepsExtra };
+  const load = async (/** @type {AbortSignal} */ signal) => (isSettled ? planPromotion({ prefix, source }, choices, signal) : undefined);
+  const preview = usePreview(load, [prefix, source, patterns, keepsExtra, isSettled]);
+  const onInput = (/** @type {{ currentTarget: HTMLTextAreaElement }} */ event) => setPatterns(event.currentTarget.value);
+  return html`
+    <div class="field">
+      <label for=${id}>Exclude keys</label>
+      <textarea id=${id} class="mono" rows="2" spellcheck=${false} autocapitalize="off" aria-describedby=${`${id}-hint`}
+        value=${patterns} onInput=${onInput}></textarea>
+      <span id=${`${id}-hint`} class="dim small">One whole key per line, with * and ? as wildcards, such as <code>${prefix}secret/*</code>.</span>
+    </div>
+    <${Checkbox} checked=${keepsExtra} onChange=${setKeepsExtra}>Delete nothing<//>
+    <${PlanView} prefix=${prefix} source=${source} preview=${preview} />
+    <div class="row">
+      <${Button} kind="primary" aria-disabled=${countChanges(preview.data) === 0}
+        onClick=${() => setConfirming(countChanges(preview.data) > 0)}>Promote to ${shownNamespace()}…<//>
+      <${Button} icon="refresh-cw" onClick=${preview.reload}>Compare again<//>
+    </div>
+    ${isConfirming && html`<${PromoteDialog} prefix=${prefix} source=${source} preview=${preview} onClose=${() => setConfirming(false)} />`}
+  `;
+}
+
+/** @param {PlanState["data"]} plan */
+const countChanges = (plan) => (plan ? plan.written + plan.deleted : 0);
+
+/** @param {Props & { preview: PlanState, onClose: () => void }} props */
+function PromoteDialog({ prefix, source, preview, onClose }) {
+  const [message, setMessage] = useState("");
+  const plan = preview.data;
+  const total = countChanges(plan);
+  const target = shownNamespace();
+  const promote = async () => {
+    const options = withMessage(jsonBody({ ...plan?.request, unchanged_since: plan?.unchanged_since }), message);
+    await renewOnConflict(ask("POST", "/v1/apply", options), preview.reload, "promoted");
+    toast(`Promoted ${plural(total, "change")} from ${source} to ${target}.`);
+    preview.reload();
+  };
+  return html`<${FormDialog} wide title=${`Promote ${prefix || "all keys"} from ${source} to ${target}`} kind="danger"
+    submit=${total ? `Apply ${plural(total, "change")}` : "Apply"} disabled=${total === 0} onSubmit=${promote} onClose=${onClose}>
+    <${PlanView} prefix=${prefix} source=${source} preview=${preview} />
+    <${MessageField} value=${message} onChange=${setMessage} />
+  <//>`;
+}
+
+/** @param {Props & { preview: PlanState }} props */
+const PlanView = ({ prefix, source, preview }) => html`<${Loaded} state=${preview}>${(/** @type {Plan | null} */ plan) => plan
+  ? html`
+    <${OutdatedNotice} prefix=${prefix} revision=${plan.unchanged_since} onRenew=${preview.reload} />
+    <${PlanPreview} source=${source} plan=${plan} />
+  `
+  : html`<${Empty} icon="git-compare" title=${`${source} has no keys to promote${prefix && ` in ${prefix}`}`}>
+    <p>Keys with a lease or a TTL do not count.</p>
+  <//>`}<//>`;
+
+/** @param {{ source: string, plan: Plan }} props */
+function PlanPreview({ source, plan }) {
+  const { created, written, deleted, unchanged, excluded, left_alone, skipped, changes, watched = [] } = plan;
+  const watchers = watched.reduce((sum, { watchers }) => sum + watchers, 0);
+  const counts = [
+    { number: created, text: "to create", tone: "good" },
+    { number: written - created, text: "to overwrite", tone: "warn" },
+    { number: deleted, text: "to delete", tone: "bad" },
+    { number: unchanged, text: "unchanged" },
+    { number: excluded, text: "excluded" },
+    { number: skipped, text: `skipped in ${source} (lease or TTL)` },
+    { number: left_alone, text: `left alone in ${shownNamespace()} (lease or TTL)` },
+  ];
+  return html`
+    ${countChanges(plan) === 0
+      ? html`<p>There is nothing to promote from ${source}.</p>`
+      : html`<p>
+        Promoting from <strong>${source}</strong> makes these changes in <strong>${shownNamespace()}</strong>, all at once.
+        ${watchers > 0 && ` ${plural(watchers, "watcher")} will be notified, counting open consoles.`}
+      </p>`}
+    <${Preview} counts=${counts} total=${countChanges(plan)} changes=${changes} labels=${LABELS} />
+  `;
+}
