@@ -6,7 +6,7 @@ import { Store } from "./store.js";
  *   start?: string, start_base64?: string, end?: string, end_base64?: string, locks?: string, semaphores?: string,
  *   elections?: string }} Rule
  * @typedef {{ user: string | null, roles: string[], via: string | null, namespace: string, user_namespace?: string,
- *   is_guest?: boolean, namespace_roles?: Record<string, string[]>, rules?: Rule[] }} Identity
+ *   is_guest?: boolean, namespace_color?: string, namespace_roles?: Record<string, string[]>, rules?: Rule[] }} Identity
  */
 
 const STORAGE_KEY = "tenure.namespace";

@@ -10,7 +10,7 @@ import { chooseNamespace, connection, identity, namespace } from "../core/sessio
 import { useStore } from "../core/store.js";
 import { Button } from "../parts/controls.js";
 import { Notice } from "../parts/feedback.js";
-import { Badge } from "../parts/figures.js";
+import { Badge, ColorBadge } from "../parts/figures.js";
 import { Icon } from "../parts/icon.js";
 import { PAGES } from "./pages.js";
 import { ShortcutsDialog, useShortcuts } from "./shortcuts.js";
@@ -25,11 +25,12 @@ export function Frame({ page, me, children }) {
   useShortcuts(() => setShowsShortcuts(true));
   useEffect(() => setMenuOpen(false), [page]);
   return html`<div class=${isMenuOpen ? "frame has-menu" : "frame"}>
-    <header class="top">
+    <header class="top" data-color=${me.namespace_color}>
       <button type="button" class="button skip" onClick=${() => document.querySelector("main")?.focus()}>Skip to the page</button>
       <span class="menu-button"><${Button} kind="quiet" icon=${isMenuOpen ? "x" : "menu"} label="Menu" aria-expanded=${isMenuOpen} onClick=${() => setMenuOpen(!isMenuOpen)} /></span>
       <a class="brand" href="#/" aria-label="Tenure"><img src="icon.svg" alt="" width="26" height="26" /><span>Tenure</span></a>
       <${NamespaceChooser} current=${me.namespace} />
+      ${me.namespace_color && html`<${ColorBadge} color=${me.namespace_color} />`}
       <span class="grow"></span>
       <${ConnectionBadge} />
       <span class="wide-only"><${Button} kind="quiet" icon="keyboard" label="Keyboard shortcuts" onClick=${() => setShowsShortcuts(true)} /></span>

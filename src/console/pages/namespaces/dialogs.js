@@ -20,6 +20,8 @@ const MESSAGES = {
   "namespace-not-found": "Somebody has deleted this namespace meanwhile.",
 };
 
+const COLORS = ["None", "Red", "Orange", "Yellow", "Green", "Blue", "Purple"].map((title, at) => ({ title, value: at === 0 ? "" : title.toLowerCase() }));
+
 /** The member may take 45 seconds to finish or undo a move. */
 const MOVE_TIMEOUT_MS = 60_000;
 
@@ -28,8 +30,11 @@ export function EditNamespace({ shown, now, onClose, onDone }) {
   const before = toTexts(shown ?? {});
   const [name, setName] = useState(shown?.name ?? "");
   const [texts, setTexts] = useState(before);
+  const colorBefore = shown?.color ?? "";
+  const [color, setColor] = useState(colorBefore);
+  const isOutdated = now && (JSON.stringify(toTexts(now)) !== JSON.stringify(before) || (now.color ?? "") !== colorBefore);
   const save = async () => {
-    const changes = parseChanges(before, texts);
+    const changes = { ...parseChanges(before, texts), ...(color !== colorBefore && { color: color || null }) };
     if (!shown) await rephrase(ask("POST", "/v1/namespaces", jsonBody({ name, ...changes })), MESSAGES);
     else if (Object.keys(changes).length > 0) await rephrase(ask("PATCH", `/v1/namespaces/${name}`, jsonBody(changes)), MESSAGES);
     onDone(`${shown ? "Saved" : "Created"} the namespace ${name}.`);
@@ -38,10 +43,12 @@ export function EditNamespace({ shown, now, onClose, onDone }) {
     hint=${FIELDS[limit].hint} value=${texts[limit]} onChange=${(/** @type {string} */ text) => setTexts((known) => ({ ...known, [limit]: text }))} />`;
   return html`<${FormDialog} title=${shown ? `Edit ${name}` : "New namespace"} submit=${shown ? "Save" : "Create"} onSubmit=${save} onClose=${onClose}>
     ${shown && !now && html`<${Notice} tone="warn" title="This namespace does not exist any more" />`}
-    ${now && JSON.stringify(toTexts(now)) !== JSON.stringify(before) && html`<${Notice} title="Somebody has changed this namespace meanwhile">
+    ${isOutdated && html`<${Notice} title="Somebody has changed this namespace meanwhile">
       <p>Saving applies only what you change here.</p>
     <//>`}
     ${!shown && html`<${Field} label="Name" required hint="Lower-case letters, digits and hyphens." value=${name} onChange=${setName} />`}
+    <${Field} label="Colour" options=${COLORS} value=${color} onChange=${setColor}
+      hint="The console shows it on every page, so that production does not look like staging." />
     ${field("hosts")}
     <div>
       <h3>Limits</h3>

@@ -4,7 +4,7 @@
  * @typedef {{ max_keys: number | null, max_bytes: number, max_leases: number | null, max_history: string | null,
  *   max_requests: number | null, max_watches: number | null, hosts: string[] }} Limits
  * @typedef {Limits & { name: string, revision: number, keys: number, bytes: number, leases: number, group: number, stopped?: boolean,
- *   unavailable?: boolean }} Namespace
+ *   unavailable?: boolean, color?: string | null }} Namespace
  * @typedef {Record<keyof Limits, string>} Texts
  */
 

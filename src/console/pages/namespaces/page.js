@@ -12,7 +12,7 @@ import { useStore } from "../../core/store.js";
 import { Button, SearchField } from "../../parts/controls.js";
 import { Command, CopyAsCurl } from "../../parts/copy.js";
 import { Empty, Loaded, Notice } from "../../parts/feedback.js";
-import { Badge, Meter, Stat } from "../../parts/figures.js";
+import { Badge, ColorBadge, Meter, Stat } from "../../parts/figures.js";
 import { Card, PageHeader, Table } from "../../parts/layout.js";
 import { Bounded } from "../../parts/lists.js";
 import { useGroups } from "../members/cluster.js";
@@ -117,9 +117,10 @@ function OwnNamespace({ current }) {
 function NamespaceTable({ rows, current, actions, groupCell }) {
   /** @type {{ title: string, cell: Cell }[]} */
   const columns = [
-    { title: "Name", cell: ({ name, revision, stopped, unavailable }) => html`
+    { title: "Name", cell: ({ name, color, revision, stopped, unavailable }) => html`
       <div class="row">
         <strong>${name}</strong>
+        ${color && html`<${ColorBadge} color=${color} />`}
         ${name === current && html`<${Badge} tone="accent">shown<//>`}
         ${stopped && html`<${Badge} tone="bad" dot>read-only until a backup is restored<//>`}
         ${unavailable && html`<${Badge} tone="bad" dot>unavailable<//>`}

@@ -66,3 +66,32 @@ test("a user of the cluster who is not root learns which right is missing", asyn
   await page.getByText("you need the cluster's role root").waitFor();
   assert.equal(await button(page, "New namespace").count(), 0);
 });
+
+test("a namespace's colour is set in its dialog, and marks the frame for every user", async () => {
+  const page = await suite.open("stores", { user: "root" });
+  const dialog = page.getByRole("dialog");
+  await button(page, "New namespace").click();
+  await field(dialog, "Name").fill("prod");
+  await field(dialog, "Colour").selectOption("red");
+  await button(dialog, "Create").click();
+  await row(page, "prod").getByText("red", { exact: true }).waitFor();
+  assert.equal(await page.locator(".top[data-color]").count(), 0);
+
+  await suite.api("POST", "/v1/users?ns=prod", { name: "pat", password: "patpw" });
+  const own = await suite.open("stores", { user: "pat", userNs: "prod" });
+  const backgrounds = new Set();
+  for (const color of ["orange", "yellow", "green", "blue", "purple", "red"]) {
+    await suite.api("PATCH", "/v1/namespaces/prod", { color });
+    await own.getByRole("banner").getByText(color, { exact: true }).waitFor();
+    backgrounds.add(await own.getByRole("banner").evaluate((top) => getComputedStyle(top).backgroundColor));
+    await checkAccessibility(own);
+  }
+  assert.equal(backgrounds.size, 6);
+
+  await row(page, "prod").getByText("red", { exact: true }).waitFor();
+  await button(page, "Edit prod").click();
+  assert.equal(await field(dialog, "Colour").inputValue(), "red");
+  await field(dialog, "Colour").selectOption("");
+  await button(dialog, "Save").click();
+  await own.locator(".top[data-color]").waitFor({ state: "detached" });
+});
