@@ -1,7 +1,7 @@
 // Says in words what a line of the audit log records.
 
 /** The past tense of each verb that does not simply end in -d or -ed. @type {Record<string, string>} */
-const IRREGULAR = { write: "wrote", read: "read", set: "set", take: "took", hold: "held", run: "ran", log: "logged", reset: "reset" };
+const IRREGULAR = { write: "wrote", read: "read", set: "set", take: "took", hold: "held", run: "ran", log: "logged", reset: "reset", apply: "applied", undo: "undid" };
 
 /**
  * What each operation does, beginning with its verb. Capitalised names are methods of etcd's API.
@@ -19,6 +19,8 @@ const PHRASES = {
   "watch keys": "watch Watch",
   "read the history": "historyGet logGet diffGet",
   "revert keys": "revert",
+  "apply a configuration": "apply",
+  "undo a revision": "undo",
   "compact the history": "compact Compact",
   "read a counter": "counterGet",
   "add to a counter": "counterAdd",

@@ -165,3 +165,10 @@ test("all keys of a namespace are promoted in one revision, however many pages t
   const { items } = await suite.api("GET", "/v1/kv?prefix=n/&limit=10000&ns=blank");
   assert.deepEqual([items.length, new Set(items.map(({ mod_revision }) => mod_revision)).size], [1200, 1]);
 });
+
+test("the audit log describes an apply and an undo", async () => {
+  await suite.api("POST", "/v1/apply", { prefix: "told/", items: [{ key: "told/a", value: "1" }] });
+  await suite.api("POST", "/v1/undo", { prefix: "told/" });
+  const page = await suite.open("audit", { user: "root" });
+  for (const text of ["Applied a configuration", "Undid a revision"]) await see(page, text);
+});
