@@ -10136,6 +10136,14 @@ components:
         deleted: { type: integer, minimum: 0 }
         unchanged: { type: integer, minimum: 0 }
         excluded: { type: integer, minimum: 0 }
+        blocked_keys:
+          description: Items that were not written, because the key is attached to a lease and has another value.
+          type: array
+          items: { type: string }
+        unused_exclude:
+          description: The patterns of `exclude` that match no stored key and no item.
+          type: array
+          items: { type: string }
         left_alone:
           description: Keys that differ but were skipped because they are attached to leases.
           type: integer

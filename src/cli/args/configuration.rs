@@ -39,7 +39,7 @@ pub(crate) struct Apply {
     /// Take the keys under the same prefix in this context's cluster as the first source
     #[arg(long, value_name = "CONTEXT", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) from_context: Option<String>,
-    /// Neither write nor delete these keys: a key, a folder such as db/, or a pattern with * and ?. You can leave out
+    /// Neither write nor delete these keys: a key, a folder, or a pattern with * and ?. You can leave out
     /// the prefix, and repeat the option
     #[arg(long, value_name = "PATTERN", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) exclude: Vec<String>,

@@ -46,6 +46,13 @@ fn apply_shows_a_plan_and_carries_out_exactly_that() {
     assert_eq!(run(&shell, "log shop/", 0).matches("Raise the pool size").count(), 3);
     assert_eq!(run(&shell, "get shop/instance", 0), "up");
 
+    assert!(
+        apply("--dry-run --exclude db --exclude db/hots", 0).ends_with("warning: --exclude db/hots matches no key\n")
+    );
+    run(&shell, "put shop/db/pool 99 --ttl 1h", 0);
+    assert!(apply("--check --exclude db/host", 4).contains("shop/db/pool differs from the sources"));
+    run(&shell, "apply base.yaml --prefix shop --yes", 2);
+
     write_file(&shell, "empty.yaml", "");
     assert!(run(&shell, "apply base.yaml empty.yaml --prefix shop/ --yes", 1).contains("--allow-empty"));
     run(&shell, "apply base.yaml --prefix '' --yes", 2);
@@ -139,6 +146,9 @@ fn render_keeps_the_last_good_file() {
         r#"{{ key("shop/db/host") }}:{{ tree("shop/").ports[0] }} {{ key("shop/" ~ key("shop/legacy"), "-") }}"#;
     write_file(&shell, "t.j2", template);
     assert_eq!(run(&shell, "render t.j2", 0), "db1:80 -");
+    write_file(&shell, "typo.j2", r#"{{ tree("shop/").db.pol | tojson }}"#);
+    run(&shell, "render typo.j2", 1);
+    run(&shell, "render t.j2 --to ./t.j2 --once", 2);
     let script = r#"
         wait_for() { for _ in $(seq 300); do grep -q "$1" "$2" && return; sleep 0.1; done; echo "no $1" >&2; exit 1; }
         $TENURE render t.j2 --to out --check '! grep -q bad {}' -- sh -c 'cat out >> seen; echo >> seen' >/dev/null 2>log &
@@ -162,5 +172,6 @@ fn run_starts_from_its_cache_in_an_outage() {
     assert_eq!(run(&shell, line, 0), "north\n");
     assert!(run(&shell, &format!("{offline} {line}"), 0).starts_with("north\n"));
     run(&shell, &format!("{offline} --ns other {line}"), 125);
+    assert!(run(&shell, "run --prefix shop/ --cache base.yaml -- true", 0).contains("another kind of file"));
     run(&shell, "run --prefix shop/ --prefix shpo/ --fail-if-empty -- true", 125);
 }

@@ -1055,6 +1055,8 @@ fn command_line_names_the_namespace_for_every_operation_that_takes_one() {
             tenure_client::internal::http::Request::new(tenure_client::internal::http::Method::Get, &operation.path)
                 .with_namespace("a");
         let takes_namespace = operation.parameters.iter().any(|parameter| parameter["name"] == "ns");
-        assert!(request.has_param("ns") || !takes_namespace, "{}", operation.id);
+        // These are about the cluster unless a command asks otherwise.
+        let is_optional = ["statusGet", "auditList", "backupsDryRun"].contains(&operation.id.as_str());
+        assert!(request.has_param("ns") || is_optional || !takes_namespace, "{}", operation.id);
     }
 }

@@ -123,3 +123,21 @@ async fn undo_needs_rights_only_for_its_keys_and_names_no_other() {
     assert!(!refusal.to_string().contains("secret"), "{refusal}");
     assert_eq!(ann.expect_status(200, &format!("POST /v1/undo?revision={mixed}&prefix=p/"), "").await["deleted"], 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "measures"]
+#[expect(clippy::print_stderr, reason = "it reports its measurements")]
+async fn measure_large_applies() {
+    let (_node, api) = start_node().await;
+    for count in [1_000, 10_000] {
+        let mut times = Vec::new();
+        for round in 0..7 {
+            let body = build_apply(&build_keys(count, &format!("{count:050}{round:050}"))).to_string();
+            let began = std::time::Instant::now();
+            assert_eq!(api.expect_status(200, "POST /v1/apply?timeout=30s", &body).await["written"], count);
+            times.push(began.elapsed());
+        }
+        times.sort();
+        eprintln!("{count} keys: median {:?}", times[times.len() / 2]);
+    }
+}

@@ -33,11 +33,11 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     if args.from_ns.is_some() || args.from_context.is_some() {
         session.reject_curl("apply with --from-ns or --from-context")?;
     }
-    if prefix.last().is_some_and(u8::is_ascii_alphanumeric) && !args.sources.is_empty() {
+    if prefix.last().is_some_and(u8::is_ascii_alphanumeric) && !args.keep_extra {
         let shown = escape_bytes(prefix);
-        print_note(&format!(
-            "warning: names are added to {shown} without a slash, and every key that begins with it is affected. Did you mean --prefix {shown}/?"
-        ));
+        return Err(CliError::Usage(format!(
+            "this would also delete keys such as {shown}2/a: use --prefix {shown}/, or add --keep-extra"
+        )));
     }
     let mut body = build_apply(args, prefix, &sources::read_sources(session, args, global, prefix).await?);
     let (approval, is_preview) = (&args.approval, args.approval.dry_run || args.check);
@@ -48,15 +48,16 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         return session.print_if_curl(&if is_preview { trial } else { request.with_json_body(&body) }).map(drop);
     }
     let answer = match session.send(&trial).await {
-        // A pipeline that shows plans in pull requests should need no right to write.
-        Err(error) if approval.dry_run && error.exit_code() == DENIED => {
+        // A pipeline that shows plans in pull requests should need neither the right to write nor a guard's lock.
+        Err(error) if approval.dry_run && (error.exit_code() == DENIED || needs_fence(&error)) => {
             let answer = session.send(&trial.flag("plan_only", true)).await?;
-            print_note(&format!("you could not apply this plan yourself: {}", error.message()));
+            print_note(&format!("this plan could not be applied as it is: {}", error.message()));
             answer
         }
         answer => answer.map_err(explain_failed_apply)?,
     };
     let plan = show_plan(session, mode, &answer, is_preview)?;
+    warn_about_plan(args, prefix, &plan);
     let mut place = if prefix.is_empty() { "all keys".to_owned() } else { escape_bytes(prefix) };
     place.extend(session.client.namespace().map(|name| format!(" in {name}")));
     if mode == Mode::Human && (is_preview || plan.items.is_empty()) {
@@ -68,7 +69,7 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         ))?;
         session.out.flush()?;
     }
-    if args.check && !plan.items.is_empty() {
+    if args.check && !(plan.items.is_empty() && plan.blocked_keys.is_empty()) {
         return Err(CliError::SilentExit(CONDITION_FAILED));
     }
     if is_preview || (mode == Mode::Human && plan.items.is_empty()) {
@@ -90,17 +91,37 @@ fn is_repeatable(approval: &Approval) -> bool {
     approval.yes && approval.retry.idempotency_key.is_some()
 }
 
-fn build_apply(args: &Apply, prefix: &[u8], keys: &sources::Keys) -> Value {
+fn needs_fence(error: &CliError) -> bool {
+    matches!(error, CliError::Client(error) if error.has_code("fence-required"))
+}
+
+fn warn_about_plan(args: &Apply, prefix: &[u8], plan: &Plan) {
+    for key in &plan.blocked_keys {
+        let key = escape_bytes(key.as_bytes());
+        print_note(&format!(
+            "warning: {key} differs from the sources, but is left alone because it has a TTL or a lease"
+        ));
+    }
+    let is_unused =
+        |typed: &&String| to_patterns(typed, prefix).iter().all(|pattern| plan.unused_exclude.contains(pattern));
+    args.exclude
+        .iter()
+        .filter(is_unused)
+        .for_each(|typed| print_note(&format!("warning: --exclude {typed} matches no key")));
+}
+
+/// It is safer to exclude too much, so a name counts as a key and as a folder, both as it is and below the prefix.
+fn to_patterns(typed: &str, prefix: &[u8]) -> Vec<String> {
     let start = String::from_utf8_lossy(prefix);
-    // It is safer to exclude too much, so a pattern counts both as it is and below the prefix.
-    let to_patterns = |typed: &String| {
-        let pattern = if typed.ends_with('/') { format!("{typed}*") } else { typed.clone() };
-        let is_whole = pattern.starts_with(&*start);
-        (!is_whole).then(|| format!("{start}{pattern}")).into_iter().chain([pattern])
-    };
+    let below = (!typed.starts_with(&*start)).then(|| format!("{start}{typed}"));
+    let names = below.into_iter().chain([typed.to_owned()]);
+    names.flat_map(|name| [format!("{}/*", name.trim_end_matches('/')), name]).collect()
+}
+
+fn build_apply(args: &Apply, prefix: &[u8], keys: &sources::Keys) -> Value {
     let body = json!({
         "items": keys.iter().map(|(key, entry)| build_item(key, entry)).collect::<Vec<_>>(),
-        "exclude": args.exclude.iter().flat_map(to_patterns).collect::<Vec<_>>(),
+        "exclude": args.exclude.iter().flat_map(|typed| to_patterns(typed, prefix)).collect::<Vec<_>>(),
         "keep_extra": args.keep_extra,
         "allow_empty": args.allow_empty,
         "unchanged_since": args.unchanged_since,
@@ -196,5 +217,5 @@ fn explain_failed_undo(error: CliError) -> CliError {
         format!("{} was changed again at revision {revision}, so nothing was undone", escape_bytes(key.as_bytes()));
     error
         .with_message(message)
-        .with_hint("to go back anyway, and lose the later changes, use `tenure revert --to`".to_owned())
+        .with_hint("to go back anyway, and lose the later changes, use `tenure revert KEY --to REVISION`".to_owned())
 }

@@ -20,6 +20,8 @@ pub(super) struct Plan {
     pub(super) items: Vec<Change>,
     pub(super) unchanged_since: i64,
     pub(super) undoes: Undone,
+    pub(super) blocked_keys: Vec<String>,
+    pub(super) unused_exclude: Vec<String>,
     unchanged: u64,
     excluded: u64,
     left_alone: u64,

@@ -29,8 +29,18 @@ pub(crate) async fn render(session: &mut Session, args: &Render) -> Result<(), C
         let text = renderer.render().await?;
         return session.out.print_value(text.as_bytes());
     };
+    if std::fs::canonicalize(file)
+        .is_ok_and(|file| std::fs::canonicalize(&args.template).is_ok_and(|other| other == file))
+    {
+        return Err(CliError::Usage("--to names the template itself: choose another file".to_owned()));
+    }
     if args.once {
-        return if renderer.update_file(file).await? { notify(args).await } else { Ok(()) };
+        let hint = || format!("{} was replaced, so a second render would not reload: do that yourself", file.display());
+        return if renderer.update_file(file).await? {
+            notify(args).await.map_err(|error| error.with_hint(hint()))
+        } else {
+            Ok(())
+        };
     }
     // Waiting would not help with a mistyped path.
     std::fs::metadata(&args.template).map_err(|error| CliError::io(&args.template.display().to_string(), &error))?;

@@ -139,14 +139,18 @@ fn read_file(path: &Path, shown: &str, args: &Apply, prefix: &[u8]) -> Result<Ke
         return Ok(Keys::new());
     }
     let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
+    let misread = |why: String| match named {
+        Some(_) => refused(why),
+        None => refused(why).with_hint("the format was guessed; --from names it, as in --from yaml".to_owned()),
+    };
     if form != Form::Ndjson {
         let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: None };
-        let converted = formats::convert(&text, form, layout).map_err(refused)?;
+        let converted = formats::convert(&text, form, layout).map_err(misread)?;
         converted.format_notes().for_each(|note| print_note(&format!("{shown}, {note}")));
         text = converted.pairs.iter().map(Pair::to_ndjson).collect();
     }
     let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
-    let parse = |(line, number)| parse_entry(line).map_err(|why| refused(format!("line {number}: {why}")));
+    let parse = |(line, number)| parse_entry(line).map_err(|why| misread(format!("line {number}: {why}")));
     let mut entries = lines.map(parse).collect::<Result<Vec<_>, _>>()?;
     let leased = entries.extract_if(.., |entry| entry.lease.is_some() || entry.ttl_ms.is_some()).count();
     if leased > 0 {
@@ -154,6 +158,12 @@ fn read_file(path: &Path, shown: &str, args: &Apply, prefix: &[u8]) -> Result<Ke
     }
     let is_export = matches!(form, Form::Ndjson | Form::Entries | Form::Consul | Form::Etcdctl);
     let has_prefix = is_export && entries.iter().all(|entry| entry.key_bytes().starts_with(prefix));
+    if is_export && !has_prefix {
+        print_note(&format!(
+            "warning: {shown} has keys outside {0}, so {0} is added to all its keys",
+            escape_bytes(prefix)
+        ));
+    }
     let prefix = if has_prefix { b"" } else { prefix };
     Ok(entries.into_iter().map(|entry| ([prefix, &entry.key_bytes()].concat(), entry)).collect())
 }

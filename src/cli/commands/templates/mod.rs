@@ -72,9 +72,22 @@ pub(super) fn render_keys(path: &Path, data: &KeyData) -> Result<KeyRendering, C
         };
         Value::from_pairs([("key", function(Lookup::Key)), ("tree", function(Lookup::Tree))])
     };
-    let rendered = render_file(path, |name, source| render_as_data(name, source, mask, build_context));
+    let rendered = render_file(path, |name, source| {
+        // An editor may have truncated the template, and not yet written it.
+        if source.trim().is_empty() {
+            return Err(Error::new(ErrorKind::InvalidOperation, "the template is empty"));
+        }
+        let mut environment = new_environment()?;
+        environment.add_filter("tojson", convert_defined_to_json);
+        render_as_data(environment, name, source, mask, build_context)
+    });
     let needed = std::mem::take(&mut *needed.lock());
     if needed.is_empty() { rendered.map(KeyRendering::Done) } else { Ok(KeyRendering::Needs(needed)) }
+}
+
+/// The built-in `tojson` turns a mistyped name into `null`.
+fn convert_defined_to_json(value: &Value, indent: Option<Value>, options: Kwargs) -> Result<Value, Error> {
+    if value.is_undefined() { Err(ErrorKind::UndefinedError.into()) } else { filters::tojson(value, indent, options) }
 }
 
 fn missing_key_error(lookup: &Lookup) -> Error {
@@ -96,7 +109,7 @@ fn render(name: &str, source: &str, names: &[String], roster: &InstanceList) -> 
     let services: Services<'_> =
         names.iter().map(|name| (name.as_str(), roster.addressable_instances(name).cloned().collect())).collect();
     let mask = Mask::new(services.values().flatten().map(|instance| &instance.meta));
-    render_as_data(name, source, mask, |mask| {
+    render_as_data(new_environment()?, name, source, mask, |mask| {
         let mut services = services.clone();
         for (instance, mask) in services.values_mut().flatten().zip(mask.into_iter().cycle()) {
             instance.meta = mask.apply_to_meta(&instance.meta);
@@ -107,6 +120,7 @@ fn render(name: &str, source: &str, names: &[String], roster: &InstanceList) -> 
 
 /// `build_context` must apply the mask that it gets to all stored text.
 fn render_as_data(
+    mut environment: Environment<'_>,
     name: &str,
     source: &str,
     mask: Mask,
@@ -114,7 +128,6 @@ fn render_as_data(
 ) -> Result<String, Error> {
     let intended =
         if mask.is_empty() { BTreeSet::new() } else { render_masked(source, build_context(Some(&mask)), &mask)? };
-    let mut environment = new_environment()?;
     environment.add_filter("quote", quote);
     environment.set_formatter(move |out, state, value| {
         let text = value.to_string();

@@ -40,6 +40,9 @@ pub(crate) async fn apply(call: &mut Call) -> Outcome {
     json.begin_object();
     json.write_u64("unchanged", unchanged);
     json.write_u64("excluded", excluded);
+    let ChangePlan { blocked_keys, unused_patterns, .. } = &planned.body;
+    write_list_if_any(&mut json, "blocked_keys", blocked_keys.iter().map(|key| &key[..]));
+    write_list_if_any(&mut json, "unused_exclude", unused_patterns.iter().map(KeyPattern::as_bytes));
     if is_plan_only || context.dry_run.is_some() {
         json.write_i64("unchanged_since", seen);
     }
@@ -51,6 +54,14 @@ pub(crate) async fn apply(call: &mut Call) -> Outcome {
     write_plan(&mut json, &planned);
     json.end_object();
     call.json_response(StatusCode::OK, Some(planned.header), json)
+}
+
+/// The names are for people, so bytes that are not UTF-8 are replaced.
+fn write_list_if_any<'a>(json: &mut Writer, field: &str, names: impl Iterator<Item = &'a [u8]>) {
+    let names: Vec<_> = names.map(String::from_utf8_lossy).collect();
+    if !names.is_empty() {
+        json.write_raw_json(field, serde_json::json!(names).to_string().as_bytes());
+    }
 }
 
 pub(crate) async fn undo(call: &mut Call) -> Outcome {

@@ -47,6 +47,10 @@ pub(crate) struct ChangePlan {
     pub(crate) excluded: u64,
     /// Keys that differ, but are attached to leases.
     pub(crate) left_alone: u64,
+    /// Those of them for which an apply has another value.
+    pub(crate) blocked_keys: Vec<Bytes>,
+    /// The patterns of `exclude` that have matched no key.
+    pub(crate) unused_patterns: Vec<KeyPattern>,
     /// The ranges that must not have changed since `seen`, in key order.
     ranges: Vec<KeyRange>,
     includes_leased: bool,
@@ -76,10 +80,12 @@ impl ChangePlan {
         });
         if op.exclude.iter().any(|pattern| pattern.matches(&key)) {
             self.excluded += 1;
+            self.unused_patterns.retain(|pattern| !pattern.matches(&key));
         } else if is_same || (wanted.is_none() && op.keeps_extra && key.starts_with(&op.prefix)) {
             self.unchanged += 1;
         } else if !op.includes_leased && stored.as_ref().is_some_and(|stored| stored.lease != 0) {
             self.left_alone += 1;
+            self.blocked_keys.extend(wanted.map(|_| key));
         } else {
             self.add_change(key, stored, wanted);
         }
@@ -104,7 +110,12 @@ impl Past<'_> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let seen = op.seen.unwrap_or(view.revision());
         drop(view);
-        let mut plan = ChangePlan { seen, includes_leased: op.includes_leased, ..ChangePlan::default() };
+        let mut plan = ChangePlan {
+            seen,
+            includes_leased: op.includes_leased,
+            unused_patterns: op.exclude.clone(),
+            ..ChangePlan::default()
+        };
         let mut ranges: Vec<_> = op.delete_prefix.iter().chain([&op.prefix]).cloned().map(KeyRange::prefix).collect();
         ranges.sort_by(|one, other| one.start.cmp(&other.start));
         for range in &ranges {

@@ -23,8 +23,17 @@ impl<'a> Cache<'a> {
 
     pub(super) fn save(&self, environment: &Environment) -> Result<(), CliError> {
         let text = json!({ "options": self.options, "variables": environment.variables() }).to_string() + "\n";
-        if std::fs::read(self.path).is_ok_and(|there| there == text.as_bytes()) {
+        let there = std::fs::read(self.path).unwrap_or_default();
+        if there == text.as_bytes() || environment.variables().is_empty() {
             return Ok(());
+        }
+        if !there.is_empty()
+            && !serde_json::from_slice::<Value>(&there).is_ok_and(|saved| saved["variables"].is_object())
+        {
+            return Err(CliError::other(format!(
+                "{} is another kind of file; remove it, or choose another",
+                self.path.display()
+            )));
         }
         let mut file = AtomicFile::create(self.path)?;
         file.write_bytes(text.as_bytes())?;
