@@ -163,7 +163,6 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "diffGet" => ("/v1/diff?prefix=m/&from=1", ""),
         "revert" => ("/v1/revert?prefix=m/none&to=1", ""),
         "apply" => ("/v1/apply", r#"{"prefix":"m/none","allow_empty":true}"#),
-        // The newest write there has changed nothing, so this needs only the right to read. `rest::apply` tests the rest.
         "undo" => ("/v1/undo?prefix=m/&dry_run", ""),
         "counterGet" => ("/v1/counters/m/key", ""),
         "counterAdd" => ("/v1/counters/m/key?add=1", ""),
@@ -338,6 +337,13 @@ async fn check_rest_routes(door: &MemberClient, root: &Credentials, principals: 
             let target = &principal.address(route.operation_id, target);
             if matches!(route.operation_id, "leaseRevoke" | "kvPatch" | "ttlGet" | "leaseKeepalive" | "leaseHold") {
                 put_fixture_keys_and_lease(door, root).await;
+            }
+            if route.operation_id == "undo" {
+                for (namespace, method) in
+                    [("default", "PUT"), ("team", "PUT"), ("default", "DELETE"), ("team", "DELETE")]
+                {
+                    door.send_request(root, method, &format!("/v1/kv/m/undone?ns={namespace}"), "").await;
+                }
             }
             if let Some(kind) = route.operation_id.strip_suffix("Break") {
                 let limit = if kind == "semaphore" { "&limit=2" } else { "" };

@@ -22,10 +22,10 @@ enum Quantity {
 }
 
 /// The names of values that are not quantities. Names that end in `,…` are lists, and count as well.
-const TEXT_NAMES: &str = "ACTION ADDRESS CERTIFICATE CLAIM CLUSTER CODE COMMAND DESTINATION DIR DIR|URL DOMAIN FILE \
-    FILE|- FILE|stderr FORM HOST:PORT HOW ID JSON KEY KEY=VALUE KEYS KEY|DIR/ LEVEL MEMBER MODE NAME NAME/INSTANCE \
-    NAMESPACE NAME[:PASSWORD] NEW_NAME OLD ORDER PATTERN PEER_URL PORT PREFIX ROLES RULES SHELL SOURCE TEXT TO TOKEN \
-    TYPE URL USER VALUE VALUE|-|@FILE WHAT WHEN";
+const TEXT_NAMES: &str = "ACTION ADDRESS CERTIFICATE CLAIM CLUSTER CODE COLOR COMMAND CONTEXT DESTINATION DIR DIR|URL \
+    DOMAIN FILE FILE|- FILE|DIR FILE|stderr FORM HOST:PORT HOW ID JSON JSON|-|@FILE KEY KEY=VALUE KEYS KEY|DIR/ LEVEL \
+    MEMBER MODE NAME NAME/INSTANCE NAMESPACE NAME[:PASSWORD] NEW_NAME OLD ORDER PATTERN PEER_URL PORT PREFIX ROLES \
+    RULES SCOPES SHELL SOURCE TEMPLATE TEXT TO TOKEN TYPE URL USER VALUE VALUE|-|@FILE WHAT WHEN";
 
 impl Quantity {
     /// Returns `None` for text. A name that is in neither list is an error, so that no new quantity is overlooked.
@@ -33,8 +33,8 @@ impl Quantity {
         match name {
             "DURATION" | "EVERY" | "TTL" | "MIN..MAX" | "auto|AGE|COUNT|off" => Ok(Some(Self::Duration)),
             "TIME" | "REVISION|TIME" => Ok(Some(Self::Time)),
-            "BY" | "BYTES" | "COUNT" | "ENTRIES" | "GROUP" | "INITIAL" | "MAX" | "MIN" | "N" | "OPS" | "PERCENT"
-            | "REVISION" | "SEED" | "SIZE" => Ok(Some(Self::Number)),
+            "BY" | "BYTES" | "COUNT" | "ENTRIES" | "GROUP" | "INITIAL" | "MAX" | "MIN" | "N" | "NUMBER" | "OPS"
+            | "PERCENT" | "REVISION" | "SEED" | "SIZE" => Ok(Some(Self::Number)),
             _ if name.ends_with(",…") || TEXT_NAMES.split(' ').any(|text| text == name) => Ok(None),
             // A choice of words, such as `true|false`.
             _ if name.contains('|') && !name.contains(char::is_uppercase) => Ok(None),

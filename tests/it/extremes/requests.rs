@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Each field accepts at least one of these.
-const ORDINARY_NUMBERS: [&str; 3] = ["1", "0", "5000"];
+const ORDINARY_NUMBERS: [&str; 4] = ["1", "2", "0", "5000"];
 const NUMBERS: &[&str] = &["0", "-9223372036854775808", "9007199254740991", I64_MAX, U64_MAX];
 const DURATIONS: &[&str] = &["999999999d"];
 const TIMES: &[&str] = &["999999999d", "9999-12-30T00:00Z"];
@@ -231,9 +231,10 @@ async fn no_number_in_an_etcd_request_panics() {
             assert_eq!(find_server_panic(&node), None, "{path} {body}");
         }
     }
-    // REST shows the leases that were granted above.
+    // REST shows the leases that were granted above. A short one may expire after it was listed.
     for lease in api.get("/v1/leases").await["items"].as_array().unwrap() {
-        api.get(&format!("/v1/leases/{}", lease["id"].as_str().unwrap())).await;
+        let (status, answer) = api.send(&format!("GET /v1/leases/{}", lease["id"].as_str().unwrap()), "").await;
+        assert!(matches!(status, 200 | 404), "{answer}");
     }
     assert_eq!(find_server_panic(&node), None);
 }
