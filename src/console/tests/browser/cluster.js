@@ -54,7 +54,7 @@ describe("one member", () => {
 
     const tina = await suite.open("members", { user: "tina", userNs: "team" });
     await cardOf(tina, "n1").waitFor();
-    await tina.getByText("need a user of the namespace default").waitFor();
+    await tina.getByText("show only in the namespace default").waitFor();
     await tina.getByText("need the cluster's role on-call, operator or root").waitFor();
     assert.equal(await tina.getByRole("button", { name: "Add a member" }).count(), 0);
     await go(tina, "Overview");
