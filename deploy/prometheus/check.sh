@@ -15,8 +15,8 @@ usage: deploy/prometheus/check.sh
   Needs prometheus, promtool, jq and curl. Cleans up after itself.
 
   TENURE_BIN       the binary to test (default: build target/debug/tenure with `cargo build`)
-  CLIENT_PORT      the first member's client port; the other members add 100 and 200 (default: 24379)
-  PEER_PORT        the first member's peer port; the other members add 100 and 200 (default: 24380)
+  CLIENT_PORT      the first member's client port; the others add 100, 200 and 300 (default: 24379)
+  PEER_PORT        the first member's peer port; the others add 100, 200 and 300 (default: 24380)
   PROMETHEUS_PORT  the port of Prometheus (default: 24390)
 HELP
 }
@@ -114,9 +114,11 @@ there_is() {
     [[ $found =~ ^[1-9][0-9]*$ ]] || complain "there is no $1"
 }
 
-# Extracts the metric selectors, with their labels, from the PromQL expressions on standard input.
+# Extracts the metric selectors, with their labels, from the PromQL expressions on standard input. `tenure_namespace`
+# is a label.
 selectors() {
-    jq -Rr '[scan("\\b(?:up|(?:tenure|etcd|grpc_server|process)_[a-z_]+)\\b(?:\\{[^}]*\\})?")] | .[]' | sort -u
+    jq -Rr '[scan("\\b(?:up|(?:tenure|etcd|grpc_server|process)_[a-z_]+)\\b(?:\\{[^}]*\\})?")] | .[]' |
+        sed '/^tenure_namespace$/d' | sort -u
 }
 
 echo '=== alerts'
@@ -147,6 +149,19 @@ done <"$made/panels"
 cut -f 2 "$made/panels" | selectors >>"$made/selectors"
 jq -r '.templating.list[] | select(.type == "query").query' deploy/grafana/tenure.json |
     sed -e 's/\$job/tenure/g' | selectors >>"$made/selectors"
+
+# Some metrics exist only in trouble: for a full namespace, and for a secret that everybody can read.
+"$TENURE_BIN" ns create full --max-keys 1 --endpoints "$endpoints" >/dev/null
+"$TENURE_BIN" put only 1 --ns full --endpoints "$endpoints" >/dev/null
+chmod 755 "$made"
+install -m 644 <(echo 'a secret that is long enough to be accepted') "$made/secret"
+members+=("127.0.0.1:$((CLIENT_PORT + 300))")
+"$TENURE_BIN" serve --data-dir "$made/careless" --cluster-secret-file "$made/secret" --listen-client "${members[3]}" \
+    --listen-peer "127.0.0.1:$((PEER_PORT + 300))" >"$made/careless.log" 2>&1 &
+for _ in $(seq 100); do
+    curl -fs -o /dev/null "http://${members[3]}/readyz" && [ "$(ask tenure_namespace_limit_reached)" != 0 ] && break
+    sleep 0.2
+done
 
 echo '=== metrics that alerts and dashboard name'
 while read -r selector; do
