@@ -270,6 +270,6 @@ pub(crate) struct TokenAdd {
 #[derive(Debug, Args)]
 pub(crate) struct TokenRevoke {
     /// Id of the token, as shown by `tenure token ls` and the audit log, or the token's text. `-` reads that from
-    /// standard input. Only the id is sent to the cluster
+    /// standard input. The token's text is never sent to the cluster
     pub(crate) id: Secret,
 }

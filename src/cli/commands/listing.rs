@@ -71,3 +71,8 @@ pub(super) fn join_cells(list: &Value) -> String {
 pub(super) fn array_items(list: &Value) -> &[Value] {
     list.as_array().map(Vec::as_slice).unwrap_or_default()
 }
+
+/// Formats a number with its noun, such as `1 key` or `2 keys`.
+pub(super) fn format_count(number: u64, singular: &str, plural: &str) -> String {
+    format!("{number} {}", if number == 1 { singular } else { plural })
+}

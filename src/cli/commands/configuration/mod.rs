@@ -6,21 +6,14 @@ mod sources;
 
 use crate::args::{Apply, Approval, Global, Undo};
 use crate::client::{Answer, Method, Request, quote};
+use crate::commands::history::changes::Done;
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, with_idempotency_key};
-use plan::{Plan, count};
-use serde::Deserialize;
+use plan::Plan;
 use serde_json::{Value, json};
-
-#[derive(Debug, Deserialize)]
-struct Done {
-    revision: i64,
-    written: u64,
-    deleted: u64,
-}
 
 pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
@@ -86,7 +79,8 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     print_result(session, mode, &answer)
 }
 
-/// Whether a second run must send the same request. It then cannot name a revision that the first has found.
+/// Whether the command may be retried with its idempotency key. The retry must send the same request, so the request cannot
+/// contain the revision of the plan.
 fn is_repeatable(approval: &Approval) -> bool {
     approval.yes && approval.retry.idempotency_key.is_some()
 }
@@ -146,12 +140,7 @@ fn print_result(session: &mut Session, mode: Mode, answer: &Answer) -> Result<()
     if answer.header("idempotency-replayed").is_some() {
         print_note("nothing was changed now: this is the result of an earlier command with the same idempotency key");
     }
-    print_response(session, mode, answer, |Done { revision, written, deleted }| {
-        Summary::new(
-            format!("wrote {written} and deleted {}, revision {revision}", count(deleted, "key", "keys")),
-            revision,
-        )
-    })
+    print_response(session, mode, answer, Done::summarize)
 }
 
 /// Returns the key whose change made a plan fail, and the revision of that change.
@@ -187,7 +176,7 @@ pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliEr
     {
         return Ok(());
     }
-    // A second run would find the undo itself, or a conflict with it.
+    // A retry with an idempotency key skips the plan, which would conflict with the first attempt's changes.
     if approval.dry_run || !is_repeatable(approval) {
         let answer = session.send(&request.clone().flag("dry_run", true)).await.map_err(explain_failed_undo)?;
         let plan = show_plan(session, mode, &answer, approval.dry_run)?;

@@ -4,6 +4,7 @@ use crate::args::Approval;
 use crate::client::Entry;
 use crate::commands::history::versions::print_diff;
 use crate::commands::keys::write::{ask_confirmation, can_prompt};
+use crate::commands::listing::format_count;
 use crate::exit::{self, CliError};
 use crate::output::{Printer, escape_bytes};
 use crate::session::print_note;
@@ -46,10 +47,6 @@ pub(super) struct Change {
     name: Entry,
     before: Option<Entry>,
     after: Option<Entry>,
-}
-
-pub(super) fn count(number: u64, one: &str, several: &str) -> String {
-    format!("{number} {}", if number == 1 { one } else { several })
 }
 
 /// Returns a value that fits on its key's line.
@@ -101,18 +98,18 @@ impl Plan {
     }
 
     pub(super) fn count_changes(&self) -> String {
-        count(self.items.len() as u64, "change", "changes")
+        format_count(self.items.len() as u64, "change", "changes")
     }
 
     /// Returns a sentence about what stays as it is, and who will notice the rest. It begins with a space, or is empty.
     pub(super) fn describe_rest(&self) -> String {
-        let keys = |number| count(number, "key is", "keys are");
+        let keys = |number| format_count(number, "key is", "keys are");
         let watchers = self.watched.iter().map(|watched| watched.watchers).sum();
         let parts = [
             (self.unchanged, format!("{} unchanged", keys(self.unchanged))),
             (self.excluded, format!("{} excluded", keys(self.excluded))),
             (self.left_alone, format!("{} left alone because of a lease", keys(self.left_alone))),
-            (watchers, format!("{} will be notified", count(watchers, "watcher", "watchers"))),
+            (watchers, format!("{} will be notified", format_count(watchers, "watcher", "watchers"))),
         ];
         let parts: Vec<_> = parts.into_iter().filter(|(number, _)| *number > 0).map(|(_, text)| text).collect();
         match parts.split_last() {

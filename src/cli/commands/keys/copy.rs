@@ -88,7 +88,7 @@ async fn read_key(session: &mut Session, plan: &Plan<'_>) -> Result<Vec<Entry>, 
     }
 }
 
-/// Checks for an apply what a transaction checks itself. The apply fails if the destination changes after `seen`.
+/// Checks that the destination may be written, as of revision `seen`. The apply fails if it changes after that.
 async fn check_destination(
     session: &mut Session,
     plan: &Plan<'_>,

@@ -1,4 +1,6 @@
-//! Waits until keys have changed and are worth reading again.
+//! Tells `run` and `render` when to read their keys again: after a burst of changes has ended, or after a timeout.
+//!
+//! This module must not know what the keys are used for.
 
 use crate::client::{Client, Error, ReconnectingWatch, Request, WatchUpdate};
 use std::time::Duration;

@@ -7,7 +7,7 @@ use crate::args::{Below, Diff, Log, Revert, Undelete};
 use crate::client::{Method, Request, TextOrBase64};
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
 use crate::commands::keys::write::{Summary, ask_confirmation, can_prompt, print_response};
-use crate::commands::listing::is_unknown_parameter;
+use crate::commands::listing::{format_count, is_unknown_parameter};
 use crate::exit::{self, CliError};
 use crate::output::{Mode, escape_bytes};
 use crate::parse_time::RevisionOrTime;
@@ -78,15 +78,26 @@ struct Planned {
     items: Vec<Value>,
 }
 
+/// The response to a revert, an apply or an undo.
 #[derive(Debug, Deserialize)]
-struct Done {
+pub(in crate::commands) struct Done {
     revision: i64,
     written: u64,
     deleted: u64,
 }
 
+impl Done {
+    pub(in crate::commands) fn summarize(self) -> Summary {
+        let Self { revision, written, deleted } = self;
+        Summary::new(
+            format!("wrote {written} and deleted {}, revision {revision}", format_key_count(deleted)),
+            revision,
+        )
+    }
+}
+
 fn format_key_count(count: u64) -> String {
-    if count == 1 { "1 key".to_owned() } else { format!("{count} keys") }
+    format_count(count, "key", "keys")
 }
 
 fn decode_text_or_base64(text: Option<&String>, base64: Option<&String>) -> Vec<u8> {
@@ -306,15 +317,7 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     // Apply exactly the plan that was shown, or nothing.
     let request = request.with("to", to.revision.to_string()).with("unchanged_since", unchanged_since.to_string());
     let answer = session.send(&request).await?;
-    print_response(session, mode, &answer, |done: Done| {
-        let said = format!(
-            "wrote {} and deleted {}, revision {}",
-            done.written,
-            format_key_count(done.deleted),
-            done.revision
-        );
-        Summary::new(said, done.revision)
-    })
+    print_response(session, mode, &answer, Done::summarize)
 }
 
 #[derive(Debug, Deserialize)]
