@@ -2,11 +2,13 @@
 import { identity, namespace, shownNamespace } from "./session.js";
 
 /**
+ * @typedef {import("./entries.js").Named & { path?: string, reason: string, scope?: string }} Violation `path` is a place inside the value.
  * @typedef {{ code: string, title: string, status: number, detail?: string, hint?: string, applied?: string,
- *   current?: import("./entries.js").Entry, [field: string]: unknown }} Problem
+ *   current?: import("./entries.js").Entry, violations?: Violation[], more_violations?: number, [field: string]: unknown }} Problem
  * @typedef {Record<string, string | string[] | number | boolean | undefined>} Query
  * @typedef {{ query?: Query, headers?: Record<string, string>, body?: string | Uint8Array, signal?: AbortSignal,
- *   timeoutMs?: number }} Options `timeoutMs` limits the whole exchange; 0 sets no limit.
+ *   timeoutMs?: number, secrets?: "mask" | "mark" | "plain" }} Options `timeoutMs` limits the whole exchange; 0 sets no limit.
+ *   By default, the member masks secret values. `mark` returns and flags them, and `plain` returns them like any other value.
  */
 
 /** A request that was refused or got no answer. */
@@ -56,7 +58,8 @@ export const buildSharedUrl = (path, query) => buildUrl(path, query, shownNamesp
  * @param {string} method @param {string} path @param {Options} [options]
  * @throws {ApiError}
  */
-export async function call(method, path, { query, headers, body, signal, timeoutMs = TIMEOUT_MS } = {}) {
+export async function call(method, path, { query, headers: given, body, signal, timeoutMs = TIMEOUT_MS, secrets = "mask" } = {}) {
+  const headers = secrets === "plain" ? given : { ...given, "Tenure-Secrets": secrets };
   // A browser declares a content type for a string, and a stored value would keep that type.
   const bytes = typeof body === "string" ? new TextEncoder().encode(body) : body;
   const signals = [signal ?? [], timeoutMs > 0 ? AbortSignal.timeout(timeoutMs) : []].flat();

@@ -29,14 +29,18 @@ export function completeCommand(command) {
   return NAMESPACE_COMMANDS.test(words) && !/ --ns\b/.test(unquoted) ? tenureCommand(words, "default") : clusterCommand(words);
 }
 
-/** Returns the same request as a command line. curl asks for the password. @param {string} method @param {string} path @param {import("./api.js").Options} [options] */
-export function curlCommand(method, path, { query, headers = {}, body } = {}) {
+/**
+ * Returns the same request as a command line. curl asks for the password. With `hidesBody`, the body comes from the
+ * shell variable `VALUE`, and the command fails if that is not set.
+ * @param {string} method @param {string} path @param {import("./api.js").Options & { hidesBody?: boolean }} [options]
+ */
+export function curlCommand(method, path, { query, headers = {}, body, hidesBody } = {}) {
   const words = ["curl"];
   const me = identity.value;
   if (me?.user) words.push("-u", shellQuote(me.user));
   if (method !== "GET") words.push("-X", method);
   for (const [name, value] of Object.entries(headers)) words.push("-H", shellQuote(`${name}: ${value}`));
   // `--data-binary` would read a file if the value begins with `@`.
-  if (typeof body === "string") words.push("--data-raw", shellQuote(body));
+  if (typeof body === "string") words.push("--data-raw", hidesBody ? '"${VALUE:?set it to the value}"' : shellQuote(body));
   return [...words, shellQuote(location.origin + buildSharedUrl(path, query))].join(" ");
 }

@@ -3,7 +3,7 @@ import { hex } from "./format.js";
 
 /**
  * @typedef {{ key?: string, key_base64?: string }} Named
- * @typedef {{ value?: string, value_base64?: string }} Valued
+ * @typedef {{ value?: string, value_base64?: string, secret?: boolean }} Valued A masked secret has no value.
  * @typedef {Named & Valued & { size?: number, content_type?: string, create_revision: number, mod_revision: number,
  *   version: number, lease?: string, ttl_ms?: number }} Entry
  */

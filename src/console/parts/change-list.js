@@ -6,10 +6,12 @@ import { Diff } from "./diff.js";
 import { Badge } from "./figures.js";
 import { Icon } from "./icon.js";
 import { Bounded } from "./lists.js";
+import { Mask, SecretDiff } from "./secret.js";
 
 /**
- * @typedef {{ name: string, before?: string, after?: string, note?: string }} Change
+ * @typedef {{ name: string, before?: string, after?: string, note?: string, label?: string, secret?: Parameters<typeof SecretDiff>[0] }} Change
  *   An added key has no `before`, and a removed one has no `after`. `note` says what the two texts do not show.
+ *   `label` replaces the label of its kind. The texts of a secret are empty, and `secret` reads the real ones.
  * @typedef {{ added: string, changed: string, removed: string }} Labels
  */
 
@@ -30,20 +32,21 @@ export function ChangeList({ changes, labels = LABELS }) {
 }
 
 /** @param {{ change: Change, labels: Labels }} props */
-function ChangeRow({ change: { name, before, after, note }, labels }) {
+function ChangeRow({ change: { name, before, after, note, label, secret }, labels }) {
   const [isOpen, setOpen] = useState(false);
   const kind = before === undefined ? "added" : after === undefined ? "removed" : "changed";
   return html`<li><details onToggle=${(/** @type {{ currentTarget: HTMLDetailsElement }} */ event) => setOpen(event.currentTarget.open)}>
     <summary>
       <${Icon} name=${isOpen ? "chevron-down" : "chevron-right"} />
       <code>${name}</code>
-      <span class="mono dim truncate grow changes-value">${oneLine(after ?? before ?? "")}</span>
-      <${Badge} tone=${TONES[kind]}>${labels[kind]}<//>
+      <span class="mono dim truncate grow changes-value">${secret ? html`<${Mask} />` : oneLine(after ?? before ?? "")}</span>
+      <${Badge} tone=${TONES[kind]}>${label ?? labels[kind]}<//>
     </summary>
     ${isOpen && html`<div class="changes-detail">
       ${note && html`<p class="dim small">${note}</p>`}
-      ${before !== after && html`<${Diff} before=${before ?? ""} after=${after ?? ""} />`}
-      ${before === after && !note && html`<p class="dim small">The text is the same.</p>`}
+      ${secret && html`<${SecretDiff} ...${secret} />`}
+      ${!secret && before !== after && html`<${Diff} before=${before ?? ""} after=${after ?? ""} />`}
+      ${!secret && before === after && !note && html`<p class="dim small">The text is the same.</p>`}
     </div>`}
   </details></li>`;
 }

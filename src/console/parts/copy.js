@@ -28,9 +28,9 @@ function copySelection(text, button) {
 export const CopyButton = ({ text, icon = "copy", ...rest }) =>
   html`<${Button} kind="quiet" icon=${icon} ...${rest} onClick=${(/** @type {{ currentTarget: HTMLElement }} */ event) => copyText(text, event.currentTarget)} />`;
 
-/** @param {{ method?: string, path: string, options?: import("../core/api.js").Options }} props */
-export const CopyAsCurl = ({ method = "GET", path, options }) =>
-  html`<${CopyButton} icon="terminal" text=${curlCommand(method, path, options)}>Copy as curl<//>`;
+/** @param {{ method?: string, path: string, options?: import("../core/api.js").Options, hidesBody?: boolean }} props */
+export const CopyAsCurl = ({ method = "GET", path, options, hidesBody }) =>
+  html`<${CopyButton} icon="terminal" text=${curlCommand(method, path, { ...options, hidesBody })}>Copy as curl<//>`;
 
 /** A command or a secret, with a button that copies it. @param {{ text: string, label?: string }} props */
 export const Command = ({ text, label = "Copy the command" }) => html`<div class="command"><code>${text}</code><${CopyButton} text=${text} label=${label} /></div>`;

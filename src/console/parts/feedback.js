@@ -1,5 +1,7 @@
 // What a page shows instead of data, or beside it: notices, errors, empty states and placeholders.
 import { isRefusal, problemOf } from "../core/api.js";
+import { nameOf } from "../core/entries.js";
+import { count } from "../core/format.js";
 import { html } from "../core/html.js";
 import { connection } from "../core/session.js";
 import { useStore } from "../core/store.js";
@@ -25,16 +27,31 @@ const TITLES = {
   "no-leader": "The cluster has no leader right now",
   compacted: "The history does not go back that far",
   "fence-required": "Only the holder of a lock may change this key",
+  "schema-violation": "A schema does not allow this change",
 };
 
 /** Turns the API's lowercase phrase into a sentence. @param {string} text */
 const toSentence = (text) => text.replace(/^[a-z]+\b(?![-/_=.])/, (word) => word[0].toUpperCase() + word.slice(1)) + (/[.?!/]$/.test(text) ? "" : ".");
+
+/** Lists why a schema has refused a write. @param {{ error: Error }} props */
+export function Violations({ error }) {
+  const { violations = [], more_violations = 0 } = problemOf(error) ?? {};
+  if (violations.length === 0) return html`<p>${toSentence(error.message)}</p>`;
+  return html`<ul class="plain violations" aria-label="Violations">
+    ${violations.map(({ path, reason, scope, ...named }) => html`<li>
+      <code>${nameOf(named)}</code>${path && html` at <code>${path}</code>`} ${reason}
+      ${scope && html` <span class="dim small">(schema of ${scope})</span>`}
+    </li>`)}
+    ${more_violations > 0 && html`<li class="dim">and ${count(more_violations)} more</li>`}
+  </ul>`;
+}
 
 /** @param {{ error: Error | undefined }} props */
 export function Problem({ error }) {
   if (!error) return null;
   const problem = problemOf(error);
   if (!problem) return html`<${Notice} tone="bad" title=${error.message} />`;
+  if (problem.code === "schema-violation") return html`<${Notice} tone="bad" title=${TITLES[problem.code]}><${Violations} error=${error} /><//>`;
   const hasDetail = !["precondition-failed", "no-such-route"].includes(problem.code);
   return html`<${Notice} tone=${problem.code === "forbidden" ? "warn" : "bad"} title=${TITLES[problem.code] ?? problem.title}>
     ${hasDetail && problem.detail && html`<p>${toSentence(problem.detail.replace(/^permission denied: /, ""))}</p>`}

@@ -16,7 +16,7 @@ import { describeOperation } from "./sentences.js";
  * @typedef {{ time: string, member: string, user?: string, by: string, address?: string, operation: string, namespace?: string, message?: string,
  *   on?: Record<string, unknown>[], result: "done" | "refused" | "failed" | "unknown", request_id?: string,
  *   claim?: Record<string, unknown>, compared?: Record<string, unknown>[], dry_run?: boolean, replayed?: boolean, changed?: boolean, follow_up?: boolean,
- *   refusal?: { reason: string } }} Line
+ *   secrets?: Record<string, unknown>[], refusal?: { reason: string } }} Line
  * @typedef {{ members: { name: string, enabled?: boolean, problem?: string }[], items: Line[] }} Audit
  */
 
@@ -30,7 +30,7 @@ const RESULTS = [{ value: "", title: "All results" }, ...Object.keys(TONES).map(
 export default function AuditPage() {
   const state = useLoaded((signal) => get("/v1/audit", QUERY, signal), [], { every: 3000 });
   return html`
-    <${PageHeader} title="Audit log" about="Who did what: changes, refusals and log-ins on all members.">
+    <${PageHeader} title="Audit log" about="Who did what: changes, reads of secrets, refusals and log-ins on all members.">
       <${CopyAsCurl} path="/v1/audit" options=${{ query: QUERY }} />
     <//>
     <${Loaded} state=${state}>${(/** @type {Audit} */ audit) => html`<${Log} audit=${audit} />`}<//>
@@ -84,14 +84,18 @@ function Log({ audit: { members, items } }) {
 const keyOf = (line) => `${line.member} ${line.time} ${line.request_id || JSON.stringify(line.on)}`;
 
 /** @param {Line} line */
-function describeTargets({ on: touched = [], claim, compared = [], namespace, message, refusal }) {
+function describeTargets({ on: touched = [], claim, compared = [], secrets = [], namespace, message, refusal }) {
   // A claim's key and lease say less than its name.
   const on = claim ? [claim] : [...touched, ...compared];
+  const listsSecrets = secrets.length > 0 && JSON.stringify(secrets) !== JSON.stringify(on);
   const [[kind, name] = []] = Object.entries(on[0] ?? {});
   return html`
     ${namespace && html`<${Badge} icon="layers">${namespace}<//> `}
     ${kind && html`${kind !== "key" && html`<span class="dim">${kind} </span>`}<code>${String(name)}</code>`}
     ${on.length > 1 && html` <span class="dim numeric">and ${count(on.length - 1)} more</span>`}
+    ${listsSecrets && html`<p class="small">
+      Secret: <code>${String(Object.values(secrets[0])[0])}</code>${secrets.length > 1 && ` and ${count(secrets.length - 1)} more`}
+    </p>`}
     ${message && html`<p class="small">“${shorten(message, MESSAGE_CHARS_MAX)}”</p>`}
     ${refusal && html`<p class="dim small">${refusal.reason}</p>`}
   `;

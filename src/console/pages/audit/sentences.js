@@ -1,5 +1,10 @@
 // Says in words what a line of the audit log records.
 
+/**
+ * @typedef {{ operation: string, result: string, on?: Record<string, unknown>[], secrets?: Record<string, unknown>[],
+ *   dry_run?: boolean, replayed?: boolean, changed?: boolean, follow_up?: boolean }} Line
+ */
+
 /** The past tense of each verb that does not simply end in -d or -ed. @type {Record<string, string>} */
 const IRREGULAR = { write: "wrote", read: "read", set: "set", take: "took", hold: "held", run: "ran", log: "logged", reset: "reset", apply: "applied", undo: "undid" };
 
@@ -22,6 +27,7 @@ const PHRASES = {
   "apply a configuration": "apply",
   "undo a revision": "undo",
   "compact the history": "compact Compact",
+  "look at schemas": "schemaList",
   "read a counter": "counterGet",
   "add to a counter": "counterAdd",
   "read a key's TTL": "ttlGet",
@@ -111,19 +117,46 @@ const PHRASES = {
 
 const PHRASE_OF = new Map(Object.entries(PHRASES).flatMap(([phrase, names]) => names.split(" ").map((name) => [name, phrase])));
 
+/** Schemas and secret marks are keys, so a plain write or delete can change them. */
+const RESERVED = [
+  { prefix: "_tenure/schemas/", noun: "a schema", write: "set a schema", delete: "remove a schema" },
+  { prefix: "_tenure/secrets/", noun: "a secret mark", write: "mark keys as secret", delete: "remove a secret mark" },
+];
+
+/** @param {Line} line */
+function choosePhrase({ operation, on = [] }) {
+  const phrase = PHRASE_OF.get(operation) ?? `call ${operation}`;
+  const [verb] = phrase.split(" ");
+  const names = on.map(({ key, prefix }) => String(key ?? prefix));
+  const reserved = RESERVED.find(({ prefix }) => names.some((name) => name.startsWith(prefix)));
+  if (!reserved) return phrase;
+  if (verb === "write" || verb === "patch") return reserved.write;
+  if (verb === "delete") return reserved.delete;
+  return ["run", "apply", "undo"].includes(verb) ? `${phrase} that involves ${reserved.noun}` : phrase;
+}
+
 /** @param {string} phrase */
 const toPast = (phrase) => phrase.replace(/(^|, or )(\w+)/g, (_, before, verb) => before + (IRREGULAR[verb] ?? verb.replace(/e?$/, "ed")));
 
 /**
  * Only a request that was done, and may have changed something, reads as if it had happened.
- * @param {{ operation: string, result: string, dry_run?: boolean, replayed?: boolean, changed?: boolean, follow_up?: boolean }} line
+ * @param {Line} line
  */
-export function describeOperation({ operation, result, dry_run, replayed, changed, follow_up }) {
-  const phrase = PHRASE_OF.get(operation) ?? `call ${operation}`;
+function describeRequest(line) {
+  const { result, dry_run, replayed, changed, follow_up } = line;
+  const phrase = choosePhrase(line);
   if (result !== "done") return `Tried to ${phrase}${dry_run ? ", as a dry run" : ""}`;
   if (follow_up) return `Made a further change after the request to ${phrase}`;
   if (dry_run) return `Checked what it would do to ${phrase}`;
   if (replayed) return `Repeated a request to ${phrase}`;
   if (changed === false) return `Tried to ${phrase}, which changed nothing`;
   return toPast(phrase).replace(/^./, (first) => first.toUpperCase());
+}
+
+/** A request has read the secrets that it returned, even if it was a dry run or failed. @param {Line} line */
+export function describeOperation(line) {
+  const sentence = describeRequest(line);
+  if (!line.secrets?.length) return sentence;
+  const secrets = line.secrets.length === 1 && !("prefix" in line.secrets[0]) ? "a secret" : "secrets";
+  return sentence.startsWith("Read ") ? `Read ${secrets}` : `${sentence}, and read ${secrets}`;
 }

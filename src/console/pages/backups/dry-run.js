@@ -15,9 +15,10 @@ import { Card, Facts } from "../../parts/layout.js";
 
 /**
  * @typedef {import("../../core/entries.js").Named & import("../../core/entries.js").Valued &
- *   { current?: string, current_base64?: string, truncated?: boolean }} Change
+ *   { type: "put" | "delete", current?: string, current_base64?: string, truncated?: boolean }} Change
  * @typedef {{ at: string, written: number, deleted: number, unchanged: number, left_alone: number, more: boolean, changes: Change[],
  *   command: string }} Outcome
+ * @typedef {import("../../core/api.js").Query} Query
  */
 
 const PATH = "/v1/backups/dry-run";
@@ -45,20 +46,32 @@ export function DryRun({ newest }) {
         <${Field} label="Only keys that begin with" placeholder="All keys of this namespace" value=${prefix} onChange=${setPrefix} />
       </div>
     <//>
-    ${shown?.asked === asked && html`<${Result} ...${shown} />`}
+    ${shown?.asked === asked && html`<${Result} ...${shown} query=${query} leaving=${leaving} />`}
   <//>`;
 }
 
 /** Returns the text of a value that may be absent. @param {string} [value] @param {string} [value_base64] */
 const optionalText = (value, value_base64) => ((value ?? value_base64) === undefined ? undefined : textOf({ value, value_base64 }));
 
-/** @param {{ outcome: Outcome, comparedAt: number }} props */
-function Result({ outcome: { at, written, deleted, unchanged, left_alone, more, changes, command }, comparedAt }) {
-  const listed = changes.map((change) => ({
-    name: nameOf(change),
-    before: optionalText(change.current, change.current_base64),
-    after: optionalText(change.value, change.value_base64),
-  }));
+/** @param {Change} change */
+const toTexts = (change) => ({ before: optionalText(change.current, change.current_base64), after: optionalText(change.value, change.value_base64) });
+
+/** Only the backup may still have the old value, so revealing it repeats the dry run for that key. @param {Change} change @param {Query} query @param {AbortSignal} signal */
+function toMasks(change, query, signal) {
+  const read = async () => {
+    /** @type {Outcome} */
+    const { changes } = await ask("POST", PATH, { query: { ...query, prefix: change.key ?? query.prefix }, signal, timeoutMs: 0, secrets: "mark" });
+    const found = changes.find((other) => nameOf(other) === nameOf(change));
+    if (!found) throw new Error("A restore would no longer change this key.");
+    return toTexts(found);
+  };
+  // A masked put does not say whether the key exists now.
+  return { before: "", ...(change.type === "put" && { after: "", label: "Written" }), secret: { read, version: query.at } };
+}
+
+/** @param {{ outcome: Outcome, comparedAt: number, query: Query, leaving: AbortSignal }} props */
+function Result({ outcome: { at, written, deleted, unchanged, left_alone, more, changes, command }, comparedAt, query, leaving }) {
+  const listed = changes.map((change) => ({ name: nameOf(change), ...(change.secret ? toMasks(change, query, leaving) : toTexts(change)) }));
   const facts = { Written: count(written), Deleted: count(deleted), Unchanged: count(unchanged), "Left alone (on a lease)": count(left_alone) };
   return html`<section class="stack result">
     <h3>The backup of ${time(at)}, compared with your keys of ${time(comparedAt)}</h3>

@@ -3,18 +3,15 @@
 /**
  * @typedef {import("../../core/entries.js").Valued} Valued
  * @typedef {import("../../core/entries.js").Named & Valued & { type: "put" | "delete", revision: number, version?: number,
- *   previous?: Valued, at?: string, by?: string, reason?: "deleted" | "expired" | "lease_revoked" }} Change
+ *   at?: string, by?: string, reason?: "deleted" | "expired" | "lease_revoked" }} Change
  */
 
 export const CHANGES_MAX = 1000;
 export const CHARACTERS_MAX = 16_000_000;
 const RATE_SECONDS = 5;
 
-/** @param {Valued} [valued] */
-const lengthOf = (valued) => (valued?.value ?? valued?.value_base64 ?? "").length;
-
 /** @param {Change} change */
-const weigh = (change) => lengthOf(change) + lengthOf(change.previous);
+const weigh = ({ value, value_base64 }) => (value ?? value_base64 ?? "").length;
 
 /** @param {Change} change @param {string} filter In lower case. */
 export const matches = ({ key, value, by }, filter) => filter === "" || [key, by, value].some((text) => text?.toLowerCase().includes(filter));

@@ -1,15 +1,20 @@
 // Reads the latest changes from the log, and then watches from exactly where the log ended.
 import { get, isRefusal } from "../../core/api.js";
 import { watch } from "../../core/watch.js";
+import { withValues } from "./values.js";
 
 /**
  * @typedef {import("./feed.js").Change} Change
  * @typedef {{ prefix: string[], key: string[] }} Targets
- * @typedef {{ revision: number, items: Change[], more: boolean }} LogPage
+ * @typedef {{ prefix: string } | { key: string }} Target
+ * @typedef {{ revision: number, items: Change[], more: boolean, next?: string }} LogPage
  */
 
 const LATEST = 100;
 const RETRY_MS = 1000;
+
+/** @param {Targets} targets @returns {Target[]} */
+const listTargets = (targets) => [...targets.prefix.map((prefix) => ({ prefix })), ...targets.key.map((key) => ({ key }))];
 
 /**
  * @param {Targets} targets
@@ -24,7 +29,8 @@ export async function follow(targets, listener, signal) {
     });
     if (latest && !signal.aborted) {
       listener.onLatest(latest.changes);
-      return watch({ ...targets, prev: true, after: latest.revision }, listener, signal);
+      const onChange = withValues(listTargets(targets), listener.onChange, signal);
+      return watch({ ...targets, values: "false", after: latest.revision }, { ...listener, onChange }, signal);
     }
     await new Promise((resume) => setTimeout(resume, RETRY_MS));
   }
@@ -32,7 +38,7 @@ export async function follow(targets, listener, signal) {
 
 /** Returns the latest changes of all targets up to one revision, oldest first. @param {Targets} targets @param {AbortSignal} signal */
 async function readLatest(targets, signal) {
-  const [first, ...others] = [...targets.prefix.map((prefix) => ({ prefix })), ...targets.key.map((key) => ({ key }))];
+  const [first, ...others] = listTargets(targets);
   /** @type {LogPage} */
   const page = await get("/v1/log", { ...first, limit: LATEST }, signal);
   /** @type {LogPage[]} */

@@ -5,6 +5,7 @@ import { linkTo } from "../../core/route.js";
 import { Ago, Badge } from "../../parts/figures.js";
 import { Card, Table } from "../../parts/layout.js";
 import { Bounded } from "../../parts/lists.js";
+import { Mask } from "../../parts/secret.js";
 import { RECENT_HOURS } from "./registry.js";
 
 /** @typedef {import("./model.js").Departure} Departure */
@@ -33,7 +34,7 @@ export function Departures({ services, completeSince }) {
         <a href=${linkTo("services", service)}>${service}/${name}</a>${present.has(key) && html`<${Badge} tone="good">Back<//>`}
       </span>`,
     },
-    { title: "Address", cell: ({ address }) => address && html`<code>${shorten(address)}</code>` },
+    { title: "Address", cell: ({ address, secret }) => (secret ? html`<${Mask} />` : address && html`<code>${shorten(address)}</code>`) },
     { title: "Left", cell: ({ at }) => at && html`<${Ago} at=${at} />` },
     { title: "Why", cell: explainDeparture },
   ];

@@ -11,6 +11,7 @@ import { Ago } from "../../parts/figures.js";
 import { Card, Table } from "../../parts/layout.js";
 import { Elapsed, LeaseLeft, Pairs, formatPairs } from "../../parts/leases.js";
 import { Bounded } from "../../parts/lists.js";
+import { Mask } from "../../parts/secret.js";
 import { Departures, explainDeparture } from "./departures.js";
 import { InstanceHealth, ServiceHealth } from "./health.js";
 import { matchesInstance } from "./search.js";
@@ -25,8 +26,8 @@ const COLUMNS = [
   { title: "Health", cell: ({ health }) => html`<${InstanceHealth} health=${health} />` },
   {
     title: "Address",
-    cell: ({ address, flaw }) => html`
-      ${address ? html`<code>${shorten(address)}</code>` : html`<span class="dim">None</span>`}
+    cell: ({ address, flaw, secret }) => html`
+      ${secret ? html`<${Mask} />` : address ? html`<code>${shorten(address)}</code>` : html`<span class="dim">None</span>`}
       ${flaw && html`<p class="small flaw"><code>tenure discover</code> skips this instance: ${flaw}.</p>`}
     `,
   },

@@ -11,6 +11,7 @@ import { Ago, Stat } from "../../parts/figures.js";
 import { Card, Table } from "../../parts/layout.js";
 import { Pairs, formatPairs } from "../../parts/leases.js";
 import { Bounded } from "../../parts/lists.js";
+import { Mask } from "../../parts/secret.js";
 import { Departures } from "./departures.js";
 import { HEALTH, HealthBar, ServiceHealth } from "./health.js";
 import { matchesService } from "./search.js";
@@ -79,6 +80,7 @@ function summarizeMetadata(instances) {
 /** @param {{ service: Service }} props */
 function Addresses({ service }) {
   const [first, ...others] = service.instances.flatMap(({ address }) => address ?? []);
+  if (!first && service.instances.some(({ secret }) => secret)) return html`<${Mask} />`;
   return first && html`<code>${shorten(first, 40)}</code>${others.length > 0 && html` <span class="dim small numeric">+${count(others.length)}</span>`}`;
 }
 

@@ -5,7 +5,7 @@ import { isOverdue } from "../../core/lease-times.js";
  * @typedef {import("../../core/entries.js").Entry} Entry
  * @typedef {"healthy" | "overdue" | "unchecked"} Health `healthy`: its lease lives, and is not known to be overdue.
  * @typedef {{ key: string, service: string, name: string, address?: string, node?: string, meta: Record<string, unknown>,
- *   flaw?: string }} Registration `flaw` says why `tenure discover` skips it.
+ *   flaw?: string, secret?: boolean }} Registration `flaw` says why `tenure discover` skips it. A secret one has only its names.
  * @typedef {Registration & { lease?: string, ttlMs?: number, since: import("../../parts/leases.js").Since | null }} Registered
  * @typedef {Registered & { health: Health, remainingMs?: number }} Instance
  * @typedef {Registration & { revision: number, at?: string, reason?: "deleted" | "expired" | "lease_revoked", by?: string }} Departure
@@ -37,20 +37,20 @@ function parseValue(text) {
 
 /**
  * Reads a key as `tenure discover` does. Returns `null` unless it is named `services/NAME/INSTANCE`.
- * @param {{ key?: string, value?: string }} entry
+ * @param {{ key?: string, value?: string, secret?: boolean }} entry
  * @returns {Registration | null}
  */
-export function parseRegistration({ key = "", value }) {
+export function parseRegistration({ key = "", value, secret }) {
   const [, service, name] = /^services\/([^/]+)\/(.+)$/s.exec(key) ?? [];
   if (!service) return null;
   const { address, node, meta } = value === undefined ? {} : parseValue(value);
   const isAddress = typeof address === "string" && PLAIN_WORD.test(address) && ADDRESS.test(address);
   let flaw;
   if (!NAME.test(service) || !NAME.test(name)) flaw = "its name has characters that are not allowed";
-  else if (value === undefined) flaw = "its value is not text";
+  else if (value === undefined && !secret) flaw = "its value is not text";
   else if (!isAddress && address !== undefined && address !== null) flaw = "its address is not HOST:PORT or a URL";
   const asText = (/** @type {unknown} */ field) => (typeof field === "string" && field ? field : undefined);
-  return { key, service, name, address: asText(address), node: asText(node), meta: isObject(meta) ? meta : {}, flaw };
+  return { key, service, name, address: asText(address), node: asText(node), meta: isObject(meta) ? meta : {}, flaw, secret };
 }
 
 /**

@@ -6,7 +6,7 @@ import { parseRegistration } from "./model.js";
  * @typedef {import("./model.js").Departure} Departure
  * @typedef {import("../../core/entries.js").Entry} Entry
  * @typedef {{ prefix: string } | { start: string, end: string }} Range
- * @typedef {{ key?: string, type: "put" | "delete", revision: number, value?: string, at?: string, by?: string,
+ * @typedef {{ key?: string, type: "put" | "delete", revision: number, value?: string, secret?: boolean, at?: string, by?: string,
  *   reason?: Departure["reason"] }} LoggedChange
  * @typedef {{ items: LoggedChange[], more: boolean, next?: string }} LogPage
  */
@@ -92,10 +92,10 @@ export class Registry {
 
   /** @param {LoggedChange[]} changes */
   #recordDepartures(changes) {
-    const values = new Map(this.#entries.map(({ key, value }) => [key, value]));
-    for (const { key, type, value, revision, at, by, reason } of changes.toReversed()) {
-      if (type === "put") values.set(key, value);
-      const registration = type === "delete" && parseRegistration({ key, value: values.get(key) });
+    const values = new Map(this.#entries.map(({ key, value, secret }) => [key, { value, secret }]));
+    for (const { key, type, value, secret, revision, at, by, reason } of changes.toReversed()) {
+      if (type === "put") values.set(key, { value, secret });
+      const registration = type === "delete" && parseRegistration({ key, ...values.get(key) });
       if (!registration) continue;
       this.#departures.delete(registration.key);
       this.#departures.set(registration.key, { ...registration, revision, at, by, reason });

@@ -61,7 +61,7 @@ describe("one member", () => {
     await write();
     const page = await suite.open("keys", { user: "root" });
     // This write falls between the page's reading of the log and its watch.
-    await page.route(/\/v1\/watch.*prev/, (route) => write().then(() => route.continue()), { times: 1 });
+    await page.route(/\/v1\/watch.*seq.*after/, (route) => write().then(() => route.continue()), { times: 1 });
     await page.evaluate(() => (location.hash = "#/live/seq%2F"));
     await waitUntilFollowing(page);
     page.proxy.cut();

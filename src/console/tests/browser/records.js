@@ -45,11 +45,14 @@ describe("with an audit log and a backup", () => {
   test("a dry run shows what a restore would change, and changes nothing", async () => {
     await eventually(async () => (await api("GET", "/v1/backups")).restorable);
     await api("PUT", "/v1/kv/app/color", "blue");
+    await api("PUT", "/v1/kv/_tenure/secrets/vault/*", "");
+    await api("PUT", "/v1/kv/vault/pin", "old-pin");
     // The field takes whole seconds, and log time may differ a little from this clock.
     const moment = Math.ceil(Date.now() / 1000) * 1000 + 1000;
     await sleep(moment + 1000 - Date.now());
     await api("PUT", "/v1/kv/app/color", "green");
     await api("PUT", "/v1/kv/app/added", "1");
+    await api("PUT", "/v1/kv/vault/pin", "new-pin");
     await eventually(async () => Date.parse((await api("GET", "/v1/backups")).restorable.to) > moment);
     const page = await open("backups", { user: "root", timezoneId: "Etc/GMT-2" });
     await page.getByLabel("Moment").fill(new Date(moment + 2 * 3_600_000).toISOString().slice(0, 19).replace(/:00$/, ""));
@@ -61,6 +64,13 @@ describe("with an audit log and a backup", () => {
     assert.match(result, /app\/added[^]*app\/color/);
     assert.equal(await api("GET", "/v1/kv/app/color"), "green");
     await checkAccessibility(page);
+
+    await page.getByLabel("Only keys that begin with").fill("vault/");
+    await page.getByRole("button", { name: "Show what would change" }).click();
+    await page.getByRole("img", { name: "Secret value" }).click();
+    assert.doesNotMatch(await page.content(), /(old|new)-pin/);
+    await page.getByRole("button", { name: "Reveal" }).click();
+    await page.getByText("- new-pin+ old-pin").waitFor();
   });
 
   test("both pages name the right that is missing", async () => {

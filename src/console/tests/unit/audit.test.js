@@ -12,6 +12,20 @@ test("every operation that can be audited has a sentence", () => {
   assert.deepEqual(operations.filter((operation) => describeOperation({ operation, result: "done" }).includes(`Called ${operation}`)), []);
 });
 
+test("schemas, secret marks and reads of secrets have their own sentences", () => {
+  const [schema, mark, secret] = ["_tenure/schemas/shop/", "_tenure/secrets/*password", "shop/password"].map((key) => ({ key }));
+  for (const [line, sentence] of [
+    [{ operation: "kvPut", on: [schema] }, "Set a schema"],
+    [{ operation: "kvDelete", on: [schema], result: "refused" }, "Tried to remove a schema"],
+    [{ operation: "apply", on: [{ prefix: "shop/" }, schema] }, "Applied a configuration that involves a schema"],
+    [{ operation: "Put", on: [mark] }, "Marked keys as secret"],
+    [{ operation: "kvDelete", on: [mark] }, "Removed a secret mark"],
+    [{ operation: "kvGet", secrets: [secret] }, "Read a secret"],
+    [{ operation: "kvList", secrets: [secret, { key: "password" }] }, "Read secrets"],
+    [{ operation: "undo", dry_run: true, secrets: [secret] }, "Checked what it would do to undo a revision, and read a secret"],
+  ]) assert.equal(describeOperation({ result: "done", ...line }), sentence);
+});
+
 test("only a change that happened reads like one", () => {
   const lines = [{}, { dry_run: true, changed: false }, { replayed: true, changed: false }, { changed: false }, { result: "refused" }];
   assert.deepEqual(lines.map((line) => describeOperation({ operation: "kvDelete", result: "done", ...line })), [

@@ -15,7 +15,7 @@ import { NamespaceDifferences } from "./promote.js";
 import { LISTED_MAX, compareTrees } from "./trees.js";
 import { toChange } from "./values.js";
 
-/** @typedef {{ from: import("./moment.js").PastRevision, items: import("./values.js").Difference[], more: boolean }} DiffPage */
+/** @typedef {{ from: import("./moment.js").PastRevision, to: { revision: number }, items: import("./values.js").Difference[], more: boolean }} DiffPage */
 
 const MODES = [
   { value: "past", title: "An earlier state" },
@@ -59,8 +59,8 @@ export function Compare({ prefix, onRestore }) {
 /** @param {string} prefix @param {{ from: string | number, to?: number }} span @param {AbortSignal} signal */
 export async function loadDifferences(prefix, span, signal) {
   /** @type {DiffPage} */
-  const { from, items, more } = await get("/v1/diff", { prefix, ...span, limit: LISTED_MAX }, signal);
-  return { from, more, changes: items.map(toChange) };
+  const { from, to, items, more } = await get("/v1/diff", { prefix, ...span, limit: LISTED_MAX }, signal);
+  return { from, more, changes: items.map((item) => toChange(item, { before: from.revision, after: to.revision })) };
 }
 
 /** @param {{ changes: import("../../../parts/change-list.js").Change[], more: boolean }} props */

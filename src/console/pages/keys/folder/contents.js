@@ -4,20 +4,36 @@ import { nameOf } from "../../../core/entries.js";
 import { count, oneLine, plural, size } from "../../../core/format.js";
 import { html } from "../../../core/html.js";
 import { folderLink, keyLink, newKeyLink } from "../../../core/key-links.js";
+import { unmask } from "../../../core/secrets.js";
 import { Button } from "../../../parts/controls.js";
 import { Command, CopyAsCurl } from "../../../parts/copy.js";
 import { Empty } from "../../../parts/feedback.js";
 import { Badge } from "../../../parts/figures.js";
 import { Icon } from "../../../parts/icon.js";
 import { Table } from "../../../parts/layout.js";
+import { Mask, RevealButton, useReveal } from "../../../parts/secret.js";
 import { byteLength, nameWithin } from "./values.js";
 
 /** @typedef {import("../../../core/entries.js").Entry} Entry */
 
 /** @param {{ entry: Entry }} props */
-const Value = ({ entry: { value, lease } }) => html`<span class="folder-value">
-  ${value ? html`<span class="mono dim truncate">${oneLine(value)}</span>` : html`<${Badge}>${value === "" ? "empty" : "binary"}<//>`}
-  ${lease && html`<${Badge} icon="timer">expires<//>`}
+const PlainValue = ({ entry: { value } }) =>
+  value ? html`<span class="mono dim truncate">${oneLine(value)}</span>` : html`<${Badge}>${value === "" ? "empty" : "binary"}<//>`;
+
+/** @param {{ entry: Entry }} props */
+function SecretValue({ entry }) {
+  const state = useReveal(() => unmask(entry, entry, entry.mod_revision), entry.mod_revision);
+  return html`
+    ${state.revealed ? html`<${PlainValue} entry=${state.revealed} />` : html`<${Mask} />`}
+    <${RevealButton} state=${state} name=${nameOf(entry)} />
+    ${state.error && html`<span class="small" role="alert">${state.error.message}</span>`}
+  `;
+}
+
+/** @param {{ entry: Entry }} props */
+const Value = ({ entry }) => html`<span class="folder-value">
+  <${entry.secret ? SecretValue : PlainValue} entry=${entry} />
+  ${entry.lease && html`<${Badge} icon="timer">expires<//>`}
 </span>`;
 
 /** @param {{ prefix: string, listing: import("./trees.js").Listing }} props */
@@ -27,7 +43,7 @@ export function Contents({ prefix, listing: { items, count: total } }) {
   const columns = [
     { title: "Key", cell: (entry) => html`<a class="mono" href=${keyLink(nameOf(entry))}>${nameWithin(entry, prefix)}</a>` },
     { title: "Value", cell: (entry) => html`<${Value} entry=${entry} />` },
-    { title: "Size", isNumber: true, cell: (entry) => size(byteLength(entry)) },
+    { title: "Size", isNumber: true, cell: (entry) => !entry.secret && size(byteLength(entry)) },
     { title: "Revision", isNumber: true, cell: (entry) => entry.mod_revision },
   ];
   return html`

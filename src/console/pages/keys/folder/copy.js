@@ -72,7 +72,7 @@ export function CopyDialog({ prefix, onClose }) {
 }
 
 /** @param {{ plan: CopyPlan }} props */
-function CopyPreview({ plan: { target, revision, created, overwritten, unchanged, leased, steps, changes } }) {
+function CopyPreview({ plan: { target, revision, created, overwritten, unchanged, leased, secrets, steps, changes } }) {
   if (steps === 0) return html`<p>There is nothing to copy${unchanged > 0 && html`: <code>${target}</code> has the same values already`}.</p>`;
   const counts = [
     { number: created, text: "to create", tone: "good" },
@@ -82,6 +82,9 @@ function CopyPreview({ plan: { target, revision, created, overwritten, unchanged
   return html`
     <${Preview} counts=${counts} total=${created + overwritten} changes=${changes} labels=${LABELS} />
     ${leased > 0 && html`<${Notice}><p>Copies never expire. This affects ${plural(leased, "key")} with a lease or a TTL.</p><//>`}
+    ${secrets > 0 && html`<${Notice} tone="warn" title=${`This copies ${plural(secrets, "secret value")}`}>
+      <p>A copy is masked only if its own name is marked as secret.</p>
+    <//>`}
     ${steps === 1
       ? html`<p class="dim">These keys are written all at once. If somebody changes one of them first, nothing is written.</p>`
       : html`<${Notice} tone="warn" title=${`This copy is not atomic: it takes ${count(steps)} transactions`}>

@@ -17,7 +17,7 @@ const LABELS = { added: "", changed: "", removed: "Delete" };
 async function planDelete(prefix, signal) {
   /** @type {import("./trees.js").Listing} */
   const { revision, count, items } = await get("/v1/kv", { prefix, count: true, limit: LISTED_MAX }, signal);
-  return { revision, count, changes: items.map((entry) => toChange({ ...entry, before: entry })) };
+  return { revision, count, changes: items.map((entry) => toChange({ ...entry, before: entry }, { before: revision })) };
 }
 
 /** @param {{ prefix: string, onClose: () => void }} props */

@@ -22,7 +22,7 @@ const fileName = (prefix, revision) => `${prefix.match(/[\p{L}\p{N}_]+/gu)?.join
 
 /** Returns the whole file, or throws. @param {string} prefix @param {number} revision @param {AbortSignal} signal */
 async function readExport(prefix, revision, signal) {
-  const response = await call("GET", "/v1/kv", { ...exportOptions(prefix, revision), signal, timeoutMs: 0 });
+  const response = await call("GET", "/v1/kv", { ...exportOptions(prefix, revision), signal, timeoutMs: 0, secrets: "plain" });
   const file = await response.blob().catch((cause) => {
     throw new Error("The download broke off, so no file was saved. Try again.", { cause });
   });
@@ -60,7 +60,7 @@ export function DownloadDialog({ prefix, onClose }) {
     <div class="row folder-fields"><${MomentFields} hasNow label="State" value=${moment} onChange=${setMoment} /></div>
     ${point !== undefined && html`<${Loaded} state=${state}>${(/** @type {NonNullable<typeof plan>} */ { revision, isOldest, total }) => html`
       <${Facts} items=${{ Keys: count(total), Revision: `${revision}${isOldest ? " (the oldest)" : ""}`, File: fileName(prefix, revision) }} />
-      <p class="dim">The file has one key per line, with its value and content type, all from one revision. To load it again:</p>
+      <p class="dim">The file has one key per line, with its value and content type, all from one revision. Secret values are not masked in it. To load it again:</p>
       <${Command} text=${tenureCommand(`import ${shellQuote(fileName(prefix, revision))}`)} />
     `}<//>`}
   <//>`;

@@ -2,12 +2,13 @@
 import { useId, useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
 import { ask, jsonBody } from "../../../core/api.js";
+import { nameOf } from "../../../core/entries.js";
 import { plural } from "../../../core/format.js";
 import { useDebounced } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
 import { shownNamespace } from "../../../core/session.js";
 import { Button, Checkbox, FormDialog } from "../../../parts/controls.js";
-import { Empty, Loaded } from "../../../parts/feedback.js";
+import { Empty, Loaded, Notice } from "../../../parts/feedback.js";
 import { MessageField, withMessage } from "../message.js";
 import { OutdatedNotice, Preview, askDryRun, renewOnConflict, usePreview } from "./preview.js";
 import { LISTED_MAX, readEntries } from "./trees.js";
@@ -16,8 +17,9 @@ import { toChange } from "./values.js";
 /**
  * @typedef {{ unchanged_since: number, written: number, deleted: number, left_alone: number, unchanged: number, excluded: number,
  *   items: import("./values.js").Difference[], watched?: { watchers: number }[] }} DryRun
- * @typedef {Omit<DryRun, "items"> & { request: object, created: number, skipped: number,
+ * @typedef {Omit<DryRun, "items"> & { request: object, created: number, skipped: number, exposed: number,
  *   changes: import("../../../parts/change-list.js").Change[] }} Plan `skipped` counts the source's keys that have a lease.
+ *   `exposed` counts the written keys that are secret only in the source.
  * @typedef {{ prefix: string, source: string }} Props `source` is the other namespace. The target is the one on the screen.
  * @typedef {import("../../../core/hooks.js").Loaded<Plan | null | undefined>} PlanState
  */
@@ -40,7 +42,12 @@ async function planPromotion({ prefix, source }, choices, signal) {
   /** @type {DryRun} */
   const { items, ...counts } = await askDryRun("/v1/apply", { ...jsonBody(request), signal });
   const created = items.filter(({ before }) => !before).length;
-  return { ...counts, request, created, skipped: entries.length - lasting.length, changes: items.slice(0, LISTED_MAX).map(toChange) };
+  // The source's entries have the real values, and know which of them are secret there.
+  const sources = new Map(lasting.map((entry) => [nameOf(entry), entry]));
+  const exposed = items.filter((item) => item.after && !item.after.secret && sources.get(nameOf(item))?.secret).length;
+  const changes = items.slice(0, LISTED_MAX).map((item) =>
+    toChange({ ...item, after: item.after && { ...item.after, ...sources.get(nameOf(item)) } }, { before: counts.unchanged_since }));
+  return { ...counts, request, created, skipped: entries.length - lasting.length, exposed, changes };
 }
 
 /** @param {Props} props */
@@ -106,7 +113,7 @@ const PlanView = ({ prefix, source, preview }) => html`<${Loaded} state=${previe
 
 /** @param {{ source: string, plan: Plan }} props */
 function PlanPreview({ source, plan }) {
-  const { created, written, deleted, unchanged, excluded, left_alone, skipped, changes, watched = [] } = plan;
+  const { created, written, deleted, unchanged, excluded, left_alone, skipped, exposed, changes, watched = [] } = plan;
   const watchers = watched.reduce((sum, { watchers }) => sum + watchers, 0);
   const counts = [
     { number: created, text: "to create", tone: "good" },
@@ -125,5 +132,8 @@ function PlanPreview({ source, plan }) {
         ${watchers > 0 && ` ${plural(watchers, "watcher")} will be notified, counting open consoles.`}
       </p>`}
     <${Preview} counts=${counts} total=${countChanges(plan)} changes=${changes} labels=${LABELS} />
+    ${exposed > 0 && html`<${Notice} tone="warn" title=${`${plural(exposed, "key is", "keys are")} secret in ${source}, but not in ${shownNamespace()}`}>
+      <p>To keep the values masked, run <code>tenure secret add</code> in ${shownNamespace()} first.</p>
+    <//>`}
   `;
 }

@@ -40,7 +40,8 @@ async function planRestore(prefix, to, signal) {
     throw error;
   });
   const missing = items.filter(({ before }) => !before).length;
-  return { ...plan, to: await markIfOldest(plan.to, prefix, signal), missing, changes: items.slice(0, LISTED_MAX).map(toChange) };
+  const changes = items.slice(0, LISTED_MAX).map((item) => toChange(item, { before: plan.unchanged_since, after: plan.to.revision }));
+  return { ...plan, to: await markIfOldest(plan.to, prefix, signal), missing, changes };
 }
 
 /** @param {{ prefix: string, moment?: import("./moment.js").Moment, onClose: () => void }} props */

@@ -12,8 +12,8 @@ import { isSameContent, toChange } from "./values.js";
  * @typedef {{ source: string, target: string, revision: number }} Trees
  * @typedef {{ source?: Entry, target?: Entry }} Pair The entries that have the same name within their trees.
  * @typedef {{ name: Named, source: Entry, target?: Entry }} Write
- * @typedef {Trees & { created: number, overwritten: number, unchanged: number, leased: number, steps: number,
- *   changes: Change[] }} CopyPlan
+ * @typedef {Trees & { created: number, overwritten: number, unchanged: number, leased: number, secrets: number, steps: number,
+ *   changes: Change[] }} CopyPlan `secrets` counts the secret values whose copies are not known to be secret.
  */
 
 /** How many keys a preview lists. */
@@ -36,14 +36,16 @@ function rename(named, { source, target }) {
   return { key_base64: btoa(toByteString(target) + keyBytes(named).slice(toByteString(source).length)) };
 }
 
+/** Comparing and copying need the real values of secrets. @param {import("../../../core/api.js").Query} query @param {AbortSignal} signal @returns {Promise<Listing>} */
+const readPage = (query, signal) => ask("GET", "/v1/kv", { query, signal, secrets: "mark" });
+
 /** @param {string} prefix @param {number} revision @param {AbortSignal} signal */
 async function* readTree(prefix, revision, signal) {
   const skipped = toByteString(prefix).length;
   /** @type {string | undefined} */
   let cursor;
   do {
-    /** @type {Listing} */
-    const page = await get("/v1/kv", { prefix, revision, cursor }, signal);
+    const page = await readPage({ prefix, revision, cursor }, signal);
     for (const entry of page.items) yield { entry, suffix: keyBytes(entry).slice(skipped) };
     cursor = page.next;
   } while (cursor);
@@ -51,11 +53,10 @@ async function* readTree(prefix, revision, signal) {
 
 /** Reads a whole tree of another namespace, at one revision. @param {string} prefix @param {string} ns @param {AbortSignal} signal */
 export async function readEntries(prefix, ns, signal) {
-  /** @type {Listing} */
-  let page = await get("/v1/kv", { ns, prefix }, signal);
+  let page = await readPage({ ns, prefix }, signal);
   const { revision, items } = page;
   while (page.next) {
-    page = await get("/v1/kv", { ns, prefix, revision, cursor: page.next }, signal);
+    page = await readPage({ ns, prefix, revision, cursor: page.next }, signal);
     items.push(...page.items);
   }
   return items;
@@ -128,13 +129,14 @@ export async function planCopy(source, target, signal) {
   /** @type {Listing} */
   const { revision, count } = await get("/v1/kv", { prefix: source, count_only: true }, signal);
   /** @type {CopyPlan} */
-  const plan = { source, target, revision, created: 0, overwritten: 0, unchanged: count, leased: 0, steps: 0, changes: [] };
+  const plan = { source, target, revision, created: 0, overwritten: 0, unchanged: count, leased: 0, secrets: 0, steps: 0, changes: [] };
   for await (const step of readSteps(plan, signal)) {
     plan.steps++;
     plan.unchanged -= step.length;
     for (const { name, source: after, target: before } of step) {
       plan[before ? "overwritten" : "created"]++;
       if (after.lease || before?.lease) plan.leased++;
+      if (after.secret && !before?.secret) plan.secrets++;
       if (plan.changes.length < LISTED_MAX) plan.changes.push(toChange({ ...name, before, after }));
     }
   }

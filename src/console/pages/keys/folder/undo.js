@@ -62,6 +62,7 @@ export function UndoDialog({ prefix, revision, onClose }) {
 /** @param {{ prefix: string, plan: DryRun }} props */
 function UndoPreview({ prefix, plan: { undoes, written, deleted, left_alone, items } }) {
   const missing = items.filter(({ before }) => !before).length;
+  const changes = items.slice(0, LISTED_MAX).map((item) => toChange(item, { before: undoes.revision, after: undoes.revision - 1 }));
   const counts = [
     { number: missing, text: "to bring back", tone: "good" },
     { number: written - missing, text: "to change back", tone: "warn" },
@@ -72,7 +73,7 @@ function UndoPreview({ prefix, plan: { undoes, written, deleted, left_alone, ite
     ${written + deleted === 0
       ? html`<p>There is nothing to undo.</p>`
       : html`<p>This reverses what the revision changed${prefix && html` in <code>${prefix}</code>`}, all at once. Other keys stay as they are.</p>
-        <${Preview} counts=${counts} total=${written + deleted} changes=${items.slice(0, LISTED_MAX).map(toChange)} labels=${LABELS} />`}
+        <${Preview} counts=${counts} total=${written + deleted} changes=${changes} labels=${LABELS} />`}
     ${left_alone > 0 && html`<${Notice}><p>The undo leaves out ${plural(left_alone, "key")} with a lease or a TTL.</p><//>`}
   `;
 }

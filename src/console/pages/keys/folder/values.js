@@ -1,11 +1,13 @@
 // Stored values as previews show them.
 import { fromBase64, nameOf } from "../../../core/entries.js";
 import { hex, size } from "../../../core/format.js";
+import { unmask } from "../../../core/secrets.js";
 
 /**
  * @typedef {import("../../../core/entries.js").Named} Named
- * @typedef {import("../../../core/entries.js").Valued & { content_type?: string }} Content
- * @typedef {Named & { before?: Content, after?: Content, message?: string }} Difference
+ * @typedef {import("../../../core/entries.js").Valued & { content_type?: string, mod_revision?: number }} Content
+ * @typedef {Named & { before?: Content, after?: Content, message?: string, revision?: number }} Difference
+ * @typedef {{ before?: number, after?: number }} Revisions The revisions at which masked values can be read.
  */
 
 /** A multiple of three, so that it can be cut from base64. */
@@ -31,14 +33,26 @@ function toText(content) {
 /** Returns a key's name within a folder. @param {Named} named @param {string} prefix */
 export const nameWithin = (named, prefix) => named.key?.slice(prefix.lastIndexOf("/") + 1) || nameOf(named);
 
-/** @param {Difference} difference @returns {import("../../../parts/change-list.js").Change} */
-export function toChange({ before, after, message, ...named }) {
-  const change = { name: nameOf(named), before: before && toText(before), after: after && toText(after) };
+/** @param {Content} [before] @param {Content} [after] */
+const toTexts = (before, after) => ({ before: before && toText(before), after: after && toText(after) });
+
+/** Masks both sides, because the public side of a difference is often close to the secret one. @param {Difference} difference @param {Revisions} revisions */
+function toMasks(difference, revisions) {
+  const { before, after, revision } = difference;
+  const read = async () => toTexts(...(await Promise.all([unmask(difference, before, revisions.before), unmask(difference, after, revisions.after)])));
+  return { before: before && "", after: after && "", secret: { read, version: [revision, before?.mod_revision, after?.mod_revision].join() } };
+}
+
+/** @param {Difference} difference @param {Revisions} [revisions] @returns {import("../../../parts/change-list.js").Change} */
+export function toChange(difference, revisions = {}) {
+  const { before, after, message } = difference;
+  const isSecret = before?.secret || after?.secret;
+  const change = { name: nameOf(difference), ...(isSecret ? toMasks(difference, revisions) : toTexts(before, after)) };
   const reason = message && `Message: ${message}`;
   if (!before || !after) return reason ? { ...change, note: reason } : change;
   const notes = [
     before.content_type !== after.content_type && `Content type: ${before.content_type ?? "none"} before, ${after.content_type ?? "none"} after.`,
-    change.before === change.after && before.value_base64 !== after.value_base64 && `The values differ after the first ${DUMP_BYTES_MAX} bytes.`,
+    !isSecret && change.before === change.after && before.value_base64 !== after.value_base64 && `The values differ after the first ${DUMP_BYTES_MAX} bytes.`,
     reason,
   ];
   return { ...change, note: notes.filter(Boolean).join(" ") || undefined };

@@ -1,12 +1,15 @@
 // How a key has changed: the lines that differ, and who did it when.
 import { useMemo } from "../../../vendor/hooks.js";
+import { parseName } from "../../../core/entries.js";
 import { html } from "../../../core/html.js";
+import { unmask } from "../../../core/secrets.js";
 import { Diff } from "../../../parts/diff.js";
 import { Ago } from "../../../parts/figures.js";
+import { SecretDiff } from "../../../parts/secret.js";
 import { comparableText } from "./text.js";
 
 /** @typedef {import("./data.js").Version} Version */
-/** @typedef {import("../../../core/entries.js").Valued} Valued */
+/** @typedef {import("../../../core/entries.js").Valued & { revision?: number, mod_revision?: number }} Valued */
 
 /** The difference between two values of a key. `null` means that the key does not exist. @param {{ title: string, before: Valued | null, after: Valued | null }} props */
 export function Changes({ title, before, after }) {
@@ -14,6 +17,18 @@ export function Changes({ title, before, after }) {
   const [beforeText, afterText] = useMemo(() => [before, after].map(comparableText), values);
   const sameText = before && after ? (before.value === after.value ? "No difference." : "Only the line ends differ.") : undefined;
   return html`<${Diff} title=${title} before=${beforeText} after=${afterText} sameText=${sameText} />`;
+}
+
+/** Like `Changes`, for stored versions, whose values may be masked. @param {Parameters<typeof Changes>[0] & { name: string }} props */
+export function StoredChanges({ name, ...props }) {
+  const sides = [props.before, props.after];
+  if (!sides.some((side) => side?.secret)) return html`<${Changes} ...${props} />`;
+  const revisions = sides.map((side) => side?.mod_revision ?? side?.revision);
+  const read = async () => {
+    const [before, after] = await Promise.all(sides.map((side, at) => unmask(parseName(name), side, revisions[at]).then(comparableText)));
+    return { before, after };
+  };
+  return html`<${SecretDiff} title=${props.title} read=${read} version=${revisions.join()} />`;
 }
 
 /** Says in one sentence what somebody else did to the key. @param {Version | undefined} version */

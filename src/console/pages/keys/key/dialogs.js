@@ -1,18 +1,20 @@
 // The dialogs that delete a key, restore a version and confirm a malformed value. They act on the entry that they show.
 import { useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
+import { parseName } from "../../../core/entries.js";
 import { count } from "../../../core/format.js";
 import { html } from "../../../core/html.js";
+import { unmask } from "../../../core/secrets.js";
 import { Button, FormDialog } from "../../../parts/controls.js";
 import { Notice } from "../../../parts/feedback.js";
 import { MessageField } from "../message.js";
-import { ChangeSentence, Changes } from "./changes.js";
+import { ChangeSentence, StoredChanges } from "./changes.js";
 
 /** @typedef {import("./data.js").Snapshot} Snapshot */
 /** @typedef {{ name: string, snapshot: Snapshot, writer: import("./data.js").Writer, onClose: () => void }} Props */
 
-/** Holds on to the entry that a dialog opened with. A later change blocks the dialog until the user accepts it. @param {Snapshot} snapshot */
-function useShownEntry({ entry, latest }, canGoOn = true) {
+/** Holds on to the entry that a dialog opened with. A later change blocks the dialog until the user accepts it. @param {string} name @param {Snapshot} snapshot */
+function useShownEntry(name, { entry, latest }, canGoOn = true) {
   const [shown, setShown] = useState(entry);
   const isOutdated = shown?.mod_revision !== entry?.mod_revision;
   const accept = (/** @type {{ currentTarget: HTMLElement }} */ event) => {
@@ -21,7 +23,7 @@ function useShownEntry({ entry, latest }, canGoOn = true) {
     setShown(entry);
   };
   const notice = isOutdated && html`<${Notice} tone="warn" title=${html`<${ChangeSentence} version=${latest} />`}>
-    ${entry && html`<${Changes} title="Since you opened this dialog" before=${shown} after=${entry} />`}
+    ${entry && html`<${StoredChanges} name=${name} title="Since you opened this dialog" before=${shown} after=${entry} />`}
     ${canGoOn && html`<div class="row"><${Button} onClick=${accept}>Continue with the key as it is now<//></div>`}
   <//>`;
   return { shown, isOutdated, notice };
@@ -29,24 +31,28 @@ function useShownEntry({ entry, latest }, canGoOn = true) {
 
 /** @param {Props} props */
 export function DeleteDialog({ name, snapshot, writer, onClose }) {
-  const { shown, isOutdated, notice } = useShownEntry(snapshot, snapshot.entry !== null);
+  const { shown, isOutdated, notice } = useShownEntry(name, snapshot, snapshot.entry !== null);
   const [message, setMessage] = useState("");
   if (!shown) return null;
   const remove = () => writer.remove(shown, message).then(() => toast(`Deleted ${name}.`));
   return html`<${FormDialog} title="Delete this key?" wide kind="danger" submit="Delete key" disabled=${isOutdated} onSubmit=${remove} onClose=${onClose}>
     <p>This deletes <strong class="mono">${name}</strong> at revision ${count(shown.mod_revision)}. You can restore it from its history until that is compacted.</p>
     ${notice}
-    <${Changes} title="What you delete" before=${shown} after=${null} />
+    <${StoredChanges} name=${name} title="What you delete" before=${shown} after=${null} />
     <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }
 
 /** @param {Props & { version: import("./data.js").Version }} props */
 export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
-  const { shown, isOutdated, notice } = useShownEntry(snapshot);
+  const { shown, isOutdated, notice } = useShownEntry(name, snapshot);
   const [message, setMessage] = useState("");
-  const { value, value_base64, content_type, revision } = version;
-  const restore = () => writer.put({ value, value_base64, content_type }, shown, message).then(() => toast(`Restored revision ${count(revision)} of ${name}.`));
+  const { content_type, revision } = version;
+  const restore = async () => {
+    const { value, value_base64, secret } = await unmask(parseName(name), version, revision);
+    await writer.put({ value, value_base64, content_type, secret }, shown, message);
+    toast(`Restored revision ${count(revision)} of ${name}.`);
+  };
   return html`<${FormDialog} title=${`Restore revision ${count(revision)}?`} wide kind="danger" submit="Restore" disabled=${isOutdated}
     onSubmit=${restore} onClose=${onClose}>
     <p>
@@ -56,7 +62,7 @@ export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
       ${shown && shown.content_type !== content_type && ` Its type changes from ${shown.content_type ?? "none"} to ${content_type ?? "none"}.`}
     </p>
     ${notice}
-    <${Changes} title="What changes" before=${shown} after=${version} />
+    <${StoredChanges} name=${name} title="What changes" before=${shown} after=${version} />
     <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }

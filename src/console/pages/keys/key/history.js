@@ -6,7 +6,7 @@ import { html } from "../../../core/html.js";
 import { Button, Checkbox, Field } from "../../../parts/controls.js";
 import { Empty, Loaded } from "../../../parts/feedback.js";
 import { Badge } from "../../../parts/figures.js";
-import { Changes } from "./changes.js";
+import { StoredChanges } from "./changes.js";
 import { following, readHistory } from "./data.js";
 
 /** @typedef {import("./data.js").Version} Version */
@@ -86,6 +86,7 @@ function Comparison({ name, chosen, against, current, onRestore, children }) {
       ${onRestore && html`<${Button} icon="rotate-ccw" disabled=${!version || chosen.revision === current}
         onClick=${() => version && onRestore(version)}>Restore this version<//>`}
     </div>
-    <${Loaded} state=${state}>${(/** @type {(Version | null)[]} */ [before, after]) => html`<${Changes} title=${title} before=${before} after=${after} />`}<//>
+    <${Loaded} state=${state}>${(/** @type {(Version | null)[]} */ [before, after]) =>
+      html`<${StoredChanges} name=${name} title=${title} before=${before} after=${after} />`}<//>
   </div>`;
 }

@@ -14,6 +14,7 @@ import { CodeEditor } from "./code.js";
 import { putRequest } from "./data.js";
 import { MalformedDialog } from "./dialogs.js";
 import { OtherDrafts, useDraft } from "./drafts.js";
+import { FieldHelp, SchemaCheck, useSchemas } from "./schema.js";
 import { useSaveShortcut } from "./shortcut.js";
 import { findMalformed } from "./text.js";
 import { TTL_HINT, explainBadTtl } from "./ttl.js";
@@ -29,6 +30,8 @@ export function NewKeyPanel({ prefix }) {
   const [draft, updateDraft] = useDraft(newKeyLink(prefix), prefix ? `a new key in ${prefix}` : "a new key");
   const { name, text, ttl, type, message } = draft ?? blank;
   const [taken, setTaken] = useState("");
+  const [refused, setRefused] = useState(/** @type {{ draft?: NewKey, error?: unknown }} */ ({}));
+  const schemas = useSchemas(name);
   const [malformed, setMalformed] = useState(/** @type {import("./text.js").Malformed | undefined} */ (undefined));
   const root = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => root.current?.querySelector("input")?.focus(), []);
@@ -39,12 +42,15 @@ export function NewKeyPanel({ prefix }) {
       const next = { ...(now ?? blank), [field]: value };
       return JSON.stringify(next) === JSON.stringify(blank) ? undefined : next;
     });
-  const request = putRequest(name, { value: text, content_type: type }, null, { ttl: ttl.trim(), message });
+  const content = { value: text, content_type: type };
+  const request = putRequest(name, content, null, { ttl: ttl.trim(), message });
   const create = async () => {
     setTaken("");
+    setRefused({});
     try {
       await explainBadTtl(ask("PUT", request.path, request.options));
     } catch (error) {
+      if (hasCode(error, "schema-violation")) return setRefused({ draft, error });
       if (!hasCode(error, "precondition-failed")) throw error;
       return setTaken(name);
     }
@@ -60,13 +66,16 @@ export function NewKeyPanel({ prefix }) {
   const hint = name.startsWith("base64:") ? "The text after base64: is decoded into the bytes of the key." : "Slashes create folders, as in app/db/host.";
   const actions = html`
     <${Button} href=${folderLink(folder)} onClick=${() => updateDraft(() => undefined)}>Cancel<//>
-    ${name !== "" && html`<${CopyAsCurl} method="PUT" ...${request} />`}
+    ${name !== "" && html`<${CopyAsCurl} method="PUT" hidesBody=${schemas?.secret !== false} ...${request} />`}
   `;
   return html`<${Breadcrumbs} path=${`${folder}…`} /><${Card} class="key-panel" icon="plus" title="New key">
     <div ref=${root}>
       <${Form} submit="Create" disabled=${name === ""} onSubmit=${submit} actions=${actions}>
         <${Field} label="Key" class="mono" hint=${hint} value=${name} onChange=${change("name")} />
         <div class="field"><span class="key-label">Value</span><${CodeEditor} text=${text} contentType=${type} onChange=${change("text")} /></div>
+        <${SchemaCheck} schemas=${text === "" ? undefined : schemas} request=${putRequest(name, content, null)}
+          refusal=${refused.draft === draft ? refused.error : undefined} />
+        <${FieldHelp} schemas=${schemas} />
         <div class="key-columns">
           <${Field} label="Type" hint="Clients get it back with the value." options=${TYPES} value=${type} onChange=${change("type")} />
           <${Field} label="TTL (optional)" hint=${`The key then expires. ${TTL_HINT}`} value=${ttl} onChange=${change("ttl")} />

@@ -15,6 +15,8 @@ import { useCanWrite, useKey } from "./data.js";
 import { DeleteDialog, RestoreDialog } from "./dialogs.js";
 import { OtherDrafts, useDraft } from "./drafts.js";
 import { HistoryTab } from "./history.js";
+import { useSchemas } from "./schema.js";
+import { SecretValueTab } from "./secret.js";
 import { bytesOf } from "./text.js";
 import { TtlFact } from "./ttl.js";
 import { ValueTab } from "./value.js";
@@ -28,6 +30,7 @@ const TABS = [{ id: "value", title: "Value" }, { id: "history", title: "History"
 export function KeyPanel({ name }) {
   const { state, writer, ownRevision } = useKey(name);
   const canWrite = useCanWrite(name);
+  const schemas = useSchemas(name);
   /** @type {[import("./value.js").Draft | undefined, import("./value.js").UpdateDraft]} */
   const [draft, updateDraft] = useDraft(keyLink(name), name);
   const [tab, setTab] = useState("value");
@@ -50,8 +53,8 @@ export function KeyPanel({ name }) {
       return html`
         ${entry && html`<${KeyFacts} name=${name} entry=${entry} latest=${latest} canWrite=${canWrite} />`}
         <${Tabs} label="Views of this key" tabs=${TABS} current=${tab} onChoose=${setTab}>
-          ${tab === "value" && source && html`<${ValueTab} ...${shared} source=${source} draft=${draft} updateDraft=${updateDraft} canWrite=${canWrite}
-            news=${isNews && html`<${ChangeSentence} version=${latest} />`} />`}
+          ${tab === "value" && source && html`<${source.secret ? SecretValueTab : ValueTab} ...${shared} source=${source} schemas=${schemas}
+            draft=${draft} updateDraft=${updateDraft} canWrite=${canWrite} news=${isNews && html`<${ChangeSentence} version=${latest} />`} />`}
           ${tab === "value" && !source && html`<${Missing} name=${name} latest=${latest} isOwn=${latest?.revision === ownRevision} canWrite=${canWrite}
             onHistory=${() => setTab("history")} />`}
           ${tab === "history" && html`<${HistoryTab} name=${name} current=${entry?.mod_revision} onRestore=${canWrite ? setDialog : undefined} />`}
@@ -68,7 +71,7 @@ export function KeyPanel({ name }) {
 const KeyFacts = ({ name, entry, latest, canWrite }) => html`<${Facts} items=${{
   Revision: html`<span title=${`Created at revision ${count(entry.create_revision)}`}>${count(entry.mod_revision)}</span>`,
   Version: count(entry.version),
-  Size: size(latest?.size ?? bytesOf(entry).length),
+  Size: !entry.secret && size(latest?.size ?? bytesOf(entry).length),
   Type: entry.content_type ?? html`<span class="dim">Not set</span>`,
   Written: latest?.at && html`<${Ago} at=${latest.at} />${latest.by && ` by ${latest.by}`}`,
   TTL: html`<${TtlFact} name=${name} canWrite=${canWrite} />`,

@@ -1,6 +1,7 @@
 // The tab "Value": the editor, and what the user can do when the key changes under a draft.
 import { useLayoutEffect, useMemo, useRef, useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
+import { hasCode } from "../../../core/api.js";
 import { merge } from "../../../core/diff.js";
 import { count, hex, size } from "../../../core/format.js";
 import { html } from "../../../core/html.js";
@@ -13,6 +14,7 @@ import { ChangeSentence, Changes } from "./changes.js";
 import { CodeEditor } from "./code.js";
 import { putRequest } from "./data.js";
 import { MalformedDialog } from "./dialogs.js";
+import { FieldHelp, SchemaCheck } from "./schema.js";
 import { useSaveShortcut } from "./shortcut.js";
 import { bytesOf, editableText, findMalformed, restoreLineEnds } from "./text.js";
 
@@ -27,9 +29,10 @@ const HEX_BYTES_MAX = 64 * 1024;
 /**
  * `source` is the key's entry or, if the key is gone, the one that the draft began with. `news` says who changed it since it was opened.
  * @param {{ name: string, snapshot: import("./data.js").Snapshot, source: Entry, draft: Draft | undefined, updateDraft: UpdateDraft,
- *   writer: import("./data.js").Writer, canWrite: boolean, news?: import("../../../core/html.js").Children }} props
+ *   writer: import("./data.js").Writer, schemas?: import("./schema.js").Schemas, canWrite: boolean,
+ *   news?: import("../../../core/html.js").Children }} props
  */
-export function ValueTab({ name, snapshot: { entry, latest }, source, draft, updateDraft, writer, canWrite, news }) {
+export function ValueTab({ name, snapshot: { entry, latest }, source, draft, updateDraft, writer, schemas, canWrite, news }) {
   const { run, isBusy, error } = useAction();
   const [malformed, setMalformed] = useState(/** @type {import("./text.js").Malformed | undefined} */ (undefined));
   const root = useRef(/** @type {HTMLElement | null} */ (null));
@@ -40,12 +43,18 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
   const text = draft?.text ?? stored ?? dump;
   const message = draft?.message ?? "";
   const hasConflict = draft && entry && (entry.value !== draft.base.value || entry.create_revision !== draft.base.create_revision);
-  const content = { value: draft && restoreLineEnds(draft.text, stored === null ? "" : (source.value ?? "")), content_type: source.content_type };
+  const value = draft && restoreLineEnds(draft.text, stored === null ? "" : (source.value ?? ""));
+  const content = { value, content_type: source.content_type, secret: source.secret };
+  const refusal = hasCode(error, "schema-violation") ? error : undefined;
 
   // A draft ends when it equals what is stored. During a save, what is stored is about to change.
   useLayoutEffect(() => void (!isBusy && entry && draft?.text === stored && updateDraft(() => undefined)));
 
-  const edit = (/** @type {string} */ text) => updateDraft((now) => ({ ...now, base: now?.base ?? source, text }));
+  const edit = (/** @type {string} */ text) => {
+    updateDraft((now) => ({ ...now, base: now?.base ?? source, text }));
+    // The refusal was about the previous text.
+    if (refusal) run(() => {});
+  };
   const setMessage = (/** @type {string} */ message) => updateDraft((now) => now && { ...now, message });
   const resolve = (/** @type {Draft | undefined} */ next) => {
     updateDraft(() => next);
@@ -56,8 +65,8 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
     if (!draft || !canWrite) return;
     if (hasConflict) return toast("Not saved. Choose first what to do with the other change.");
     run(async () => {
-      const refusal = findMessageError(message);
-      if (refusal) throw new Error(refusal);
+      const messageError = findMessageError(message);
+      if (messageError) throw new Error(messageError);
       const base = await writer.put(content, entry, message);
       updateDraft((now) => (now && now.text !== draft.text ? { base, text: now.text } : undefined));
       if (root.current?.querySelector(":is(.key-actions, input):focus-within")) root.current.querySelector("textarea")?.focus();
@@ -93,16 +102,18 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
     ${!entry && html`<${Notice} tone="warn" title=${latest ? html`<${ChangeSentence} version=${latest} />` : "This key does not exist any more"}>
       <p>Your draft is still here. Saving it creates the key again, without a TTL.</p>
     <//>`}
+    <${FieldHelp} schemas=${schemas} />
     <${CodeEditor} text=${text} contentType=${source.content_type} isHexDump=${isBinary} status=${status} tools=${tools}
       onChange=${canWrite && !isBinary ? edit : undefined} />
+    ${draft && canWrite && !hasConflict && html`<${SchemaCheck} schemas=${schemas} request=${putRequest(name, content, entry)} refusal=${refusal} />`}
     ${isBinary && bytes.length > HEX_BYTES_MAX && html`<p class="dim">The first ${size(HEX_BYTES_MAX)} are shown. Download the value to see all of it.</p>`}
     ${!canWrite && html`<p class="dim">You cannot change this key: you need permission to write <code>${name}</code>.</p>`}
     ${draft && canWrite && html`<${MessageField} value=${message} onChange=${setMessage} onKeyDown=${saveOnEnter} />`}
-    <${Problem} error=${error} />
+    ${!refusal && html`<${Problem} error=${error} />`}
     ${(draft || (canWrite && !isBinary)) && html`<div class="row key-actions">
       <${Button} kind="primary" icon="save" disabled=${!draft || hasConflict || !canWrite} aria-busy=${isBusy} aria-keyshortcuts="Control+S Meta+S" onClick=${save}>Save<//>
       ${draft && html`<${Button} icon="undo-2" onClick=${() => resolve(undefined)}>Discard draft<//>`}
-      ${draft && !hasConflict && html`<${CopyAsCurl} method="PUT" ...${putRequest(name, content, entry, { message })} />`}
+      ${draft && !hasConflict && html`<${CopyAsCurl} method="PUT" hidesBody=${source.secret} ...${putRequest(name, content, entry, { message })} />`}
       <span class="key-hint dim small wide-only"><kbd>${navigator.platform.startsWith("Mac") ? "Cmd" : "Ctrl"}</kbd> <kbd>S</kbd> saves</span>
     </div>`}
     ${draft && html`<div class="key-columns">

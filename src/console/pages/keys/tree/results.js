@@ -57,6 +57,7 @@ function summarize({ matches, scanned, total, isPartial }, isSearching) {
 /** @param {{ text: string, inValues: boolean, scope: string }} props */
 const NoMatch = ({ text, inValues, scope }) => html`<${Empty} icon="search" title=${`No ${inValues ? "value" : "key"} contains ${text}`}>
   ${scope && html`<p>Only keys that begin with <code>${scope}</code> were searched.</p>`}
+  ${inValues && html`<p>Secret values are not searched.</p>`}
   ${!inValues && html`<p>Upper and lower case matter. <code>*</code> stands for any text, and <code>?</code> for one character.</p>`}
 <//>`;
 
