@@ -58,6 +58,15 @@ info:
     dry runs, changes of a key's TTL, and range deletes that overlap the prefix. Guarded keys are still deleted when
     their lease expires or is revoked, and a restore is not checked.
 
+    ## Schemas and secrets
+    The key `_tenure/schemas/<scope>` holds a JSON Schema for a prefix that ends in `/`, or for one key. A write or dry run
+    whose result does not match gets 422 `schema-violation`, and so does setting a schema that the keys do not match. A
+    schema that cannot be used gets 400. The end of a lease and a restore are not checked.
+
+    The key `_tenure/secrets/<pattern>` marks the keys that match as secret, and so does `writeOnly` in a schema. Responses
+    have their real values unless you send `Tenure-Secrets: mask`. To change either kind of key, you need permission to
+    write it, and to read and write the keys that it is about. Both need all members on 0.4.0.
+
     ## Errors
     Every error under `/v1` is an RFC 9457 problem document. `code` is the stable name for programs to check. `applied`
     says whether the request changed the store. `no` means that it did not. `unknown` (with 504 `outcome-unknown` and
@@ -194,6 +203,7 @@ paths:
         - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureMessage'
+        - $ref: '#/components/parameters/TenureSecrets'
       requestBody:
         description: |
           The value, from 0 to 1572864 bytes. It is stored unchanged with its content type, which can be any type.
@@ -256,7 +266,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '422': { $ref: '#/components/responses/UnprocessableWrite' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -310,6 +320,7 @@ paths:
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
         - $ref: '#/components/parameters/MinRevision'
+        - $ref: '#/components/parameters/TenureSecrets'
       responses:
         '200':
           description: |
@@ -446,6 +457,7 @@ paths:
         - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureMessage'
+        - $ref: '#/components/parameters/TenureSecrets'
       requestBody:
         description: The patch.
         required: true
@@ -487,7 +499,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '422': { $ref: '#/components/responses/UnprocessableWrite' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -515,6 +527,7 @@ paths:
         - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureMessage'
+        - $ref: '#/components/parameters/TenureSecrets'
       responses:
         '200':
           description: The key was deleted or did not exist.
@@ -543,7 +556,7 @@ paths:
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '412': { $ref: '#/components/responses/PreconditionFailed' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
-        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '422': { $ref: '#/components/responses/UnprocessableWrite' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -648,6 +661,7 @@ paths:
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
         - $ref: '#/components/parameters/MinRevision'
+        - $ref: '#/components/parameters/TenureSecrets'
       responses:
         '200':
           description: "One page, or the whole range with `Accept: application/x-ndjson`."
@@ -742,7 +756,7 @@ paths:
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '412': { $ref: '#/components/responses/Fenced' }
-        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '422': { $ref: '#/components/responses/UnprocessableWrite' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -2994,6 +3008,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '422': { $ref: '#/components/responses/UnprocessableWrite' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -3037,6 +3052,7 @@ paths:
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/TenureSecrets'
       responses:
         '200':
           description: A page of versions.
@@ -3135,6 +3151,7 @@ paths:
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/TenureSecrets'
       responses:
         '200':
           description: A page of changes.
@@ -3231,6 +3248,7 @@ paths:
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/TenureSecrets'
       responses:
         '200':
           description: A page of differences, in key order.
@@ -3333,6 +3351,7 @@ paths:
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/TenureMessage'
+        - $ref: '#/components/parameters/TenureSecrets'
       requestBody:
         description: The parameters, if they are not in the query.
         required: false
@@ -3368,7 +3387,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '422': { $ref: '#/components/responses/UnprocessableWrite' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -3396,7 +3415,7 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
         - name: plan_only
           in: query
-          description: Like `dry_run`, but does not check that the plan would be accepted. It needs only the right to read.
+          description: Like `dry_run`, but checks neither guards nor the right to write. It needs only the right to read.
           schema: { type: boolean, default: false }
         - name: dry_run
           in: query
@@ -3408,6 +3427,7 @@ paths:
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/TenureMessage'
+        - $ref: '#/components/parameters/TenureSecrets'
       requestBody:
         required: true
         content:
@@ -3442,7 +3462,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '422': { $ref: '#/components/responses/UnprocessableWrite' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -3485,6 +3505,7 @@ paths:
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/TenureMessage'
+        - $ref: '#/components/parameters/TenureSecrets'
       requestBody:
         description: The parameters, if they are not in the query.
         required: false
@@ -3519,7 +3540,7 @@ paths:
         '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '422': { $ref: '#/components/responses/UnprocessableWrite' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -3527,6 +3548,67 @@ paths:
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
         '507': { $ref: '#/components/responses/StorageFull' }
+
+  /v1/schemas:
+    get:
+      operationId: schemaList
+      tags: [keys]
+      summary: List schemas, or describe a key
+      description: |
+        Lists the schemas that you may read. With `key`, it lists those that cover the key, with what they say about it, and
+        needs only the right to read that key. A schema itself is read and written as the key `_tenure/schemas/<scope>`.
+      x-curl: |
+        curl -X PUT localhost:2379/v1/kv/_tenure/schemas/checked/pool --json '{"type":"integer"}'   # → 201
+        curl -X PUT localhost:2379/v1/kv/checked/pool -d twenty   # → 422 {…"code":"schema-violation"…}
+        curl 'localhost:2379/v1/schemas?key=checked/pool'   # → 200 {…"types":["integer"]…}
+      parameters:
+        - name: key
+          in: query
+          description: The key to describe. It need not exist.
+          schema: { type: string, minLength: 1 }
+        - name: check
+          in: query
+          description: Also check the stored keys against each schema.
+          schema: { type: boolean, default: false }
+        - $ref: '#/components/parameters/Consistency'
+        - $ref: '#/components/parameters/MaxStaleness'
+        - $ref: '#/components/parameters/MinRevision'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The schemas, in the order of their scopes.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Tenure-Staleness-Ms: { $ref: '#/components/headers/Tenure-Staleness-Ms' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/SchemaList' }
+              examples:
+                one:
+                  value:
+                    revision: 7
+                    secret: false
+                    items: [{ scope: shop/, revision: 5, field: { description: Connections per process, types: [integer] } }]
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '414': { $ref: '#/components/responses/KeyTooLong' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
 
   /v1/watch:
     get:
@@ -3853,7 +3935,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '422': { $ref: '#/components/responses/UnprocessableWrite' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -4135,7 +4217,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '422': { $ref: '#/components/responses/UnprocessableWrite' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -7325,6 +7407,7 @@ paths:
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/TenureSecrets'
       responses:
         '200':
           description: What the restore would change.
@@ -7989,6 +8072,13 @@ components:
         log. It needs all members on 0.4.0.
       schema: { type: string, maxLength: 1024, pattern: '^[!-~]([ -~]*[!-~])?$' }
       example: Raise the pool size
+    TenureSecrets:
+      name: Tenure-Secrets
+      in: header
+      description: |
+        `mask` replaces the value and size of each secret key with `"secret":true`. `mark` adds that field and keeps the
+        value. Neither affects a raw value, or one that you ask for with `prev`.
+      schema: { type: string, enum: [mask, mark] }
     RequestId:
       name: X-Request-Id
       in: header
@@ -8073,8 +8163,9 @@ components:
     Cache-Control:
       description: |
         Caches must revalidate, with `If-None-Match` if there is an `ETag`. Streams also forbid transformation.
+        A key that is read with `Tenure-Secrets` is not stored.
       required: true
-      schema: { type: string, enum: [no-cache, 'no-cache, no-transform'] }
+      schema: { type: string, enum: [no-cache, 'no-cache, no-transform', no-store] }
     X-Content-Type-Options:
       description: Sent with raw values. Stops browsers from guessing the content type.
       schema: { type: string, const: nosniff }
@@ -9633,6 +9724,37 @@ components:
                 retryable: false
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+    UnprocessableWrite:
+      description: |
+        The result would not match a schema, or the `Idempotency-Key` was already used for a different request.
+        `code` is `schema-violation`, which always has `violations`, or `idempotency-key-reused`.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+      content:
+        application/problem+json:
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 422 }
+                code: { enum: [schema-violation, idempotency-key-reused] }
+          examples:
+            schema-violation:
+              value:
+                type: urn:tenure:problem:schema-violation
+                code: schema-violation
+                title: 'Schema violation'
+                status: 422
+                detail: 'shop/db/pool must be an integer, but is "twenty" (schema of shop/)'
+                violations: [{ key: shop/db/pool, reason: 'must be an integer, but is "twenty"', scope: shop/ }]
+                applied: 'no'
+                retryable: false
+                revision: 21
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     IdempotencyKeyReused:
       description: |
         The `Idempotency-Key` was already used for a different request.
@@ -10095,6 +10217,9 @@ components:
           type: string
           minLength: 1
         delete_prefix_base64: { $ref: '#/components/schemas/Base64' }
+        schema:
+          description: The text of a JSON Schema that the prefix gets at the same revision. The prefix must end in `/`.
+          type: string
         unchanged_since:
           description: Plan at this revision, and fail if a key under either prefix has changed since.
           type: integer
@@ -10209,11 +10334,76 @@ components:
         - oneOf:
             - required: [key]
             - required: [key_base64]
+    SecretMark:
+      description: Present only with `Tenure-Secrets`, if the key is secret. With `mask`, there is neither a value nor a size.
+      type: boolean
+    Violation:
+      type: object
+      required: [key, reason, scope]
+      properties:
+        key:
+          description: The key or folder. Bytes that are not UTF-8 are replaced.
+          type: string
+        path:
+          description: A JSON Pointer into the key's value. `*` stands for a name that may not be shown.
+          type: string
+        reason:
+          description: For people. It quotes a value only if you may read it, and it is not secret.
+          type: string
+        scope:
+          description: The prefix or key whose schema is violated.
+          type: string
+      additionalProperties: false
+    SchemaList:
+      type: object
+      required: [revision, items]
+      properties:
+        revision: { $ref: '#/components/schemas/Revision' }
+        secret:
+          description: With `key`, whether that key is secret.
+          type: boolean
+        items:
+          type: array
+          items: { $ref: '#/components/schemas/SchemaInfo' }
+      additionalProperties: false
+    SchemaInfo:
+      type: object
+      required: [revision]
+      properties:
+        scope: { type: string, minLength: 1 }
+        scope_base64: { $ref: '#/components/schemas/Base64' }
+        revision:
+          description: The revision at which the schema was set.
+          $ref: '#/components/schemas/Revision'
+        valid:
+          description: With `check`, whether the stored keys match. A required key may have expired, or not be written yet.
+          type: boolean
+        field: { $ref: '#/components/schemas/FieldDescription' }
+      additionalProperties: false
+    FieldDescription:
+      description: What a schema says about `key`, over all its alternatives.
+      type: object
+      properties:
+        title: { type: string }
+        description: { type: string }
+        types: { type: array, items: { type: string } }
+        allowed:
+          description: The values of `enum` and `const`.
+          type: array
+          items: {}
+        default:
+          description: Left out for a secret key.
+        settings:
+          description: The names that the schema knows below the key.
+          type: array
+          items: { type: string }
+      additionalProperties: false
     State:
       type: object
       properties:
         value: { type: string }
         value_base64: { $ref: '#/components/schemas/Base64' }
+        secret: { $ref: '#/components/schemas/SecretMark' }
         size: { type: integer, minimum: 0 }
         content_type: { type: string }
       additionalProperties: false
@@ -10222,6 +10412,7 @@ components:
             - required: [value]
             - required: [value_base64]
             - required: [size]
+            - { required: [secret], not: { anyOf: [{ required: [value] }, { required: [value_base64] }] } }
     LogResult:
       type: object
       required: [revision, compacted_before, items, more]
@@ -10279,6 +10470,7 @@ components:
         key_base64: { $ref: '#/components/schemas/Base64' }
         value: { type: string }
         value_base64: { $ref: '#/components/schemas/Base64' }
+        secret: { $ref: '#/components/schemas/SecretMark' }
         size:
           description: The value's length in bytes, if the value is omitted.
           type: integer
@@ -10311,6 +10503,7 @@ components:
             - required: [value]
             - required: [value_base64]
             - required: [size]
+            - { required: [secret], not: { anyOf: [{ required: [value] }, { required: [value_base64] }] } }
 
     PutResult:
       type: object
@@ -10617,6 +10810,7 @@ components:
           minimum: 0
         value: { type: string }
         value_base64: { $ref: '#/components/schemas/Base64' }
+        secret: { $ref: '#/components/schemas/SecretMark' }
         size: { type: integer, minimum: 0 }
         content_type: { type: string }
         reason:
@@ -10642,6 +10836,7 @@ components:
           - required: [value]
           - required: [value_base64]
           - required: [size]
+          - { required: [secret], not: { anyOf: [{ required: [value] }, { required: [value_base64] }] } }
       else:
         required: [reason]
         properties:
@@ -10666,6 +10861,7 @@ components:
           minimum: 0
         value: { type: string }
         value_base64: { $ref: '#/components/schemas/Base64' }
+        secret: { $ref: '#/components/schemas/SecretMark' }
         size: { type: integer, minimum: 0 }
         content_type: { type: string }
         reason:
@@ -10691,6 +10887,7 @@ components:
           - required: [value]
           - required: [value_base64]
           - required: [size]
+          - { required: [secret], not: { anyOf: [{ required: [value] }, { required: [value_base64] }] } }
       else:
         required: [reason]
         properties:
@@ -12199,6 +12396,7 @@ components:
         type: { type: string, enum: [put, delete] }
         value: { type: string }
         value_base64: { $ref: '#/components/schemas/Base64' }
+        secret: { $ref: '#/components/schemas/SecretMark' }
         current: { type: string }
         current_base64: { $ref: '#/components/schemas/Base64' }
         truncated:
@@ -12759,7 +12957,7 @@ components:
             disk-stalled, timeout, revision-not-reached, outcome-unknown, storage-full, fenced, cost-over-burst, rate-limited, lock-held, leader-exists, not-leader, limit-mismatch, claim-not-found,
             member-not-found, member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter, bad-snapshot, user-not-found, role-not-found, token-not-found, user-exists, role-exists,
             namespace-not-found, namespace-exists, limit-reached, root-needed, auth-off, claim-lost, fence-required,
-            group-not-found, member-holds-replica, move-undone]
+            group-not-found, member-holds-replica, move-undone, schema-violation]
         title: { type: string, minLength: 1 }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, minLength: 1 }
@@ -12786,6 +12984,15 @@ components:
         changed_at:
           description: The revision at which another request changed the key (`precondition-failed`).
           $ref: '#/components/schemas/Revision'
+        violations:
+          description: What does not match a schema (`schema-violation`).
+          type: array
+          maxItems: 100
+          items: { $ref: '#/components/schemas/Violation' }
+        more_violations:
+          description: How many violations are not listed.
+          type: integer
+          minimum: 1
         lag_entries: { type: integer, minimum: 0 }
         lease: { $ref: '#/components/schemas/LeaseId' }
         action:

@@ -1,7 +1,8 @@
 //! Parses the arguments, and calls the function of the chosen command. It must not know how a command works.
 
 use crate::args::{
-    AuthCommand, BackupCommand, Cli, Command, ConfigCommand, Global, RestoreTarget, SnapshotCommand, SnapshotRestore,
+    AuthCommand, BackupCommand, Cli, Command, ConfigCommand, Global, RestoreTarget, SchemaCommand, SnapshotCommand,
+    SnapshotRestore,
 };
 use crate::commands::keys::copy::Action;
 use crate::exit::CliError;
@@ -57,6 +58,9 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
         Command::Config(ConfigCommand::Show(show)) if !show.running => {
             commands::cluster::config::show_local(show.flags, mode, &mut out())
         }
+        Command::Schema(SchemaCommand::Check(check)) => {
+            commands::configuration::check::check_files(&check, mode, &mut out())
+        }
         Command::Completion(completion) => commands::about::print_completion_script(&completion, &mut out()),
         Command::Man(man) => commands::about::write_man_pages(&man),
         Command::Auth(AuthCommand::ResetRoot(reset)) => commands::access::auth::reset_root_password(&reset, &global),
@@ -96,6 +100,12 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         Command::Patch(patch) => commands::keys::write::patch(&mut session, &patch).await,
         Command::Apply(apply) => Box::pin(commands::configuration::apply(&mut session, &apply, global)).await,
         Command::Undo(undo) => Box::pin(commands::configuration::undo(&mut session, &undo)).await,
+        Command::Schema(command) => {
+            Box::pin(commands::configuration::rules::run_schema_command(&mut session, &command)).await
+        }
+        Command::Secret(command) => {
+            Box::pin(commands::configuration::rules::run_secret_command(&mut session, &command)).await
+        }
         Command::Render(render) => Box::pin(commands::configuration::render::render(&mut session, &render)).await,
         Command::Del(del) => commands::keys::write::del(&mut session, &del).await,
         Command::Cp(cp) => Box::pin(commands::keys::copy::copy_or_move(&mut session, &cp, Action::Copy)).await,

@@ -7,10 +7,12 @@ pub use crate::backup::rebuild::summary::{Ending, GroupMoment, RestoreSummary, R
 pub use crate::backup::survey::{ImageStatus, TimelineStatus, describe_location, fetch_group_ends};
 pub use crate::backup::timeline::TimelineChoice;
 pub use crate::model::backup_periods::{Period, Restorable, RestorableGroup};
+pub use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};
 pub use crate::node::config::settings::Settings;
 pub use crate::node::recovery::backup_diff::KeyDifferences;
 pub use crate::node::recovery::contents::{Comparison, NamespaceContents, RebuiltState, StoreContents};
 pub use crate::node::start::backup_tasks::{BackupTarget, start_backup_tasks};
+pub use crate::schema::{Schema, Violations};
 pub use crate::service::auth::jwt::device::ProofKey;
 pub use crate::service::auth::tokens::locate_token;
 

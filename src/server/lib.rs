@@ -2,7 +2,7 @@
 //!
 //! ARCHITECTURE.md is the map of the code. Each module's docs state its purpose, its invariants and what it must not
 //! know. Imports point from higher ranks to lower ones, which `tests/tidy` checks: `model, env, telemetry, net` <
-//! `storage` < `machine` < `watch, raft` < `backup, service` < `peer, api` < `node`.
+//! `schema, storage` < `machine` < `watch, raft` < `backup, service` < `peer, api` < `node`.
 //!
 //! This crate is the server. The command-line program is in `src/cli`.
 
@@ -21,6 +21,7 @@ pub mod net;
 pub mod node;
 pub mod peer;
 pub mod raft;
+mod schema;
 pub mod service;
 pub mod storage;
 pub mod telemetry;

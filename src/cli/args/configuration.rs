@@ -1,12 +1,13 @@
-//! The arguments of `apply`, `undo` and `render`.
+//! The arguments of `apply`, `undo`, `schema`, `secret` and `render`.
 
-use super::shared::{RawBytes, Retry, parse_signal_name, raw_bytes_parser};
+use super::shared::{RawBytes, Retry, Reveal, parse_signal_name, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::formats::Form;
+use crate::model::KeyPattern;
 use crate::node::config::parse;
 use crate::session::fence::Fence;
 use clap::builder::NonEmptyStringValueParser;
-use clap::{ArgGroup, Args};
+use clap::{ArgGroup, Args, Subcommand};
 use rustix::process::Signal;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -49,6 +50,23 @@ pub(crate) struct Apply {
     /// Accept a source without keys
     #[arg(long)]
     pub(crate) allow_empty: bool,
+    #[command(flatten)]
+    pub(crate) format: SourceFormat,
+    /// Give the prefix this JSON Schema in the same revision
+    #[arg(long, value_name = "FILE", conflicts_with = "all")]
+    pub(crate) schema: Option<PathBuf>,
+    /// Fail if the prefix has changed since this revision, which an earlier --dry-run has printed
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
+    pub(crate) unchanged_since: Option<i64>,
+    /// Only show the plan, and exit with 4 if it has any change
+    #[arg(long)]
+    pub(crate) check: bool,
+    #[command(flatten)]
+    pub(crate) approval: Approval,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SourceFormat {
     /// Format of the files [default: detected from each file's name and contents]
     #[arg(long, value_name = "FORM")]
     pub(crate) from: Option<Form>,
@@ -58,14 +76,6 @@ pub(crate) struct Apply {
     /// For YAML with several documents: the Spring profiles to use [default: the profiles that the file activates]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     pub(crate) profile: Vec<String>,
-    /// Fail if the prefix has changed since this revision, which an earlier --dry-run has printed
-    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
-    pub(crate) unchanged_since: Option<i64>,
-    /// Only show the plan, and exit with 4 if it has any change
-    #[arg(long)]
-    pub(crate) check: bool,
-    #[command(flatten)]
-    pub(crate) approval: Approval,
 }
 
 /// How a plan is approved and carried out.
@@ -77,6 +87,8 @@ pub(crate) struct Approval {
     /// Do not ask for confirmation. Without a terminal, nothing is changed unless you give this
     #[arg(short, long)]
     pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) secrets: Reveal,
     #[command(flatten)]
     pub(crate) fence: Fence,
     #[command(flatten)]
@@ -96,6 +108,91 @@ pub(crate) struct Undo {
     pub(crate) prefix: Option<RawBytes>,
     #[command(flatten)]
     pub(crate) approval: Approval,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SchemaCommand {
+    /// Set or replace a schema, if the keys that are there match it
+    Set(SchemaSet),
+    /// Print a schema
+    #[command(alias = "get")]
+    Show(SchemaName),
+    /// List the schemas, and whether their keys still match
+    #[command(visible_alias = "list")]
+    Ls,
+    /// Show how a schema has changed, newest first
+    History {
+        #[command(flatten)]
+        name: SchemaName,
+        /// Maximum number of versions to show
+        #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
+        limit: u64,
+    },
+    /// Remove a schema, and keep its keys
+    #[command(visible_alias = "remove", aliases = ["del", "delete"])]
+    Rm(SchemaName),
+    /// Check files against a schema, without a server
+    Check(SchemaCheck),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SchemaName {
+    /// A prefix with its trailing slash, such as shop/, or one key
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX/|KEY")]
+    pub(crate) scope: RawBytes,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SchemaSet {
+    #[command(flatten)]
+    pub(crate) name: SchemaName,
+    /// The JSON Schema (2020-12 or draft 7), or `-` for standard input
+    #[arg(value_name = "FILE")]
+    pub(crate) file: PathBuf,
+    /// Only check the keys against it
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SchemaCheck {
+    /// The JSON Schema
+    #[arg(value_name = "SCHEMA")]
+    pub(crate) schema: PathBuf,
+    /// Files or directories, as you would give them to `apply`. Without any, only the schema is checked
+    #[arg(value_name = "FILE|DIR")]
+    pub(crate) sources: Vec<PathBuf>,
+    /// The prefix that the files are for. An export needs it, because its keys begin with it
+    #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX")]
+    pub(crate) prefix: Option<RawBytes>,
+    #[command(flatten)]
+    pub(crate) format: SourceFormat,
+    /// Quote the wrong values, except those that the schema marks as writeOnly
+    #[arg(long)]
+    pub(crate) reveal: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SecretCommand {
+    /// Mark the keys that match a pattern as secret, now and in the future
+    Add(SecretName),
+    /// List the patterns. Keys that are writeOnly in a schema are secret too
+    #[command(visible_alias = "list")]
+    Ls,
+    /// Remove a pattern, and keep its keys
+    #[command(visible_alias = "remove", aliases = ["del", "delete"])]
+    Rm(SecretName),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SecretName {
+    /// A key, a folder such as shop/tls/, or a pattern such as 'shop/*password*'. A * also matches slashes
+    #[arg(value_name = "PATTERN", value_parser = parse_secret_pattern)]
+    pub(crate) pattern: KeyPattern,
+}
+
+fn parse_secret_pattern(typed: &str) -> Result<KeyPattern, String> {
+    KeyPattern::parse(format!("{typed}{}", if typed.ends_with('/') { "*" } else { "" }).as_bytes())
 }
 
 const RENDER_HELP: &str = "\

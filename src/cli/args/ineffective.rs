@@ -44,6 +44,7 @@ const LOCAL_COMMANDS: &[&str] = &[
     "serve",
     "dev",
     "config check",
+    "schema check",
     "cert init",
     "cert issue",
     "cert revoke",

@@ -135,6 +135,12 @@ pub(crate) enum Command {
     Apply(Box<Apply>),
     /// Reverse the changes of one revision
     Undo(Undo),
+    /// Refuse writes that do not match a JSON Schema
+    #[command(subcommand)]
+    Schema(SchemaCommand),
+    /// Mask the values of some keys in plans, diffs, history and the console
+    #[command(subcommand)]
+    Secret(SecretCommand),
     /// Show the previous versions of a key
     History(History),
     /// List recent changes to keys, newest first
@@ -266,6 +272,7 @@ impl Command {
             | Self::Recover(_)
             | Self::Auth(AuthCommand::ResetRoot(_))
             | Self::Config(ConfigCommand::Check(_))
+            | Self::Schema(SchemaCommand::Check(_))
             | Self::Snapshot(SnapshotCommand::Inspect(_)) => false,
             Self::Config(ConfigCommand::Show(show)) => show.running,
             Self::Snapshot(SnapshotCommand::Restore(restore)) => restore.target.data_dir.is_none(),

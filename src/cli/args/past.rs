@@ -1,6 +1,6 @@
 //! The arguments of the commands that show and undo changes.
 
-use super::shared::{RawBytes, Retry, raw_bytes_parser};
+use super::shared::{RawBytes, Retry, Reveal, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::parse_time::RevisionOrTime;
 use crate::session::fence::Fence;
@@ -29,6 +29,8 @@ pub(crate) struct History {
     /// Maximum number of versions to show, newest first
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 100)]
     pub(crate) limit: u64,
+    #[command(flatten)]
+    pub(crate) secrets: Reveal,
 }
 
 #[derive(Debug, Args)]
@@ -47,6 +49,8 @@ pub(crate) struct Log {
     /// Maximum number of changes to show, newest first
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: u64,
+    #[command(flatten)]
+    pub(crate) secrets: Reveal,
 }
 
 #[derive(Debug, Args)]
@@ -68,6 +72,8 @@ pub(crate) struct Diff {
     /// Exit with 4 if there are differences
     #[arg(long)]
     pub(crate) exit_code: bool,
+    #[command(flatten)]
+    pub(crate) secrets: Reveal,
 }
 
 #[derive(Debug, Args)]
@@ -89,6 +95,8 @@ pub(crate) struct Revert {
     /// Do not ask for confirmation
     #[arg(short, long)]
     pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) secrets: Reveal,
     #[command(flatten)]
     pub(crate) fence: Fence,
     #[command(flatten)]

@@ -70,3 +70,10 @@ pub(crate) fn parse_signal_name(name: &str) -> Result<Signal, String> {
         format!("unsupported signal {name:?}; expected one of {}", signals.map(|(known, _)| known).join(", "))
     })
 }
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct Reveal {
+    /// Show the values of secret keys
+    #[arg(long)]
+    pub(crate) reveal: bool,
+}

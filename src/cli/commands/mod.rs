@@ -11,6 +11,7 @@ mod folder_hints;
 pub(crate) mod history;
 pub(crate) mod keys;
 mod listing;
+mod masking;
 pub(super) mod serve;
 pub(crate) mod services;
 mod templates;

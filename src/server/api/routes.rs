@@ -10,7 +10,9 @@ use super::ops::{self, health, metrics, openapi};
 use super::rest::access::{accounts, auth, guests, oidc};
 use super::rest::cluster::{backups, groups, maintenance, members, namespaces, reports, top};
 use super::rest::leases::{self, hold};
-use super::rest::{apply, changes, claims, counters, history, import, kv, list, ratelimits, revert, ttl, txn, watch};
+use super::rest::{
+    apply, changes, claims, counters, history, import, kv, list, ratelimits, revert, schemas, ttl, txn, watch,
+};
 use crate::model::ClaimKind::{Election, Lock, Semaphore};
 use crate::service::Admits;
 use axum::Router;
@@ -74,6 +76,7 @@ operations! {
     Revert POST "/v1/revert" "revert": Writes, Users, Namespace => revert::post;
     Apply POST "/v1/apply" "apply": Writes, Users, Namespace => apply::apply;
     Undo POST "/v1/undo" "undo": Writes, Users, Namespace => apply::undo;
+    SchemaList GET "/v1/schemas" "schemaList": Reads, Users, Namespace => schemas::list;
 
     CounterGet GET "/v1/counters/{key}" "counterGet": Reads, Users, Namespace => counters::get;
     CounterAdd POST "/v1/counters/{key}" "counterAdd": Writes, Users, Namespace => counters::add;

@@ -3,11 +3,16 @@
 //! Invariant: a dry run leaves no trace. The copy shares its keys with the live state, whose value cache accounting
 //! must not change, so it gets a `ValueCache` that does no accounting.
 
-use crate::machine::read::View;
+use crate::machine::apply::CoveredWrites;
+use crate::machine::read::{ReadSource, View};
 use crate::machine::state::values::ValueCache;
 use crate::machine::writer::Machine;
+use crate::model::key::rules::{Scope, is_rule_key};
 use crate::model::log::{Outcome, Proposal};
-use crate::model::{Fault, RevisionEvents};
+use crate::model::{Failure, Fault, KeyValue, Revert, RevisionEvents};
+use crate::storage::record::RecordKind;
+use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The result of a dry run.
@@ -24,15 +29,88 @@ impl View {
     /// # Errors
     /// A fault of the block store.
     pub(crate) fn simulate(&self, proposal: &Proposal, wall_ms: u64) -> Result<DryRunOutcome, Fault> {
+        Ok(self.preview_proposal(proposal, wall_ms)?.0)
+    }
+
+    /// Like `simulate`, and also returns the state that the proposal would leave.
+    pub(crate) fn preview_proposal(
+        &self,
+        proposal: &Proposal,
+        wall_ms: u64,
+    ) -> Result<(DryRunOutcome, Preview), Fault> {
+        let (mut machine, mut events) = (self.copy_machine(wall_ms), Vec::new());
+        let outcome = machine.apply_proposal(self.scope.as_ref(), proposal, &mut events)?;
+        Ok((DryRunOutcome { outcome, events }, Preview::new(machine)))
+    }
+
+    /// Returns the state that a plan would leave. It checks neither rights nor guards.
+    pub(crate) fn preview_reverts(&self, reverts: &[Revert]) -> Result<Preview, Failure> {
+        let mut machine = self.copy_machine(0);
+        machine.apply_reverts(reverts, &mut Vec::new())?;
+        Ok(Preview::new(machine))
+    }
+
+    fn copy_machine(&self, wall_ms: u64) -> Machine {
         let mut root = (*self.root).clone();
         root.numbers.now_ms = root.numbers.now_ms.max(wall_ms);
         root.values = Arc::new(ValueCache::new_untracked(Arc::clone(&root.values.store)));
-        let mut machine = Machine::from_root(root);
-        let mut events = Vec::new();
         if let Some(scope) = &self.scope {
-            machine.root.numbers.feature_level = scope.cluster.feature_level;
+            root.numbers.feature_level = scope.cluster.feature_level;
         }
-        let outcome = machine.apply_proposal(self.scope.as_ref(), proposal, &mut events)?;
-        Ok(DryRunOutcome { outcome, events })
+        Machine { is_dry_run: true, ..Machine::from_root(root) }
+    }
+}
+
+/// The state after a dry run, as far as schemas need it. Keep the view that it came from while you read it.
+#[derive(Debug)]
+pub(crate) struct Preview {
+    machine: Machine,
+    covered: CoveredWrites,
+}
+
+impl Preview {
+    fn new(machine: Machine) -> Self {
+        Self { covered: CoveredWrites::find(&machine.root, &machine.pending_records), machine }
+    }
+
+    fn read_source(&self) -> ReadSource<'_> {
+        let Machine { root, pending_records, .. } = &self.machine;
+        ReadSource { root, pending: pending_records, newest: root.numbers.revision }
+    }
+
+    /// Returns the digest for a `SchemaCheck`.
+    pub(crate) fn digest(&self) -> u128 {
+        self.covered.digest
+    }
+
+    /// Returns the scopes whose keys or schema were written.
+    pub(crate) fn list_scopes(&self) -> &BTreeSet<Scope> {
+        &self.covered.scopes
+    }
+
+    /// Returns the key and value of each rule that was set.
+    pub(crate) fn iter_new_rules(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+        let puts = self.machine.pending_records.iter().filter(|record| record.kind == RecordKind::Put);
+        puts.filter(|record| is_rule_key(&record.key)).map(|record| (&record.key, &record.value))
+    }
+
+    pub(crate) fn has_written_under(&self, scope: &Scope) -> bool {
+        self.machine.pending_records.iter().any(|record| scope.strip_from(&record.key).is_some())
+    }
+
+    pub(crate) fn count_schemas(&self) -> usize {
+        self.machine.root.list_scopes().len()
+    }
+
+    pub(crate) fn count_secret_patterns(&self) -> usize {
+        self.machine.root.list_secret_patterns().len()
+    }
+
+    pub(crate) fn read_schema(&self, scope: &Scope) -> Result<Option<KeyValue>, Fault> {
+        self.read_source().read_schema(scope)
+    }
+
+    pub(crate) fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
+        self.read_source().read_scope(scope)
     }
 }

@@ -33,7 +33,7 @@ pub use crate::compat::machine::*;
 #[doc(hidden)]
 pub use crate::compat::renamed::machine::*;
 pub(crate) use apply::{AppliedBatch, validate_command};
-pub(crate) use dry_run::DryRunOutcome;
+pub(crate) use dry_run::{DryRunOutcome, Preview};
 pub(crate) use image::Image;
 pub(crate) use image::restore::verify::{Spill, Verified};
 pub use namespaces::{Changes, DetachedEntry, Images, Machines, Readers};

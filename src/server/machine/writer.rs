@@ -4,6 +4,7 @@ use crate::machine::read::Reader;
 use crate::machine::state::index::Place;
 use crate::machine::state::root::{PublishedRoot, Root};
 use crate::machine::state::values::{EvictionCursor, ValueCache};
+use crate::model::log::SchemaCheck;
 use crate::model::{Fault, LeaseId, LogPosition, limits};
 use crate::storage::blocks::BlockStore;
 use crate::storage::record::Record;
@@ -62,6 +63,10 @@ pub struct Machine {
     pub(super) author: Option<Arc<str>>,
     /// The message of the current proposal.
     pub(super) message: Option<Arc<str>>,
+    /// What was validated of the current proposal.
+    pub(super) schema_check: Option<SchemaCheck>,
+    /// Whether this is a private copy, whose writes are validated afterwards.
+    pub(super) is_dry_run: bool,
     /// Whether the cluster has authentication enabled. Set only in namespaces other than `default`.
     pub(super) is_cluster_auth_enabled: bool,
     /// The total usage, in bytes, that the quota most recently refused.
@@ -96,6 +101,8 @@ impl Machine {
             term: 0,
             author: None,
             message: None,
+            schema_check: None,
+            is_dry_run: false,
             is_cluster_auth_enabled: false,
             rejected_usage_bytes: 0,
             eviction_cursor: EvictionCursor::default(),

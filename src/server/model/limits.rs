@@ -47,6 +47,26 @@ pub const REVERT_KEYS_MAX: usize = 10_000;
 pub const REVERT_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the body of an apply. It also holds the keys that do not change.
 pub(crate) const APPLY_BODY_BYTES_MAX: usize = 16 << 20;
+
+/// The limits of one schema: its size, its levels of JSON, its subschemas and its different patterns.
+pub(crate) const SCHEMA_BYTES_MAX: usize = 256 << 10;
+pub(crate) const SCHEMA_DEPTH_MAX: usize = 32;
+pub(crate) const SCHEMA_PARTS_MAX: usize = 5_000;
+pub(crate) const SCHEMA_PATTERNS_MAX: usize = 128;
+/// Maximum keys, and bytes of keys and values, under one schema. Every write there reads all of them.
+pub(crate) const CHECKED_KEYS_MAX: usize = 10_000;
+pub(crate) const CHECKED_BYTES_MAX: usize = 2 << 20;
+/// Maximum work of one check. A step is roughly one subschema applied to one value.
+pub(crate) const CHECK_STEPS_MAX: usize = 1_000_000;
+pub(crate) const LOOKAROUND_TEXT_BYTES_MAX: usize = 1024;
+/// Maximum schemas and secret patterns in one namespace.
+pub(crate) const SCHEMAS_MAX: usize = 1_000;
+pub(crate) const SECRET_PATTERNS_MAX: usize = 256;
+pub(crate) const SCHEMAS_PER_WRITE_MAX: usize = 128;
+/// How long other writers wait for one that has lost a race under a schema, and how many such writers are remembered.
+pub(crate) const SCHEMA_TURN_MS: u64 = 500;
+pub(crate) const SCHEMA_QUEUE_MAX: usize = 256;
+
 /// Maximum size of the message of a write.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 1024;
 /// Maximum keys listed in the response to a dry run. The rest are only counted.

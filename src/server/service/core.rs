@@ -7,6 +7,7 @@ use super::audit::Audit;
 use super::kv::dry_run::DryRun;
 use super::leases::lessor::Lessor;
 use super::namespaces::member_usage::NamespaceShare;
+use super::rules::cache::SchemaCache;
 use super::{Answer, Consistency, Context, Header, ReadOptions, to_millis};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::machine::{Reader, View};
@@ -69,6 +70,7 @@ struct Shared {
     has_other_groups: AtomicBool,
     /// The start time of the last read barrier that confirmed the rights.
     rights_confirmed_at: Mutex<Option<Duration>>,
+    schema_cache: SchemaCache,
 }
 
 #[derive(Debug)]
@@ -98,8 +100,14 @@ pub(super) struct Core {
 
 impl Core {
     pub(super) fn new(parts: Parts, member: Member, replica: Option<GroupReplica>, namespace: Namespace) -> Self {
-        let shared =
-            Shared { parts, member, replica, has_other_groups: false.into(), rights_confirmed_at: Mutex::default() };
+        let shared = Shared {
+            parts,
+            member,
+            replica,
+            has_other_groups: false.into(),
+            rights_confirmed_at: Mutex::default(),
+            schema_cache: SchemaCache::default(),
+        };
         Self { shared: Arc::new(shared), namespace, message: None }
     }
 
@@ -115,6 +123,10 @@ impl Core {
 
     pub(super) fn parts(&self) -> &Parts {
         &self.shared.parts
+    }
+
+    pub(super) fn schema_cache(&self) -> &SchemaCache {
+        &self.shared.schema_cache
     }
 
     pub(super) fn member(&self) -> &Member {
@@ -315,7 +327,7 @@ impl Core {
             return self.simulate_proposal(context, &proposal, dry_run).await;
         }
         context.ensure_command_auditable(&proposal.command)?;
-        let outcome = self.propose_when_open(context, &proposal).await;
+        let outcome = self.propose_if_valid(context, &proposal).await;
         let revision = |reply: &Reply| reply_revision(reply).unwrap_or_else(|| self.view().revision());
         let is_rejected = outcome.as_ref().is_ok_and(|outcome| outcome.result.is_err());
         if let Some(trail) = context.trail.as_ref().filter(|trail| !(is_rejected && trail.has_ended())) {
@@ -340,10 +352,15 @@ impl Core {
         }
         self.read_barrier(context).await?;
         let view = self.view();
-        let trial = view.simulate(proposal, self.parts().clock.wall_ms())?;
+        let (trial, seen) = if self.needs_validation(&view, &proposal.command) {
+            let valid = Box::pin(self.simulate_and_validate(context, proposal)).await?;
+            (valid.result, valid.seen)
+        } else {
+            (view.simulate(proposal, self.parts().clock.wall_ms())?, view.revision())
+        };
         dry_run.record_effects(&trial);
         let reply = trial.outcome.result?;
-        Ok(Answer { header: self.header_at(view.revision()), body: reply, replayed: trial.outcome.replayed })
+        Ok(Answer { header: self.header_at(seen), body: reply, replayed: trial.outcome.replayed })
     }
 
     pub(super) fn watch_hub(&self) -> Result<Hub, Failure> {

@@ -24,6 +24,7 @@ mod leases;
 mod namespaces;
 pub(crate) mod observe;
 mod questions;
+mod rules;
 #[cfg(test)]
 mod tests;
 pub mod types;
@@ -60,6 +61,7 @@ pub use observe::health::{BACKUP, NAMESPACE_STOPPED, SLOW_DISK, SNAPSHOT_FAILED}
 pub(crate) use observe::health::{DISK_LOW, SPLIT_RESTORE, WRONG_CLUSTER};
 pub use observe::top;
 pub use observe::top::{PrefixSize, Top};
+pub(crate) use rules::secrets::Secrets;
 pub use types::*;
 pub use watch::publisher::Watchers;
 pub use watch::{WatchGroup, WatchStream};
@@ -162,6 +164,8 @@ topics! {
     pub auth => Auth(service) { auth: AuthState };
     /// Checks and hashes passwords.
     pub(crate) passwords => PasswordChecker { passwords: Arc<PasswordState> };
+    /// Describes schemas, and tells which keys are secret.
+    pub(crate) rules => Rules;
     /// Reads and writes keys.
     pub kv => Kv(service);
     /// Reads, reverts and compacts the history of keys.

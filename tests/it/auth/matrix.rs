@@ -160,6 +160,7 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "watch" => ("/v1/watch?prefix=m/&wait=1ms", ""),
         "historyGet" => ("/v1/history/m/key", ""),
         "logGet" => ("/v1/log?prefix=m/", ""),
+        "schemaList" => ("/v1/schemas?key=m/key", ""),
         "diffGet" => ("/v1/diff?prefix=m/&from=1", ""),
         "revert" => ("/v1/revert?prefix=m/none&to=1", ""),
         "apply" => ("/v1/apply", r#"{"prefix":"m/none","allow_empty":true}"#),

@@ -5,7 +5,7 @@ use crate::support::{Node, start_server};
 use serde_json::json;
 
 /// Starts a member whose `shop/` has been applied from `base.yaml`.
-fn start_shop() -> (Node, Shell) {
+pub(super) fn start_shop() -> (Node, Shell) {
     let node = start_server();
     let shell = Shell::new(&node.url());
     write_file(&shell, "base.yaml", "db:\n  host: db1\n  pool: 20\nlegacy: old\nports: [80, 443]\n");
@@ -13,13 +13,13 @@ fn start_shop() -> (Node, Shell) {
     (node, shell)
 }
 
-fn write_file(shell: &Shell, name: &str, text: &str) {
+pub(super) fn write_file(shell: &Shell, name: &str, text: &str) {
     std::fs::write(shell.file_path(name), text).unwrap();
 }
 
 /// Returns standard output, followed by standard error.
 #[track_caller]
-fn run(shell: &Shell, line: &str, code: i32) -> String {
+pub(super) fn run(shell: &Shell, line: &str, code: i32) -> String {
     let output = shell.run_script(&format!("$TENURE {line}")).assert_exit_code(code);
     format!("{}{}", output.stdout_text(), output.stderr)
 }

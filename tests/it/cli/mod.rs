@@ -9,6 +9,7 @@ mod everyday;
 mod limits;
 mod members;
 mod round_trips;
+mod rules;
 mod services;
 mod watch;
 pub(crate) mod wrappers;

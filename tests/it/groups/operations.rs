@@ -199,3 +199,26 @@ async fn large_apply_passes_a_relay_and_its_message_follows_a_move() {
     assert_eq!(api.get("/v1/auth/whoami?ns=team").await["namespace_color"], "red");
     assert_eq!(api.expect_status(200, "POST /v1/undo?ns=team&prefix=p/", "").await["deleted"], 4);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schema_and_secret_hold_through_a_relay_and_a_move() {
+    let pair = super::RelayPair::start(&[], &[]).await;
+    let api = pair.relay.with_header("tenure-secrets", "mask");
+    let schema = r#"{"additionalProperties":{"type":"integer","writeOnly":true}}"#;
+    api.expect_status(201, "PUT /v1/kv/_tenure/schemas/p/?ns=team", schema).await;
+    let write = async {
+        for count in 1..=40 {
+            assert_eq!(api.expect_status(200, "POST /v1/counters/p/n?ns=team&timeout=30s", "").await["value"], count);
+            api.expect_status(422, "PUT /v1/kv/p/n?ns=team&timeout=30s", "x").await;
+        }
+    };
+    let move_twice = async {
+        for body in [r#"{"group":0}"#, r#"{"group":1}"#] {
+            api.expect_status(200, "POST /v1/namespaces/team/move?timeout=30s", body).await;
+            api.expect_status(422, "PUT /v1/kv/p/n?ns=team", "x").await;
+        }
+    };
+    tokio::join!(write, move_twice);
+    assert_eq!(api.get("/v1/kv?ns=team").await["items"][0]["secret"], true);
+    api.expect_status(201, "PUT /v1/kv/p/n", "`default` has no schema").await;
+}

@@ -14,6 +14,7 @@ mod groups;
 mod guards;
 mod lenient;
 mod namespaces;
+mod rules;
 
 /// Statuses that need users, or a broken, overloaded or stopping server. Other tests and the fault scripts cover them.
 const STATUSES_TESTED_ELSEWHERE: &[u16] = &[401, 408, 429, 431, 500, 503, 504, 507];
@@ -356,6 +357,7 @@ async fn every_documented_response_occurs_and_matches_the_spec() {
     coordination::check_fenced_writes(&mut run).await;
     claims::check_all_operations(&mut run).await;
     guards::check_guarded_writes(&mut run).await;
+    rules::check_schemas_and_secrets(&mut run).await;
     lenient::check_lenient_requests(&mut run).await;
     check_cluster_operations(&mut run).await;
     check_maintenance_operations(&mut run).await;

@@ -6,6 +6,8 @@ mod bad_clients;
 mod connections;
 mod generated_requests;
 mod history;
+mod schemas;
+mod secrets;
 mod slow_readers;
 
 use crate::support::{Node, TempDataDir};

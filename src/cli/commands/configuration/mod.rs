@@ -1,7 +1,9 @@
 //! `apply` and `undo`: get a plan from the member, show it, and carry out exactly that plan or nothing.
 
+pub(crate) mod check;
 mod plan;
 pub(crate) mod render;
+pub(crate) mod rules;
 mod sources;
 
 use crate::args::{Apply, Approval, Global, Undo};
@@ -9,6 +11,7 @@ use crate::client::{Answer, Method, Request, quote};
 use crate::commands::history::changes::Done;
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, print_response};
+use crate::commands::masking::hide_copied_values;
 use crate::exit::{CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, with_idempotency_key};
@@ -32,23 +35,30 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
             "this would also delete keys such as {shown}2/a: use --prefix {shown}/, or add --keep-extra"
         )));
     }
-    let mut body = build_apply(args, prefix, &sources::read_sources(session, args, global, prefix).await?);
+    let sources = sources::read_sources(session, args, global, prefix).await?;
+    let mut body = build_apply(args, prefix, &sources.keys);
+    if let Some(path) = &args.schema {
+        body["schema"] = sources::read_schema(path)?.text.into();
+    }
     let (approval, is_preview) = (&args.approval, args.approval.dry_run || args.check);
     let request = approval.fence.add_to_request(Request::new(Method::Post, "/v1/apply"));
     let trial = request.clone().with_json_body(&body).flag(if args.check { "plan_only" } else { "dry_run" }, true);
+    let trial = approval.secrets.mask_unless_set(trial);
     let request = with_idempotency_key(request, &approval.retry);
     if session.is_curl_mode() {
         return session.print_if_curl(&if is_preview { trial } else { request.with_json_body(&body) }).map(drop);
     }
-    let answer = match session.send(&trial).await {
+    let hide = |error| CliError::from(if sources.secret_keys.is_empty() { error } else { hide_copied_values(error) });
+    let mut answer = match session.client.send(&trial).await.map_err(hide) {
         // A pipeline that shows plans in pull requests should need neither the right to write nor a guard's lock.
         Err(error) if approval.dry_run && (error.exit_code() == DENIED || needs_fence(&error)) => {
-            let answer = session.send(&trial.flag("plan_only", true)).await?;
+            let answer = session.client.send(&trial.flag("plan_only", true)).await.map_err(hide)?;
             print_note(&format!("this plan could not be applied as it is: {}", error.message()));
             answer
         }
         answer => answer.map_err(explain_failed_apply)?,
     };
+    plan::mask_promoted_secrets(&mut answer, &sources.secret_keys)?;
     let plan = show_plan(session, mode, &answer, is_preview)?;
     warn_about_plan(args, prefix, &plan);
     let mut place = if prefix.is_empty() { "all keys".to_owned() } else { escape_bytes(prefix) };
@@ -75,7 +85,8 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     if !is_repeatable(approval) {
         body["unchanged_since"] = plan.unchanged_since.into();
     }
-    let answer = session.send(&request.with_json_body(&body)).await.map_err(explain_failed_apply)?;
+    let answer =
+        session.client.send(&request.with_json_body(&body)).await.map_err(hide).map_err(explain_failed_apply)?;
     print_result(session, mode, &answer)
 }
 
@@ -167,7 +178,7 @@ fn explain_failed_apply(error: CliError) -> CliError {
 pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliError> {
     let (mode, approval) = (session.mode.require_one_of(Mode::WITH_VALUE)?, &args.approval);
     let bare = approval.fence.add_to_request(Request::new(Method::Post, "/v1/undo"));
-    let mut request = bare.clone().with_optional_param("revision", args.revision);
+    let mut request = approval.secrets.mask_unless_set(bare.clone()).with_optional_param("revision", args.revision);
     if let Some(prefix) = &args.prefix {
         request = request.with("prefix", &prefix.0);
     }

@@ -1,15 +1,18 @@
 //! Shows the plan of an apply or an undo, and asks whether to carry it out.
 
 use crate::args::Approval;
-use crate::client::Entry;
+use crate::client::{Answer, Entry};
 use crate::commands::history::versions::print_diff;
 use crate::commands::keys::write::{ask_confirmation, can_prompt};
 use crate::commands::listing::format_count;
+use crate::commands::masking::{MASK, MarkedEntry, mask_change, note_unmarked_copy};
 use crate::exit::{self, CliError};
 use crate::output::{Printer, escape_bytes};
 use crate::session::print_note;
 use owo_colors::Style;
 use serde::Deserialize;
+use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// A longer value is shown as a diff below its key.
 const INLINE_VALUE_BYTES_MAX: usize = 60;
@@ -45,8 +48,25 @@ pub(super) struct Change {
     /// Only its key is set.
     #[serde(flatten)]
     name: Entry,
-    before: Option<Entry>,
-    after: Option<Entry>,
+    before: Option<MarkedEntry>,
+    after: Option<MarkedEntry>,
+}
+
+/// Masks the keys of a plan that are secret only where they come from, and warns about each.
+pub(super) fn mask_promoted_secrets(answer: &mut Answer, secret_keys: &BTreeSet<Vec<u8>>) -> Result<(), CliError> {
+    if secret_keys.is_empty() {
+        return Ok(());
+    }
+    let (plan, mut json) = (answer.json::<Plan>()?, answer.json::<Value>()?);
+    for (change, item) in plan.items.iter().zip(json["items"].as_array_mut().into_iter().flatten()) {
+        let key = change.name.key_bytes();
+        if secret_keys.contains(&key) && change.after.as_ref().is_some_and(|after| !after.is_secret) {
+            mask_change(item);
+            note_unmarked_copy(&key);
+        }
+    }
+    answer.body = json.to_string().into();
+    Ok(())
 }
 
 /// Returns a value that fits on its key's line.
@@ -64,8 +84,12 @@ fn format_inline(entry: &Entry) -> Option<String> {
 
 impl Change {
     fn print(&self, out: &mut Printer, width: usize) -> Result<(), CliError> {
-        let (sign, style, values) = match (&self.before, &self.after) {
+        let is_secret = self.after.as_ref().is_some_and(|after| after.is_secret);
+        let [before, after] = [&self.before, &self.after].map(|side| side.as_ref().map(|marked| &marked.entry));
+        let (sign, style, values) = match (before, after) {
             (_, None) => ('-', Style::new().red(), Some(String::new())),
+            (None, _) if is_secret => ('+', Style::new().green(), Some(MASK.to_owned())),
+            _ if is_secret => ('~', Style::new().yellow(), Some(MASK.to_owned())),
             (None, Some(after)) => ('+', Style::new().green(), format_inline(after)),
             (Some(before), Some(after)) if before.size.is_none() && before.value_bytes() == after.value_bytes() => {
                 let [old, new] = [before, after]
@@ -84,7 +108,7 @@ impl Change {
         if values.is_some() {
             return Ok(());
         }
-        let [before, after] = [&self.before, &self.after].map(|entry| entry.as_ref().map(Entry::value_bytes));
+        let [before, after] = [before, after].map(|entry| entry.map(Entry::value_bytes));
         print_diff(out, &before.unwrap_or_default(), &after.unwrap_or_default())
     }
 }

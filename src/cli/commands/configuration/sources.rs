@@ -2,21 +2,22 @@
 //!
 //! Invariant: a source is read completely, or the apply fails, because a key that is missed would be deleted.
 
-use crate::args::{Apply, Global};
+use crate::args::{Apply, Global, SourceFormat};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
-use crate::commands::keys::pages::Pager;
+use crate::commands::keys::pages::{Page, Pager};
 use crate::exit::CliError;
 use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
+use crate::internal::Schema;
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::output::escape_bytes;
 use crate::session::{Session, print_note};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// A deeper directory is probably a loop of symbolic links.
 const DIRECTORY_DEPTH_MAX: usize = 32;
@@ -24,13 +25,30 @@ const DIRECTORY_DEPTH_MAX: usize = 32;
 /// The values of whole keys.
 pub(super) type Keys = BTreeMap<Vec<u8>, Entry>;
 
+pub(super) struct Sources {
+    pub(super) keys: Keys,
+    /// The keys that are secret in the namespace or cluster that they come from.
+    pub(super) secret_keys: BTreeSet<Vec<u8>>,
+}
+
+/// The keys of one file or directory, and its name for messages.
+pub(super) struct FileSource {
+    shown: String,
+    pub(super) keys: Keys,
+}
+
+pub(super) struct SchemaFile {
+    pub(super) text: String,
+    pub(super) schema: Schema,
+}
+
 pub(super) async fn read_sources(
     session: &mut Session,
     args: &Apply,
     global: &Global,
     prefix: &[u8],
-) -> Result<Keys, CliError> {
-    let mut all = Keys::new();
+) -> Result<Sources, CliError> {
+    let (mut all, mut secret_keys) = (Keys::new(), BTreeSet::new());
     let mut add = |shown: &str, keys: Keys| {
         if keys.is_empty() && !args.allow_empty {
             let error = CliError::other(format!("{shown} has no keys, so nothing was changed"));
@@ -45,26 +63,50 @@ pub(super) async fn read_sources(
     };
     if let Some(name) = args.from_context.as_ref().or(args.from_ns.as_ref()) {
         let shown = format!("{} in {name}", escape_bytes(prefix));
-        let read = read_other_store(session, args, global, prefix).await;
-        add(
-            &shown,
-            read.map_err(|error| {
-                let message = format!("cannot read {shown}: {}", error.message());
-                error.with_message(message)
-            })?,
-        )?;
+        let page = read_other_store(session, args, global, prefix).await.map_err(|error| {
+            let message = format!("cannot read {shown}: {}", error.message());
+            error.with_message(message)
+        })?;
+        secret_keys = page.secret_keys;
+        add(&shown, page.items.into_iter().map(|entry| (entry.key_bytes(), entry)).collect())?;
     }
-    for path in &args.sources {
-        let shown = if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() };
-        let mut keys = Keys::new();
+    for source in read_files(&args.sources, &args.format, prefix) {
+        let FileSource { shown, keys } = source?;
+        add(&shown, keys)?;
+    }
+    Ok(Sources { keys: all, secret_keys })
+}
+
+fn show_path(path: &Path) -> String {
+    if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
+}
+
+pub(super) fn read_files(
+    paths: &[PathBuf],
+    format: &SourceFormat,
+    prefix: &[u8],
+) -> impl Iterator<Item = Result<FileSource, CliError>> {
+    paths.iter().map(move |path| {
+        let (shown, mut keys) = (show_path(path), Keys::new());
         if path.is_dir() {
             read_directory(path, prefix, 0, &mut keys)?;
         } else {
-            keys = read_file(path, &shown, args, prefix)?;
+            keys = read_file(path, &shown, format, prefix)?;
         }
-        add(&shown, keys)?;
-    }
-    Ok(all)
+        Ok(FileSource { shown, keys })
+    })
+}
+
+/// Compiles the schema too, so that an error names the file.
+pub(super) fn read_schema(path: &Path) -> Result<SchemaFile, CliError> {
+    let shown = show_path(path);
+    let refused = |why: String| CliError::other(format!("{shown} cannot be used as a schema: {why}"));
+    // A checkout on Windows must not look like a change of the schema.
+    let text =
+        formats::decode_text(read_bytes(path, &shown)?, Some(Form::Json)).map_err(refused)?.replace("\r\n", "\n");
+    let schema = Schema::compile(text.as_bytes()).map_err(refused)?;
+    schema.list_warnings().for_each(|warning| print_note(&format!("warning: {shown}: {warning}")));
+    Ok(SchemaFile { text, schema })
 }
 
 async fn read_other_store(
@@ -72,8 +114,8 @@ async fn read_other_store(
     args: &Apply,
     global: &Global,
     prefix: &[u8],
-) -> Result<Keys, CliError> {
-    let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
+) -> Result<Page, CliError> {
+    let request = args.approval.secrets.mark_unless_set(Request::new(Method::Get, "/v1/kv").with("prefix", prefix));
     let mut page = match (&args.from_context, args.from_ns.as_deref()) {
         (Some(context), namespace) => {
             Pager::new(request).read_all(&mut Session::open(&global.for_other_context(context, namespace))?).await?
@@ -83,7 +125,7 @@ async fn read_other_store(
         }
     };
     page.drop_leased_items();
-    Ok(page.items.into_iter().map(|entry| (entry.key_bytes(), entry)).collect())
+    Ok(page)
 }
 
 /// Adds each file as a key with exactly its bytes. Names that begin with a dot, such as `.git`, are skipped.
@@ -131,7 +173,7 @@ fn read_bytes(path: &Path, shown: &str) -> Result<Vec<u8>, CliError> {
     Ok(bytes)
 }
 
-fn read_file(path: &Path, shown: &str, args: &Apply, prefix: &[u8]) -> Result<Keys, CliError> {
+fn read_file(path: &Path, shown: &str, args: &SourceFormat, prefix: &[u8]) -> Result<Keys, CliError> {
     let refused = |why: String| CliError::other(format!("{shown}: {why}"));
     let named = args.from.or_else(|| formats::detect_by_file_name(path));
     let mut text = formats::decode_text(read_bytes(path, shown)?, named).map_err(refused)?;

@@ -3,6 +3,7 @@
 use crate::args::History;
 use crate::client::{Method, Request, TextOrBase64};
 use crate::commands::folder_hints::folder_hint;
+use crate::commands::masking::{MASK, print_masked_diff};
 use crate::exit::{CliError, NOT_FOUND};
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::{Session, print_note};
@@ -40,6 +41,8 @@ struct Item {
     version: Option<i64>,
     value: Option<String>,
     value_base64: Option<String>,
+    #[serde(default)]
+    secret: bool,
     reason: Option<String>,
     at: Option<String>,
     by: Option<String>,
@@ -70,7 +73,7 @@ impl Item {
 
 pub(crate) async fn show_history(session: &mut Session, args: &History) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    let base = Request::for_key(Method::Get, "/v1/history/", &args.key.0);
+    let base = args.secrets.mask_unless_set(Request::for_key(Method::Get, "/v1/history/", &args.key.0));
     // The diff of the oldest version shown needs one more version.
     let wanted = if args.diff { args.limit.saturating_add(1) } else { args.limit };
     let request = base.with("limit", wanted.min(PAGE_MAX).to_string());
@@ -136,7 +139,8 @@ fn print_version_table(session: &mut Session, items: &[Item]) -> Result<(), CliE
     let row = |item: &Item| {
         let version = item.put_version().map_or("-".to_owned(), |version| version.to_string());
         let (at, by) = (item.at.clone().unwrap_or_default(), item.by.clone().unwrap_or_default());
-        vec![item.revision.to_string(), version, item.describe_change(), at, by, escape_bytes(&item.value_bytes())]
+        let value = if item.secret { MASK.to_owned() } else { escape_bytes(&item.value_bytes()) };
+        vec![item.revision.to_string(), version, item.describe_change(), at, by, value]
     };
     let rows = items.iter().map(|item| (row(item), item.message.clone())).collect();
     print_table_with_messages(&mut session.out, &["REVISION", "VERSION", "CHANGE", "AT", "BY", "VALUE"], rows)
@@ -179,6 +183,10 @@ fn print_version_diffs(session: &mut Session, items: &[Item], limit: u64, more: 
         session.out.print_raw_line(head)?;
         print_message(&mut session.out, item.message.as_deref())?;
         let older = items.get(index + 1);
+        if item.secret || older.is_some_and(|older| older.secret) {
+            print_masked_diff(&mut session.out)?;
+            continue;
+        }
         if older.is_none() && (more || item.put_version().is_some_and(|version| version > 1)) {
             session.out.print_line("  (the version before it is not known any more)")?;
             continue;

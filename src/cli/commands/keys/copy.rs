@@ -8,6 +8,7 @@ use super::pages::{Page, Pager};
 use super::write::print_dry_run;
 use crate::args::CopyArgs;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
+use crate::commands::masking::{MarkedEntry, hide_copied_values, mark_secrets, warn_about_unmarked_copy};
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
 use crate::model::KeyRange;
 use crate::model::limits::{REQUEST_BYTES_CEILING, REVERT_KEYS_MAX, TXN_OPS_MAX};
@@ -33,13 +34,21 @@ struct Committed {
     revision: i64,
 }
 
+struct Source {
+    /// In key order.
+    entries: Vec<Entry>,
+    /// The revision at which a tree was read.
+    seen: i64,
+    secret_keys: BTreeSet<Vec<u8>>,
+}
+
 pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action: Action) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     session.reject_curl(if action == Action::Copy { "cp" } else { "mv" })?;
     let plan = Plan::new(args, action)?;
-    let (entries, seen) = match plan.is_tree() {
+    let Source { entries, seen, secret_keys } = match plan.is_tree() {
         true => read_tree(session, &plan).await?,
-        false => (read_key(session, &plan).await?, 0),
+        false => read_key(session, &plan).await?,
     };
     plan.check_leases(&entries)?;
     let prepare = |request: Request| args.fence.add_to_request(request.flag("dry_run", args.trial.dry_run));
@@ -57,7 +66,9 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
             session.client.send(&prepare(request)).await
         }
     };
+    let sent = if secret_keys.is_empty() { sent } else { sent.map_err(hide_copied_values) };
     let answer = sent.map_err(|error| plan.explain_txn_error(error))?;
+    warn_about_unmarked_copy(session, secret_keys.iter().map(|key| plan.rename(key))).await;
     if args.trial.dry_run {
         return print_dry_run(session, mode, &answer);
     }
@@ -75,10 +86,17 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
     }
 }
 
-async fn read_key(session: &mut Session, plan: &Plan<'_>) -> Result<Vec<Entry>, CliError> {
+async fn read_key(session: &mut Session, plan: &Plan<'_>) -> Result<Source, CliError> {
     let request = Request::for_key(Method::Get, "/v1/kv/", plan.source).with("format", "json");
-    match session.client.send(&request).await {
-        Ok(answer) => Ok(vec![answer.json()?]),
+    match session.client.send(&mark_secrets(request)).await {
+        Ok(answer) => {
+            let MarkedEntry { entry, is_secret } = answer.json()?;
+            Ok(Source {
+                secret_keys: is_secret.then(|| entry.key_bytes()).into_iter().collect(),
+                entries: vec![entry],
+                seen: 0,
+            })
+        }
         Err(error) if error.has_code("key-not-found") => {
             let tree = quote(&[plan.source, b"/"].concat());
             Err(CliError::from(error)
@@ -113,18 +131,18 @@ async fn check_destination(
     Ok(())
 }
 
-/// Returns the source's entries in key order, and the revision at which they were read. Stops as soon as they cannot be
-/// written at one revision.
-async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<(Vec<Entry>, i64), CliError> {
+/// Stops as soon as the entries cannot be written at one revision.
+async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<Source, CliError> {
     // A move writes each key and deletes it.
     let keys_max = if plan.action == Action::Move { REVERT_KEYS_MAX / 2 } else { REVERT_KEYS_MAX };
     let listing = Request::new(Method::Get, "/v1/kv").with("prefix", plan.source);
-    let mut pager = Pager::new(listing.clone());
-    let (mut entries, mut bytes, mut seen) = (Vec::new(), 0, 0);
+    let mut pager = Pager::new(mark_secrets(listing.clone()));
+    let (mut entries, mut bytes, mut seen, mut secret_keys) = (Vec::new(), 0, 0, BTreeSet::new());
     while let Some(page) = pager.next_page(session).await? {
         bytes += page.items.iter().map(Entry::value_len).sum::<u64>();
         entries.extend(page.items);
         seen = page.revision;
+        secret_keys.extend(page.secret_keys);
         if entries.len() > keys_max {
             let request = listing.flag("count_only", true).with("revision", page.revision.to_string());
             let count = session.send(&request).await?.json::<Page>()?.count.unwrap_or_default();
@@ -137,7 +155,7 @@ async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<(Vec<Entry>
     if entries.is_empty() {
         return Err(CliError::new(NOT_FOUND, format!("no key begins with {}", escape_bytes(plan.source))));
     }
-    Ok((entries, seen))
+    Ok(Source { entries, seen, secret_keys })
 }
 
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 use crate::args::{Del, Incr, Patch, Put};
 use crate::client::{self, Answer, Body, Method, Request, TextOrBase64, format_api_duration};
 use crate::commands::folder_hints::note_folder_hint;
+use crate::commands::masking::mask_secrets;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::exit::{self, CliError};
 use crate::output::{Mode, escape_bytes};
@@ -40,6 +41,7 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
         .with_optional_param("ttl", args.ttl.map(format_api_duration))
         .with_optional_param("lease", args.lease.as_ref());
     request = request.flag("keep_ttl", args.keep_ttl);
+    request = mask_current_value(request, args.create || args.cas.is_some());
     if args.create {
         request = request.header("If-None-Match", "*");
     }
@@ -62,6 +64,11 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
     print_response(session, mode, &answer, summarize_put)
 }
 
+/// The error of a failed condition has the current value, and `-o json` prints it.
+fn mask_current_value(request: Request, has_condition: bool) -> Request {
+    if has_condition { mask_secrets(request) } else { request }
+}
+
 fn parse_body(argument: &[u8]) -> Body {
     match argument {
         b"-" => Body::Stdin,
@@ -73,6 +80,7 @@ fn parse_body(argument: &[u8]) -> Body {
 pub(crate) async fn patch(session: &mut Session, args: &Patch) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = Request::for_key(Method::Patch, "/v1/kv/", &args.key.0).with_optional_param("cas", args.cas);
+    let request = mask_current_value(request, args.cas.is_some());
     let request = request.header("Content-Type", "application/merge-patch+json").body(parse_body(&args.patch.0));
     let request =
         args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
@@ -115,7 +123,8 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
     } else {
         match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
             KeyOrPrefix::Key(key) => {
-                (Request::for_key(Method::Delete, "/v1/kv/", key).with_optional_param("cas", args.cas), None)
+                let request = Request::for_key(Method::Delete, "/v1/kv/", key).with_optional_param("cas", args.cas);
+                (mask_current_value(request, args.cas.is_some()), None)
             }
             KeyOrPrefix::Prefix(b"") => {
                 return Err(CliError::Usage(

@@ -59,7 +59,7 @@ pub(crate) fn preflight_response(parts: &Parts, options: &Options) -> Option<Res
         ACCESS_CONTROL_ALLOW_HEADERS,
         HeaderValue::from_static(
             "Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Tenure-Fence, Tenure-Message, \
-             X-Request-Id, Last-Event-ID",
+             Tenure-Secrets, X-Request-Id, Last-Event-ID",
         ),
     );
     headers.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("600"));

@@ -5,6 +5,7 @@ use crate::api::body::Body;
 use crate::api::json::{Writer, pretty_print};
 use crate::api::relay::Reroute;
 use crate::model::{Failure, Rejection, RejectionKind, Revision};
+use crate::schema::Violations;
 use crate::service::{Admission, Header};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Response, StatusCode};
@@ -276,7 +277,8 @@ impl From<Failure> for Problem {
             Failure::Rejected(rejection @ Rejection::Invalid { problem, .. })
                 if rejection.kind().is_some_and(|kind| kind != RejectionKind::FenceRequired) =>
             {
-                problem.clone()
+                Violations::from_rejection(rejection)
+                    .map_or_else(|| problem.clone(), |violations| violations.to_string())
             }
             Failure::Rejected(_) | Failure::Unavailable { .. } => failure.to_string(),
         };

@@ -3,6 +3,7 @@
 
 use crate::api::json::Writer;
 use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, RejectionKind, Why};
+use crate::schema::Violations;
 
 /// Defines `Code`, and a list of all codes for the tests.
 macro_rules! codes {
@@ -94,6 +95,7 @@ codes! {
     LimitReached,
     ClaimLost,
     FenceRequired,
+    SchemaViolation,
 }
 
 /// Whether a failed write may have been applied.
@@ -262,6 +264,7 @@ impl Code {
                 "acquire the claim and send its `fence` in the Tenure-Fence header; `tenure guard` lists the \
                      guarded prefixes",
             ),
+            Self::SchemaViolation => new_code_info(422, "schema-violation", "Schema violation"),
             Self::RateLimited => new_code_info(429, "rate-limited", "Rate limited").mark_retryable(),
         }
     }
@@ -434,7 +437,15 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
             Some(RejectionKind::GroupNotFound) => Code::GroupNotFound,
             Some(RejectionKind::MemberHoldsReplica) => Code::MemberHoldsReplica,
             Some(RejectionKind::MoveUndone) => Code::MoveUndone,
-            Some(RejectionKind::NamespaceClosed) => Code::ChangeInProgress,
+            Some(RejectionKind::NamespaceClosed | RejectionKind::SchemaUnchecked) => Code::ChangeInProgress,
+            Some(RejectionKind::SchemaViolation) => {
+                let Violations { listed, omitted } = Violations::from_rejection(rejection).unwrap_or_default();
+                members.write_raw_json("violations", serde_json::json!(listed).to_string().as_bytes());
+                if omitted > 0 {
+                    members.write_u64("more_violations", omitted as u64);
+                }
+                Code::SchemaViolation
+            }
             Some(RejectionKind::TooManyRequests) => Code::Throttled,
             None => {
                 members.write_string("parameter", field);
@@ -552,6 +563,7 @@ mod tests {
 507 limit-reached
 409 claim-lost
 428 fence-required
+422 schema-violation
 ";
 
     #[test]

@@ -2,6 +2,7 @@
 //! identify errors by them. Every match is exhaustive, so a new rejection does not compile without a row.
 
 use crate::model::{AuthRefusal, Failure, Outcome, Rejection, RejectionKind, Why};
+use crate::schema::Violations;
 use hyper::header::HeaderMap;
 use tonic::{Code, Status};
 
@@ -143,7 +144,12 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
             let advice = "write in a transaction that compares the create revision of the holder's key";
             return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));
         }
-        Rejection::Invalid { .. } => return Status::invalid_argument(format!("etcdserver: {rejection}")),
+        Rejection::Invalid { .. } => {
+            let text =
+                Violations::from_rejection(rejection).map_or_else(|| rejection.to_string(), |found| found.to_string());
+            // The message travels in a header, and some clients accept only 8 KiB of those.
+            return Status::invalid_argument(format!("etcdserver: {}", &text[..text.floor_char_boundary(2048)]));
+        }
         // No etcd request can cause these. Report them accurately anyway.
         Rejection::NotACounter { .. }
         | Rejection::Overflow { .. }

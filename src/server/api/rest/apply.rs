@@ -7,7 +7,7 @@ use super::codec::fields::{Fields, QueryOrBodyParams};
 use super::codec::idempotency;
 use super::codec::message::{TENURE_MESSAGE, write_message};
 use super::codec::query::AllowedParams;
-use super::codec::response::ValueDisplay;
+use super::codec::secrets::SecretPolicy;
 use super::revert::write_counts;
 use super::txn::parse_content_type;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
@@ -51,7 +51,8 @@ pub(crate) async fn apply(call: &mut Call) -> Outcome {
     }
     call.dry_run = None;
     call.trail.iter().for_each(|trail| trail.mark_dry_run());
-    write_plan(&mut json, &planned);
+    call.service.rules().validate_plan(&context, planned.body.to_reverts()).await?;
+    write_plan(call, &mut json, &planned)?;
     json.end_object();
     call.json_response(StatusCode::OK, Some(planned.header), json)
 }
@@ -73,13 +74,15 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let (revision, prefix) = (scalars.take_int("revision")?, scalars.take_bytes("prefix", "prefix_base64")?);
     scalars.reject_unknown_fields()?;
-    let (revision, range) = match (revision, prefix.map(KeyRange::prefix)) {
+    let (revision, prefix) = match (revision, prefix) {
         (Some(..2), _) => return Err(Problem::invalid_parameter("revision", "`revision` must be 2 or more")),
-        (Some(revision), range) => (revision, range.unwrap_or_else(KeyRange::all)),
-        (None, Some(range)) => (call.service.past().find_newest_change(&context, range).await?, KeyRange::all()),
+        (Some(revision), prefix) => (revision, prefix.unwrap_or_default()),
+        (None, Some(prefix)) => {
+            (call.service.past().find_newest_change(&context, KeyRange::prefix(prefix)).await?, Bytes::new())
+        }
         (None, None) => return Err(Problem::invalid_parameter("revision", "give `revision`, `prefix`, or both")),
     };
-    let planned = call.service.past().plan_undo(&context, revision, range).await?;
+    let planned = call.service.past().plan_undo(&context, revision, prefix).await?;
     if !call.parts.headers.contains_key(TENURE_MESSAGE) {
         call.service = call.service.with_message(&context, &format!("Undo revision {revision}")).await?;
     }
@@ -109,7 +112,7 @@ async fn try_or_carry_out(
     let idempotency = idempotency.filter(|_| dry_run.is_none());
     let answer = call.service.past().propose_reverts(context, planned.body.to_reverts(), idempotency).await?;
     if let Some(dry_run) = dry_run {
-        write_plan(&mut json, &planned);
+        write_plan(call, &mut json, &planned)?;
         write_keys_and_watchers(call, &mut json, &dry_run.take().unwrap_or_default()).await;
     } else {
         json.write_i64("revision", answer.body.revision);
@@ -119,7 +122,16 @@ async fn try_or_carry_out(
     idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
-fn write_plan(json: &mut Writer, Answer { header, body: plan, .. }: &Answer<ChangePlan>) {
+fn write_plan(
+    call: &Call,
+    json: &mut Writer,
+    Answer { header, body: plan, .. }: &Answer<ChangePlan>,
+) -> Result<(), Problem> {
+    let policy = SecretPolicy::from_request(call)?;
+    let mut secrets = policy.build_filter(&call.service);
+    for PlannedChange { key, after, .. } in &plan.changes {
+        after.iter().for_each(|(value, _)| secrets.add_planned_rule(key, value));
+    }
     let written = plan.changes.iter().filter(|change| change.after.is_some()).count() as u64;
     json.write_bool("dry_run", true);
     json.write_i64("revision", header.revision);
@@ -140,19 +152,20 @@ fn write_plan(json: &mut Writer, Answer { header, body: plan, .. }: &Answer<Chan
             write_value_object(
                 json,
                 before,
-                ValueDisplay::from_keys_only(before.value.len() as u64 != before.value_size),
+                secrets.choose_display(key, before.value.len() as u64 != before.value_size),
             );
         }
         if let Some((value, content_type)) = after {
             json.write_field_name("after");
             json.begin_object();
-            json.write_utf8_or_base64("value", "value_base64", value);
+            secrets.choose_display(key, false).write_value(json, value, value.len() as u64);
             content_type.iter().for_each(|content_type| json.write_string("content_type", content_type));
             json.end_object();
         }
         json.end_object();
     }
     json.end_array();
+    Ok(())
 }
 
 fn parse_apply(body: &[u8]) -> Result<ApplyOp, Problem> {
@@ -174,6 +187,10 @@ fn parse_apply(body: &[u8]) -> Result<ApplyOp, Problem> {
     if seen.is_some_and(|seen| seen < 1) {
         return Err(fields.invalid_field_error("unchanged_since", "a revision"));
     }
+    let schema = fields.take_string("schema")?.map(|text| Bytes::copy_from_slice(text.as_bytes()));
+    if schema.is_some() && !prefix.ends_with(b"/") {
+        return Err(fields.invalid_field_error("schema", "given with a prefix that ends in a slash"));
+    }
     let mut take_flag = |name| fields.take_bool(name).map(Option::unwrap_or_default);
     let (keeps_extra, includes_leased) = (take_flag("keep_extra")?, take_flag("leased")?);
     let may_be_empty = take_flag("allow_empty")?;
@@ -182,7 +199,7 @@ fn parse_apply(body: &[u8]) -> Result<ApplyOp, Problem> {
         let problem = Problem::invalid_body("`items` is missing or empty").with_string_field("parameter", "items");
         return Err(problem.with_hint("to delete all keys under the prefix, add `allow_empty`"));
     }
-    Ok(ApplyOp { prefix, items, exclude, keeps_extra, includes_leased, delete_prefix, seen })
+    Ok(ApplyOp { prefix, items, exclude, keeps_extra, includes_leased, delete_prefix, schema, seen })
 }
 
 fn take_prefix(

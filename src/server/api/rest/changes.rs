@@ -5,6 +5,7 @@ use super::codec::keys::validate_key;
 use super::codec::message::write_message;
 use super::codec::query::{AllowedParams, Query};
 use super::codec::response::{self, ValueDisplay};
+use super::codec::secrets::SecretPolicy;
 use super::history::{item_revision, write_item};
 use super::list::parse_key_range;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
@@ -102,6 +103,7 @@ pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
     call.require_acceptable_type(&["application/json"])?;
     let (context, read) = (call.build_context(&query)?, parse_read_options(&query)?);
     let keys_only = query.get_flag("keys_only")?;
+    let policy = SecretPolicy::from_request(call)?;
     let limit = query.get_positive_int("limit")?.unwrap_or(HISTORY_PAGE_DEFAULT).min(HISTORY_PAGE_MAX);
     let mut names = vec!["key", "prefix", "start", "end", "before"];
     // These count only if they are given, so that other cursors stay valid on members that do not know them.
@@ -123,10 +125,11 @@ pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
     json.write_i64("compacted_before", page.compacted_revision);
     json.write_field_name("items");
     json.begin_array();
+    let mut secrets = policy.build_filter(&call.service);
     for Changed { key, item } in &page.items {
         json.begin_object();
         json.write_store_key(key);
-        write_item(&mut json, item, keys_only);
+        write_item(&mut json, item, || secrets.choose_display(key, keys_only));
         write_message(&mut json, &call.service, item_revision(item));
         json.end_object();
     }
@@ -150,7 +153,8 @@ pub(crate) async fn diff_revisions(call: &mut Call) -> Outcome {
     let range = parse_key_or_range(&query)?;
     call.require_acceptable_type(&["application/json"])?;
     let (context, read) = (call.build_context(&query)?, parse_read_options(&query)?);
-    let values = ValueDisplay::from_keys_only(query.get_flag("keys_only")?);
+    let keys_only = query.get_flag("keys_only")?;
+    let policy = SecretPolicy::from_request(call)?;
     let limit = query.get_positive_int("limit")?.unwrap_or(LIST_PAGE_DEFAULT).min(LIST_PAGE_MAX);
     let filter = hash_query_params(&query, &["key", "prefix", "start", "end", "from", "to"]);
     let (from, to, resume) = match query.get_string("cursor")? {
@@ -176,7 +180,7 @@ pub(crate) async fn diff_revisions(call: &mut Call) -> Outcome {
     json.begin_object();
     call.write_revision_with_time(&mut json, "from", from);
     call.write_revision_with_time(&mut json, "to", to);
-    write_differences(&mut json, &call.service, &page.items, values);
+    write_differences(&mut json, &call.service, &page.items, &policy, keys_only);
     json.write_bool("more", page.next.is_some());
     if let Some(key) = page.next {
         let resume = [&from.to_be_bytes()[..], &key].concat().into();
@@ -186,7 +190,14 @@ pub(crate) async fn diff_revisions(call: &mut Call) -> Outcome {
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
-pub(super) fn write_differences(json: &mut Writer, service: &Service, items: &[Difference], values: ValueDisplay) {
+pub(super) fn write_differences(
+    json: &mut Writer,
+    service: &Service,
+    items: &[Difference],
+    policy: &SecretPolicy,
+    keys_only: bool,
+) {
+    let mut secrets = policy.build_filter(service);
     json.write_field_name("items");
     json.begin_array();
     for Difference { key, before, after, revision, stamp } in items {
@@ -201,7 +212,7 @@ pub(super) fn write_differences(json: &mut Writer, service: &Service, items: &[D
         for (name, state) in [("before", before), ("after", after)] {
             if let Some(kv) = state {
                 json.write_field_name(name);
-                write_value_object(json, kv, values);
+                write_value_object(json, kv, secrets.choose_display(key, keys_only));
             }
         }
         json.write_i64("revision", *revision);
@@ -214,10 +225,7 @@ pub(super) fn write_differences(json: &mut Writer, service: &Service, items: &[D
 
 pub(super) fn write_value_object(json: &mut Writer, kv: &KeyValue, values: ValueDisplay) {
     json.begin_object();
-    match values {
-        ValueDisplay::Shown => json.write_utf8_or_base64("value", "value_base64", &kv.value),
-        ValueDisplay::Omitted => json.write_u64("size", kv.value_size),
-    }
+    values.write_value(json, &kv.value, kv.value_size);
     if let Some(content_type) = &kv.content_type {
         json.write_string("content_type", content_type);
     }

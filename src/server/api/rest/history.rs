@@ -3,7 +3,8 @@
 use super::codec::keys::KEY_ENCODING;
 use super::codec::message::write_message;
 use super::codec::query::AllowedParams;
-use super::codec::response;
+use super::codec::response::{self, ValueDisplay};
+use super::codec::secrets::SecretPolicy;
 use super::kv::key_not_found_error;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
 use crate::api::json::Writer;
@@ -25,6 +26,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let context = call.build_context(&query)?;
     let read = parse_read_options(&query)?;
     let keys_only = query.get_flag("keys_only")?;
+    let policy = SecretPolicy::from_request(call)?;
     let limit = query.get_positive_int("limit")?.unwrap_or(HISTORY_PAGE_DEFAULT).min(HISTORY_PAGE_MAX);
     let before = query.get_revision_or_time("before")?;
     let before = if before.is_some() { Some(call.resolve_revision(&context, read, before).await?) } else { None };
@@ -33,7 +35,8 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let Some(page) = answer.body else { return Err(key_not_found_error(&key).with_header(answer.header)) };
     let mut json = Writer::with_capacity(512 + estimate_json_size(&page.items));
     let write_more = |json: &mut Writer, item: &HistoryItem| write_message(json, &call.service, item_revision(item));
-    write_page(&mut json, answer.header.revision, &key, &page, keys_only, write_more);
+    let values = policy.build_filter(&call.service).choose_display(&key, keys_only);
+    write_page(&mut json, answer.header.revision, &key, &page, values, write_more);
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
@@ -87,7 +90,7 @@ fn write_page(
     revision: Revision,
     key: &[u8],
     page: &HistoryPage,
-    keys_only: bool,
+    values: ValueDisplay,
     write_more: impl Fn(&mut Writer, &HistoryItem),
 ) {
     json.begin_object();
@@ -98,7 +101,7 @@ fn write_page(
     json.begin_array();
     for item in &page.items {
         json.begin_object();
-        write_item(json, item, keys_only);
+        write_item(json, item, || values);
         write_more(json, item);
         json.end_object();
     }
@@ -117,10 +120,10 @@ pub(super) fn item_revision(item: &HistoryItem) -> Revision {
     }
 }
 
-pub(super) fn write_item(json: &mut Writer, item: &HistoryItem, keys_only: bool) {
+pub(super) fn write_item(json: &mut Writer, item: &HistoryItem, choose_display: impl FnOnce() -> ValueDisplay) {
     match item {
         HistoryItem::Put(kv, stamp) => {
-            write_put(json, kv, keys_only);
+            write_put(json, kv, choose_display());
             response::write_time_and_author(json, stamp);
         }
         HistoryItem::Delete { revision, reason, stamp } => {
@@ -133,15 +136,11 @@ pub(super) fn write_item(json: &mut Writer, item: &HistoryItem, keys_only: bool)
     }
 }
 
-fn write_put(json: &mut Writer, kv: &KeyValue, keys_only: bool) {
+fn write_put(json: &mut Writer, kv: &KeyValue, values: ValueDisplay) {
     json.write_string("type", "put");
     json.write_i64("revision", kv.mod_revision);
     json.write_i64("version", kv.version);
-    if keys_only {
-        json.write_u64("size", kv.value_size);
-    } else {
-        json.write_utf8_or_base64("value", "value_base64", &kv.value);
-    }
+    values.write_value(json, &kv.value, kv.value_size);
     if let Some(content_type) = &kv.content_type {
         json.write_string("content_type", content_type);
     }
@@ -169,7 +168,7 @@ mod tests {
         let items = vec![expired, HistoryItem::Put(kv, stamp)];
         let page = HistoryPage { compacted_revision: 1, items, more: true };
         let mut json = Writer::default();
-        write_page(&mut json, 9, b"a", &page, false, |_, _| ());
+        write_page(&mut json, 9, b"a", &page, ValueDisplay::Shown, |_, _| ());
         let expected = concat!(
             r#"{"revision":9,"key":"a","compacted_before":1,"items":["#,
             r#"{"type":"delete","revision":5,"version":0,"reason":"expired"},"#,

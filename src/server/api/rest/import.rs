@@ -333,7 +333,7 @@ impl LineSplitter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::rest::codec::response::entry_to_json;
+    use crate::api::rest::codec::response::{ValueDisplay, entry_to_json};
     use crate::model::KeyValue;
 
     #[test]
@@ -348,9 +348,9 @@ mod tests {
             version: 2,
             lease: 0,
         };
-        let put = parse_entry(&entry_to_json(&kv), &"p/".into()).unwrap().put;
+        let put = parse_entry(&entry_to_json(&kv, ValueDisplay::Shown), &"p/".into()).unwrap().put;
         assert_eq!((&put.key[..], &put.value, put.content_type), (&b"p/\xffa"[..], &kv.value, kv.content_type.clone()));
-        let leased = entry_to_json(&KeyValue { lease: 7, ..kv });
+        let leased = entry_to_json(&KeyValue { lease: 7, ..kv }, ValueDisplay::Shown);
         assert_eq!(parse_entry(&leased, &Bytes::new()).unwrap().lease, Some(7));
     }
 

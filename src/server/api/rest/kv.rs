@@ -5,6 +5,7 @@ use super::codec::fields::strip_byte_order_mark;
 use super::codec::keys::KEY_ENCODING;
 use super::codec::media::{EXPECTED_MEDIA_TYPE, is_media_type};
 use super::codec::query::{AllowedParams, Query};
+use super::codec::secrets::{SecretFilter, SecretPolicy, TENURE_SECRETS};
 use super::codec::{idempotency, response};
 use super::list::link_in_namespace;
 use super::ttl::{LEASE_PARAMS, format_lease_expiry, lease_choice_from_query};
@@ -23,7 +24,7 @@ use crate::service::{Answer, Context, Header, ReadOptions, WaitOp};
 use bytes::Bytes;
 use hyper::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderMap, HeaderName, HeaderValue, IF_MATCH,
-    IF_NONE_MATCH, LOCATION, X_CONTENT_TYPE_OPTIONS,
+    IF_NONE_MATCH, LOCATION, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Response, StatusCode};
 use std::mem;
@@ -66,6 +67,10 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let revision = call.resolve_revision(&context, read, query.get_read_revision_or_time()?).await?;
     let (matches, none_match) = (parse_etag_header(call, &IF_MATCH)?, parse_etag_header(call, &IF_NONE_MATCH)?);
     let wait = query.get_duration("wait")?.map(|wait| wait.min(Duration::from_millis(WAIT_MAX_MS)));
+    let policy = SecretPolicy::from_request(call)?;
+    if format == Format::Json {
+        policy.take_over_audit();
+    }
     let answer = match wait {
         None => {
             let range = RangeOp { revision, ..RangeOp::at_latest_revision(KeyRange::key(key.clone())) };
@@ -102,12 +107,20 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
         (false, Format::Raw) => raw_value_response(call, header, &mut kv)?,
         (false, Format::Json) => {
             let mut json = Writer::with_capacity(kv.value.len() + kv.key.len() + 160);
-            response::write_entry_with_ttl(&mut json, &kv, response::ValueDisplay::Shown, ttl_ms);
+            let values = policy.build_filter(&call.service).choose_display(&key, false);
+            response::write_entry_with_ttl(&mut json, &kv, values, ttl_ms);
             call.json_response(StatusCode::OK, Some(header), json)?
         }
     };
     let headers = answered.response.headers_mut();
     add_entry_headers(headers, &kv);
+    if format == Format::Json {
+        headers.append(VARY, HeaderValue::from_static(TENURE_SECRETS));
+    }
+    if policy.is_requested() {
+        // A key can become secret without getting a new ETag.
+        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    }
     if revision != 0 {
         headers.insert(TENURE_READ_REVISION, revision.into());
     }
@@ -291,6 +304,10 @@ impl ConditionalWrite {
             false => vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(self.key.clone())))],
         };
         let txn = Txn { compares, success: vec![op], failure };
+        let policy = SecretPolicy::from_request(call)?;
+        if !self.prev_kv {
+            policy.take_over_audit();
+        }
         let answer = call.service.kv().run_txn(&self.context, txn, idempotency).await?;
         let Answer { header, body, replayed } = answer;
         let mut answered = match body {
@@ -300,9 +317,8 @@ impl ConditionalWrite {
                 self.success_response(call, header, revision, result)?
             }
             Reply::Txn(TxnReply { results, failed_if, .. }) => {
-                return Err(call
-                    .charge_problem_to_budget(self.precondition_failed_error(results, &failed_if))
-                    .with_header(header));
+                let problem = self.precondition_failed_error(results, &failed_if, policy.build_filter(&call.service));
+                return Err(call.charge_problem_to_budget(problem).with_header(header));
             }
             Reply::Outcome { succeeded: true, revision } => {
                 let mut json = Writer::default();
@@ -310,7 +326,9 @@ impl ConditionalWrite {
                 call.json_response(StatusCode::OK, Some(header), json)?
             }
             Reply::Outcome { .. } => {
-                return Err(self.precondition_failed_error(Vec::new(), &[]).with_header(header));
+                return Err(self
+                    .precondition_failed_error(Vec::new(), &[], policy.build_filter(&call.service))
+                    .with_header(header));
             }
             _ => return Err(unexpected_reply_error("another command's reply")),
         };
@@ -346,7 +364,12 @@ impl ConditionalWrite {
         Ok(answered)
     }
 
-    fn precondition_failed_error(&self, results: Vec<OpReply>, failed_if: &[u32]) -> Problem {
+    fn precondition_failed_error(
+        &self,
+        results: Vec<OpReply>,
+        failed_if: &[u32],
+        mut secrets: SecretFilter<'_>,
+    ) -> Problem {
         let current = match results.into_iter().next() {
             Some(OpReply::Range(range)) => range.kvs.into_iter().next(),
             _ => None,
@@ -354,7 +377,8 @@ impl ConditionalWrite {
         let detail = self.conditions.describe_failure(&self.key, current.as_ref(), failed_if);
         let problem = Problem::new(Code::PreconditionFailed, detail);
         match current {
-            Some(kv) => problem.with_json_field("current", &response::entry_to_json(&kv)),
+            Some(kv) => problem
+                .with_json_field("current", &response::entry_to_json(&kv, secrets.choose_display(&kv.key, false))),
             None => problem,
         }
     }

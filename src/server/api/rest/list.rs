@@ -4,7 +4,8 @@ use super::codec::cursor::{Cursor, FilterHash, hash_filter_parts};
 use super::codec::dry_run::write_keys_and_watchers;
 use super::codec::idempotency;
 use super::codec::query::{AllowedParams, Query, parse_namespace_param};
-use super::codec::response::{self, ValueDisplay};
+use super::codec::response;
+use super::codec::secrets::SecretPolicy;
 use super::codec::streaming::{NDJSON, reply_with_stream};
 use super::kv::unexpected_reply_error;
 use crate::api::body::Body;
@@ -215,13 +216,21 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let page = answer.body;
     let next = listing.next_cursor(&page);
     let mut json = Writer::with_capacity(1024 + response::estimate_json_size(&page.items));
-    write_page(&mut json, &listing.op, &page, next.as_deref(), &call.service);
+    write_page(&mut json, &listing.op, &page, next.as_deref(), &call.service, &SecretPolicy::from_request(call)?);
     let mut answered = call.json_response(StatusCode::OK, Some(answer.header), json)?;
     add_next_page_link(call, next.as_deref(), &mut answered);
     Ok(answered)
 }
 
-fn write_page(json: &mut Writer, op: &ListOp, page: &ListPage, next: Option<&str>, service: &Service) {
+fn write_page(
+    json: &mut Writer,
+    op: &ListOp,
+    page: &ListPage,
+    next: Option<&str>,
+    service: &Service,
+    policy: &SecretPolicy,
+) {
+    let mut secrets = policy.build_filter(service);
     json.begin_object();
     json.write_i64("revision", page.revision);
     if !op.count_only {
@@ -231,7 +240,7 @@ fn write_page(json: &mut Writer, op: &ListOp, page: &ListPage, next: Option<&str
             response::write_entry_with_ttl(
                 json,
                 kv,
-                ValueDisplay::from_keys_only(op.keys_only),
+                secrets.choose_display(&kv.key, op.keys_only),
                 service.lease().ttl_ms(kv.lease),
             );
         }
@@ -302,7 +311,8 @@ async fn stream_listing(call: &mut Call, context: Context, read: ReadOptions, li
     let count = answer.body.count.map(|count| count.min(listing.limit.unwrap_or(u64::MAX)));
     let header = answer.header.clone();
     op.revision = answer.body.revision;
-    let first = page_to_ndjson(&call.service, &answer.body, op.keys_only);
+    let policy = SecretPolicy::from_request(call)?;
+    let first = page_to_ndjson(&call.service, &policy, &answer.body, op.keys_only);
     // The first page's share of the budget covers every later page: only one is held at a time, and none is larger.
     let share = if answer.body.next.is_some() { first.len().max(STREAM_BYTES_MIN) } else { first.len() };
     let admission = Arc::new(call.reserve_response_budget(share)?);
@@ -310,6 +320,7 @@ async fn stream_listing(call: &mut Call, context: Context, read: ReadOptions, li
     let left = listing.limit.map(|limit| limit.saturating_sub(answer.body.items.len() as u64));
     let pages = PageStream {
         service: call.service.clone(),
+        policy,
         context,
         read,
         op,
@@ -324,13 +335,14 @@ async fn stream_listing(call: &mut Call, context: Context, read: ReadOptions, li
     Ok(reply)
 }
 
-fn page_to_ndjson(service: &Service, page: &ListPage, keys_only: bool) -> Bytes {
+fn page_to_ndjson(service: &Service, policy: &SecretPolicy, page: &ListPage, keys_only: bool) -> Bytes {
+    let mut secrets = policy.build_filter(service);
     let mut json = Writer::with_capacity(response::estimate_json_size(&page.items));
     for kv in &page.items {
         response::write_entry_with_ttl(
             &mut json,
             kv,
-            ValueDisplay::from_keys_only(keys_only),
+            secrets.choose_display(&kv.key, keys_only),
             service.lease().ttl_ms(kv.lease),
         );
         json.end_line();
@@ -341,6 +353,7 @@ fn page_to_ndjson(service: &Service, page: &ListPage, keys_only: bool) -> Bytes 
 /// The remaining pages of a streamed listing.
 struct PageStream {
     service: Service,
+    policy: SecretPolicy,
     context: Context,
     read: ReadOptions,
     op: ListOp,
@@ -380,7 +393,7 @@ impl PageStream {
             Ok(page) => {
                 self.entries_left = self.entries_left.map(|left| left.saturating_sub(page.items.len() as u64));
                 self.resume = page.next.clone();
-                Some(page_to_ndjson(&self.service, &page, self.op.keys_only))
+                Some(page_to_ndjson(&self.service, &self.policy, &page, self.op.keys_only))
             }
             Err(failure) => Some(self.format_problem_line(failure)),
         }

@@ -15,6 +15,7 @@ pub(crate) mod leases;
 pub(crate) mod list;
 pub(crate) mod ratelimits;
 pub(crate) mod revert;
+pub(crate) mod schemas;
 pub(crate) mod ttl;
 pub(crate) mod txn;
 pub(crate) mod watch;

@@ -5,7 +5,7 @@ use super::codec::dry_run::write_keys_and_watchers;
 use super::codec::fields::QueryOrBodyParams;
 use super::codec::idempotency;
 use super::codec::query::AllowedParams;
-use super::codec::response::ValueDisplay;
+use super::codec::secrets::SecretPolicy;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::api::errors::problem::Problem;
 use crate::api::errors::status::Code;
@@ -53,7 +53,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         json.write_i64("unchanged_since", seen);
         call.write_revision_with_time(&mut json, "to", to);
         write_counts(&mut json, tried.written, tried.deleted, left);
-        write_differences(&mut json, &call.service, &plan.changes, ValueDisplay::Shown);
+        write_differences(&mut json, &call.service, &plan.changes, &SecretPolicy::from_request(call)?, false);
         write_keys_and_watchers(call, &mut json, &tried).await;
         json.end_object();
         return call.json_response(StatusCode::OK, Some(planned.header), json);

@@ -17,10 +17,12 @@ mod precheck;
 mod rate;
 mod read_only;
 mod revert;
+mod schema;
 mod txn_in_progress;
 mod validate;
 mod write;
 
+pub(super) use schema::CoveredWrites;
 pub(crate) use validate::validate_command;
 
 use crate::machine::error::MachineError;
@@ -32,7 +34,7 @@ use crate::machine::state::root::{Limits, QuotaRejection, Root};
 use crate::machine::state::scalars::FEATURE_LEVEL_MAX;
 use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::log::{Batch, Command, NamespaceLimits, Outcome, Proposal, Reply};
-use crate::model::{Fault, LogPosition, Rejection, Revision, RevisionEvents};
+use crate::model::{Fault, LogPosition, Rejection, RejectionKind, Revision, RevisionEvents};
 use std::sync::Arc;
 use txn_in_progress::OpenTxn;
 use validate::reject_cluster_command;
@@ -125,6 +127,14 @@ impl Machine {
             Err(MachineError::Fault(fault)) => return Err(fault),
         };
         self.message = None;
+        let check = self.schema_check.take();
+        if result.as_ref().is_err_and(|rejection| rejection.kind() == Some(RejectionKind::SchemaUnchecked)) {
+            // The member tries again with the same idempotency key, so this outcome must not be stored.
+            return Ok(fresh(result));
+        }
+        if let Some(check) = check {
+            self.root.writer_queue.remove(check.writer);
+        }
         if let Err(Rejection::QuotaExceeded { .. }) = result {
             let bytes = self.rejected_usage_bytes.saturating_sub(self.root.used_bytes());
             self.root.last_quota_rejection = Some(QuotaRejection { bytes, at_ms: now_ms });
@@ -142,6 +152,8 @@ impl Machine {
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
         validate_command(command.get())?;
+        let (check, command) = command.split_schema_check();
+        self.schema_check = check;
         let (message, command) = command.split_message();
         self.message = message.map(Arc::from);
         let source =
@@ -169,7 +181,7 @@ impl Machine {
             };
         }
         match command.get() {
-            Command::Txn(_) | Command::Fenced { .. } | Command::Annotated { .. } => {
+            Command::Txn(_) | Command::Fenced { .. } | Command::Annotated { .. } | Command::Checked { .. } => {
                 Err(MachineError::invariant("not a command of its own"))
             }
             Command::In { .. } => Err(MachineError::invariant("a command of another namespace")),

@@ -10,7 +10,7 @@ use crate::model::{DeleteReason, LeaseChoice, Rejection, Revert, RevisionEvents}
 use std::sync::Arc;
 
 impl Machine {
-    pub(super) fn apply_reverts(
+    pub(in crate::machine) fn apply_reverts(
         &mut self,
         reverts: &[Revert],
         events: &mut Vec<RevisionEvents>,
@@ -60,6 +60,7 @@ impl OpenTxn<'_> {
             }
         }
         self.check_limits()?;
+        self.require_schema_check()?;
         Ok(RevertCounts { written, deleted })
     }
 

@@ -14,6 +14,7 @@ use crate::machine::state::root::Root;
 use crate::machine::state::scalars::{Numbers, OWNERS_FEATURE_LEVEL};
 use crate::machine::writer::Machine;
 use crate::model::failure::TooMany;
+use crate::model::key::rules::is_rule_key;
 use crate::model::log::{OpReply, Txn, TxnReply};
 use crate::model::{Event, LeaseChoice, Rejection, Revision, RevisionEvents, Stamp, limits};
 use crate::storage::record::Record;
@@ -94,6 +95,15 @@ impl<'m> OpenTxn<'m> {
         ReadSource { root, pending: &self.machine.pending_records, newest }
     }
 
+    pub(super) fn numbers_before(&self) -> Numbers {
+        self.before.numbers
+    }
+
+    /// Returns this transaction's writes so far.
+    pub(super) fn list_records(&self) -> &[Arc<Record>] {
+        &self.machine.pending_records[self.first_pending..]
+    }
+
     /// Returns the time and author to record with this transaction's writes.
     pub(super) fn build_stamp(&self) -> Stamp {
         let numbers = self.machine.root.numbers;
@@ -132,6 +142,7 @@ impl<'m> OpenTxn<'m> {
 
     fn insert_index_entry(&mut self, key: KeyRecord) {
         self.machine.values.start_tracking(&key);
+        self.machine.reset_rule_index_for(&key.key);
         let new = Arc::new(key);
         let old = self.machine.root.index.insert(Arc::clone(&new));
         if let Some(old) = &old {
@@ -158,6 +169,7 @@ impl<'m> OpenTxn<'m> {
             AuthorizedOp::Txn(_) => Err(MachineError::invariant("not an operation of its own")),
         })?;
         self.check_limits()?;
+        self.require_schema_check()?;
         let root = &self.machine.root;
         let revision = if self.superseded.is_empty() { root.numbers.revision } else { self.main };
         set_reply_revision(&mut reply, revision);
@@ -221,6 +233,7 @@ impl<'m> OpenTxn<'m> {
         let machine = self.machine;
         machine.pending_records.truncate(self.first_pending);
         for IndexChange { new, old } in self.undo.into_iter().rev() {
+            machine.reset_rule_index_for(&new.key);
             let new = match old {
                 Some(old) => {
                     machine.values.start_tracking(&old);
@@ -240,6 +253,14 @@ impl<'m> OpenTxn<'m> {
         machine.root.lease_bytes = lease_bytes;
         machine.root.lease_starts = lease_starts;
         machine.root.attached = attached;
+    }
+}
+
+impl Machine {
+    fn reset_rule_index_for(&mut self, changed_key: &[u8]) {
+        if is_rule_key(changed_key) {
+            self.root.rules = Arc::default();
+        }
     }
 }
 

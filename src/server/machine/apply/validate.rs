@@ -47,6 +47,12 @@ pub(crate) fn validate_command(command: &Command) -> Result<(), Rejection> {
             }
             validate_command(command)
         }
+        Command::Checked { command, .. } => {
+            if !command.can_carry_message() && !matches!(**command, Command::Annotated { .. }) {
+                return Err(invalid_field_error("schema", "this command writes no keys"));
+            }
+            validate_command(command)
+        }
         Command::Fenced { fences, command } => validate_fenced_command(fences, command),
         Command::Auth(command) => validate_auth_command(command),
         Command::In { command, .. } => reject_cluster_command(command).and_then(|()| validate_command(command)),
@@ -211,6 +217,7 @@ fn validate_fenced_command(fences: &[Fence], command: &Command) -> Result<(), Re
         command,
         Command::Fenced { .. }
             | Command::Annotated { .. }
+            | Command::Checked { .. }
             | Command::Restore(_)
             | Command::In { .. }
             | Command::Namespace(_)

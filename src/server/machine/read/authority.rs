@@ -10,7 +10,7 @@ use crate::machine::state::cluster::{ClusterState, NamespaceScope};
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::model::auth::qualified_names::{SEPARATOR, qualify_name};
-use crate::model::log::{AuthCommand, Command, Op, Txn};
+use crate::model::log::{AuthCommand, Command, Op, SchemaCheck, Txn};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::{
     Account, AuthRefusal, Caller, Compare, CompareTarget, Fence, KeyRange, LeaseChoice, NamespaceId, Need, RangeOp,
@@ -34,6 +34,15 @@ impl<'a> Authorized<&'a Command> {
     /// Splits a fenced command into its fences and the inner command.
     pub(crate) fn as_fenced(self) -> Option<(&'a [Fence], Authorized<&'a Command>)> {
         if let Command::Fenced { fences, command } = self.0 { Some((fences, Authorized(command))) } else { None }
+    }
+
+    /// Splits a command into its schema check, if it has one, and the rest.
+    pub(crate) fn split_schema_check(self) -> (Option<SchemaCheck>, Self) {
+        if let Command::Checked { check, command } = self.0 {
+            (Some(*check), Authorized(command))
+        } else {
+            (None, self)
+        }
     }
 
     /// Splits a command into its message, if it has one, and the rest.
@@ -354,7 +363,7 @@ impl NeedsRights for Command {
                     list_write_needs(revert.range.clone(), true, LeaseChoice::Keep, need);
                 }
             }
-            Self::Annotated { command, .. } => command.needs_except(is_waived, need),
+            Self::Annotated { command, .. } | Self::Checked { command, .. } => command.needs_except(is_waived, need),
             // A rejection reveals the current holder, so a fence needs read access.
             Self::Fenced { fences, command } => {
                 fences.iter().for_each(|fence| need(Need::Read(fence.of.claims_range())));

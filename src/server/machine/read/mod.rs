@@ -16,6 +16,7 @@ mod queue;
 mod range;
 mod revision_at_time;
 mod rights;
+mod rules;
 mod usage;
 mod view;
 

@@ -7,9 +7,10 @@ use super::iter_live_keys;
 use crate::machine::state::auth::User;
 use crate::machine::state::index::Direction;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::FEATURE_LEVEL_0_3;
+use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4};
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::REVISION_KEY;
+use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
 use crate::model::log::Op;
 use crate::model::{
     ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, HIDDEN_PREFIX, KeyRange, LeaseChoice, LeaseId, Need, PutOp,
@@ -63,13 +64,23 @@ impl UserRights<'_> {
                     && keys.all(|key| may(&KeyRange::key(key.clone())))
         };
         match need {
-            Need::Read(range) => reads(range),
+            // Whoever may read all keys that a rule is about may read the rule.
+            Need::Read(range) => {
+                reads(range)
+                    || range.single_key().is_some()
+                        && self.list_ruled_ranges(range).iter().any(|ruled| self.can_read_ruled(ruled))
+            }
             // Writing this key raises the revision permanently. A rule for `_tenure/` is meant for locks, not for that.
             Need::Write(range) if range.start == REVISION_KEY && self.has_feature_level_4() => {
                 writes(range) && root.auth.can_write_all_keys(user)
             }
             // A guard decides who may write below its prefix, so only those who may write there can change it.
-            Need::Write(range) => writes(range) && self.list_guarded_prefixes(range).iter().all(writes),
+            // The same goes for a rule, which also needs the right to read, because a schema could probe the values.
+            Need::Write(range) => {
+                writes(range)
+                    && self.list_guarded_prefixes(range).iter().all(writes)
+                    && self.list_ruled_ranges(range).iter().all(|ruled| writes(ruled) && self.can_read_ruled(ruled))
+            }
             Need::Lease(id) => on_lease(*id, &writes),
             Need::Session(id) => on_lease(*id, &writes) || on_lease(*id, &reads),
             Need::LeaseKeys(id) => root.attached.keys(*id).all(|key| reads(&KeyRange::key(key.clone()))),
@@ -92,6 +103,26 @@ impl UserRights<'_> {
         let guards = KeyRange::prefix(GUARD_PREFIX);
         let guards = iter_live_keys(self.root, &guards, Direction::Forward, self.root.numbers.revision, 0);
         guards.filter(|guard| range.contains(&guard.key.key)).filter_map(|guard| to_prefix(&guard.key.key)).collect()
+    }
+
+    /// Returns the keys that the schemas and secret marks in `range` are about.
+    fn list_ruled_ranges(&self, range: &KeyRange) -> Vec<KeyRange> {
+        if !range.start.starts_with(HIDDEN_PREFIX) || self.root.numbers.feature_level < FEATURE_LEVEL_0_4 {
+            return Vec::new();
+        }
+        if let Some(key) = range.single_key() {
+            return find_ruled_range(key).into_iter().collect();
+        }
+        let iter_rules = |prefix| {
+            iter_live_keys(self.root, &KeyRange::prefix(prefix), Direction::Forward, self.root.numbers.revision, 0)
+        };
+        let rules = iter_rules(SCHEMA_PREFIX).chain(iter_rules(SECRET_PREFIX));
+        rules.filter(|rule| range.contains(&rule.key.key)).filter_map(|rule| find_ruled_range(&rule.key.key)).collect()
+    }
+
+    /// No rule is about other rules, so the recursion ends here.
+    fn can_read_ruled(&self, ruled: &KeyRange) -> bool {
+        !ruled.start.starts_with(HIDDEN_PREFIX) && self.has_right(&Need::Read(ruled.clone()))
     }
 
     fn has_narrow_right(&self, need: &Need, right: NarrowRight<'_>) -> bool {

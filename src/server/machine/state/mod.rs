@@ -13,6 +13,7 @@ pub(super) mod messages;
 pub(super) mod namespaces;
 mod packed;
 pub(super) mod root;
+pub(super) mod rules;
 pub(super) mod scalars;
 pub(super) mod timeline;
 pub(super) mod values;

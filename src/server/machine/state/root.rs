@@ -11,6 +11,7 @@ use super::index::Index;
 use super::leases::{AttachedKeys, Leases};
 use super::messages::Messages;
 use super::namespaces::Namespaces;
+use super::rules::{RuleIndex, WriterQueue};
 use super::scalars::Numbers;
 use super::timeline::Timeline;
 use super::values::ValueCache;
@@ -35,6 +36,8 @@ pub(crate) struct Root {
     pub(crate) idempotency: idempotency::Table,
     pub(crate) timeline: Timeline,
     pub(crate) messages: Messages,
+    pub(crate) rules: Arc<RuleIndex>,
+    pub(crate) writer_queue: WriterQueue,
     pub(crate) auth: AuthState,
     pub(crate) numbers: Numbers,
     /// The maximum size of a value. `None` until a leader has set it.
@@ -100,6 +103,8 @@ impl Root {
             idempotency: idempotency::Table::new(idempotency_records_max),
             timeline: Timeline::default(),
             messages: Messages::default(),
+            rules: Arc::default(),
+            writer_queue: WriterQueue::default(),
             auth: AuthState::default(),
             numbers: Numbers { revision: 1, compacted: 0, now_ms: 0, feature_level: 1, quota_bytes, live_bytes: 0 },
             value_bytes_max: None,

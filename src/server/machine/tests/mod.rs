@@ -24,4 +24,5 @@ mod past;
 mod queues;
 mod rates;
 mod released;
+mod schemas;
 mod support;

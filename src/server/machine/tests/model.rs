@@ -301,6 +301,7 @@ impl Model {
             | Command::Revert(_)
             | Command::Reverts(_)
             | Command::Annotated { .. }
+            | Command::Checked { .. }
             | Command::In { .. }
             | Command::Namespace(_)
             | Command::Group(_)

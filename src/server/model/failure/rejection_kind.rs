@@ -17,15 +17,21 @@ pub(crate) enum RejectionKind {
     MoveUndone,
     /// The request exceeds a namespace's limit per second.
     TooManyRequests,
+    /// A write under a schema was not validated against the current state. The member validates it and tries again.
+    SchemaUnchecked,
+    /// The problem is read with `schema::Violations::from_rejection`.
+    SchemaViolation,
 }
 
-const RESERVED_FIELDS: [(RejectionKind, &str); 6] = [
+const RESERVED_FIELDS: [(RejectionKind, &str); 8] = [
     (RejectionKind::FenceRequired, "Tenure-Fence"),
     (RejectionKind::GroupNotFound, "group_id"),
     (RejectionKind::NamespaceClosed, "moving_namespace"),
     (RejectionKind::MemberHoldsReplica, "the member is in use"),
     (RejectionKind::MoveUndone, "the move failed"),
     (RejectionKind::TooManyRequests, "too many requests"),
+    (RejectionKind::SchemaUnchecked, "not checked"),
+    (RejectionKind::SchemaViolation, "schema violation"),
 ];
 
 impl RejectionKind {

@@ -1,6 +1,9 @@
 //! Keys and key ranges. Keys are bytes. `KeyRange` is the only interval type for reads, deletes, watches and
 //! permissions.
 
+pub(crate) mod rules;
+pub(crate) mod spelling;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

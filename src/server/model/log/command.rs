@@ -115,11 +115,28 @@ pub(crate) enum Command {
     Group(GroupCommand),
     /// Several reverts of disjoint ranges, in key order, at one revision. Needs feature level 5.
     Reverts(Vec<Revert>),
-    /// Stores a message with the revision that the command creates. Only `In` may be around it. Needs feature level 5.
+    /// Stores a message with the revision that the command creates. Only `In` and `Checked` may be around it. Needs
+    /// feature level 5.
     Annotated {
         message: String,
         command: Box<Command>,
     },
+    /// A write whose result has been validated against its schemas. Only `In` may be around it. Needs feature level 5.
+    Checked {
+        check: SchemaCheck,
+        command: Box<Command>,
+    },
+}
+
+/// What the proposing member has validated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SchemaCheck {
+    /// The revision on which it tried the command.
+    pub(crate) seen: Revision,
+    /// The digest of the writes that the command made under schemas then.
+    pub(crate) digest: u128,
+    /// A random number that is the same for all attempts of one write.
+    pub(crate) writer: u64,
 }
 
 /// Replaces a namespace with a staged file. For `default`, it replaces all namespaces. The file is not part of the log.
@@ -216,9 +233,10 @@ impl Command {
     pub(crate) fn touches_only_single_keys(&self) -> bool {
         match self {
             Self::Txn(txn) => txn.touches_only_single_keys(),
-            Self::Fenced { command, .. } | Self::In { command, .. } | Self::Annotated { command, .. } => {
-                command.touches_only_single_keys()
-            }
+            Self::Fenced { command, .. }
+            | Self::In { command, .. }
+            | Self::Annotated { command, .. }
+            | Self::Checked { command, .. } => command.touches_only_single_keys(),
             Self::LeaseRevoke { .. }
             | Self::LeaseExpire { .. }
             | Self::Restore(_)

@@ -13,7 +13,7 @@ mod reply;
 mod txn;
 
 pub(crate) use auth::AuthCommand;
-pub(crate) use command::{Batch, Command, LeasePolicy, Proposal, Restore, RestoreKind};
+pub(crate) use command::{Batch, Command, LeasePolicy, Proposal, Restore, RestoreKind, SchemaCheck};
 pub(crate) use encoding::join_proposals;
 pub(crate) use namespace::{NamespaceCommand, NamespaceLimits};
 pub(crate) use reply::{OpReply, Outcome, Reply, TxnReply};

@@ -7,9 +7,10 @@ use crate::model::{Compare, CompareTarget, KeyRange};
 pub(in crate::service) fn is_mutating(command: &Command) -> bool {
     match command {
         Command::Txn(txn) => has_writes(txn),
-        Command::Fenced { command, .. } | Command::In { command, .. } | Command::Annotated { command, .. } => {
-            is_mutating(command)
-        }
+        Command::Fenced { command, .. }
+        | Command::In { command, .. }
+        | Command::Annotated { command, .. }
+        | Command::Checked { command, .. } => is_mutating(command),
         Command::LeaseRenew { .. } => false,
         _ => true,
     }

@@ -99,6 +99,10 @@ struct Notes {
     omitted_targets: u64,
     /// Audited keys that a transaction has compared. They count against the same size as `targets`.
     compared: Vec<AuditTarget>,
+    /// Secret keys whose values were returned. They count against the same size as `targets`.
+    secrets: Vec<AuditTarget>,
+    /// The API may mask values, so it records the secrets that it returns.
+    is_api_recording_secrets: bool,
     /// The lock, semaphore or election that the request is about.
     claim: Option<AuditTarget>,
     /// A change was proposed, whatever its outcome.
@@ -121,7 +125,7 @@ struct Notes {
     revision: Option<Revision>,
     /// The response has begun.
     has_ended: bool,
-    /// The notes are about a change that the request made after its response began.
+    /// The notes are about what the request did after its response began.
     is_follow_up: bool,
 }
 
@@ -260,6 +264,24 @@ impl Trail {
         }
     }
 
+    pub(crate) fn is_auditing_secrets(&self) -> bool {
+        self.log.is_some() && !self.notes.lock().is_api_recording_secrets
+    }
+
+    pub(crate) fn leave_secrets_to_api(&self) {
+        self.notes.lock().is_api_recording_secrets = true;
+    }
+
+    /// Records that secret values are returned. After the response has begun, that gets a line of its own.
+    pub(crate) fn record_secret_read(&self, range: &KeyRange) {
+        let (mut notes, on) = (self.notes.lock(), AuditTarget::from_range(range));
+        if notes.has_ended {
+            self.write_line(&Notes { is_follow_up: true, secrets: vec![on], ..notes.copy_caller() }, Ending::Done, "");
+        } else if notes.secrets.is_empty() || (!notes.secrets.contains(&on) && notes.reserve_room(&on)) {
+            notes.secrets.push(on);
+        }
+    }
+
     /// Checks that a change can be audited. Call it before making the change.
     ///
     /// # Errors
@@ -374,7 +396,7 @@ impl Trail {
     fn write_line(&self, notes: &Notes, ending: Ending, status: &str) {
         let Some(log) = &self.log else { return };
         let ending = if notes.refusal.is_some() { Ending::Refused } else { ending };
-        let is_read = self.should_audit_read(&log.options.reads, notes);
+        let is_read = self.should_audit_read(&log.options.reads, notes) || !notes.secrets.is_empty();
         let is_told = notes.has_proposed_change || self.administers || ending == Ending::Refused || is_read;
         if !is_told {
             return;
@@ -397,6 +419,9 @@ impl Trail {
         }
         if !notes.compared.is_empty() {
             line.add_json_field("compared", &notes.compared);
+        }
+        if !notes.secrets.is_empty() {
+            line.add_json_field("secrets", &notes.secrets);
         }
         if let Some(claim) = &notes.claim {
             line.add_json_field("claim", claim);
@@ -540,9 +565,10 @@ impl Notes {
     fn add_command_targets(&mut self, command: &Command, succeeded: Option<bool>, reads: &AuditedReads) {
         match command {
             Command::Txn(txn) => self.add_txn_targets(txn, succeeded, reads),
-            Command::Fenced { command, .. } | Command::In { command, .. } | Command::Annotated { command, .. } => {
-                self.add_command_targets(command, succeeded, reads)
-            }
+            Command::Fenced { command, .. }
+            | Command::In { command, .. }
+            | Command::Annotated { command, .. }
+            | Command::Checked { command, .. } => self.add_command_targets(command, succeeded, reads),
             Command::LeaseGrant { id, .. }
             | Command::LeaseGrantLabelled { id, .. }
             | Command::LeaseRevoke { id, .. } => self.add_target(AuditTarget::Lease(*id)),

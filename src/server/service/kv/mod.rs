@@ -7,10 +7,11 @@ pub(super) mod plans;
 pub(super) mod ratelimits;
 
 use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};
-use crate::machine::{self, FEATURE_LEVEL_0_3};
+use crate::machine::{self, FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4};
 use crate::model::claim::is_valid_name;
 use crate::model::guard::GUARD_PREFIX;
-use crate::model::log::{Command, Op, Reply, Txn};
+use crate::model::key::rules::is_rule_key;
+use crate::model::log::{Command, Op, Proposal, Reply, Txn};
 use crate::model::{
     Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp, ListPage, PutOp,
     RangeOp, RangeReply, Rejection, Revision, Why,
@@ -28,21 +29,34 @@ impl Kv<'_> {
             self.service.disk().ensure_cluster_has_space()?;
         }
         self.validate_new_guards(&txn)?;
+        if can_set_rule(&txn) {
+            Box::pin(self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4)).await?;
+        }
         // Only apply can handle idempotency keys, fences and dry runs.
         let may_be_read = idempotency.is_none() && context.fences.is_empty() && context.dry_run.is_none();
         let command = Command::Txn(txn);
-        if may_be_read && let Some(answer) = self.try_txn_as_read(context, &command).await? {
-            return Ok(answer);
+        let answer = if may_be_read && let Some(answer) = self.try_txn_as_read(context, &command).await? {
+            answer
+        } else {
+            self.core.propose(context, command, idempotency).await?
+        };
+        if let Reply::Txn(reply) = &answer.body {
+            self.service.rules().audit_txn_reply(context, reply);
         }
-        self.core.propose(context, command, idempotency).await
+        Ok(answer)
     }
 
-    /// Checks that the newest state would allow `op` with the caller's rights and fences, without running it.
+    /// Checks that the newest state would allow `op` by the caller's rights, its fences and the schemas.
     pub(crate) async fn check_op(self, context: &Context, op: Op) -> Result<(), Failure> {
         let txn = Command::Txn(Txn { success: vec![op], ..Txn::default() });
         let command = Command::Fenced { fences: context.fences.clone(), command: Box::new(txn) };
         self.core.read_barrier(context).await?;
-        self.core.view().check_write(&context.caller, &command)
+        self.core.view().check_write(&context.caller, &command)?;
+        if self.core.needs_validation(&self.core.view(), &command) {
+            let proposal = Proposal { caller: context.caller.clone(), idempotency: None, command };
+            self.core.simulate_and_validate(context, &proposal).await?;
+        }
+        Ok(())
     }
 
     /// Runs one operation as a transaction without conditions.
@@ -63,7 +77,9 @@ impl Kv<'_> {
         range: RangeOp,
     ) -> Result<Answer<RangeReply>, Failure> {
         context.audit_read(&range.range);
-        self.core.read(context, read, |view| view.range(&context.caller, &range)).await
+        let answer = self.core.read(context, read, |view| view.range(&context.caller, &range)).await?;
+        self.service.rules().audit_entries(context, &answer.body.kvs);
+        Ok(answer)
     }
 
     /// Reads one page of a listing.
@@ -115,6 +131,7 @@ impl Kv<'_> {
             let body = view.range(&context.caller, &range)?;
             let unchanged = body.kvs.first().map(|kv| kv.mod_revision) == wait.known;
             if !unchanged || over.is_elapsed() {
+                self.service.rules().audit_entries(context, &body.kvs);
                 return Ok(Answer::new(header, body));
             }
             drop(view);
@@ -214,6 +231,14 @@ fn can_grow_store(txn: &Txn) -> bool {
         Op::Put(_) | Op::Add { .. } | Op::MergePatch { .. } | Op::RateTake { .. } | Op::Session { .. } => true,
         Op::Txn(inner) => can_grow_store(inner),
         Op::Delete { .. } | Op::Range(_) => false,
+    })
+}
+
+fn can_set_rule(txn: &Txn) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|op| match op {
+        Op::Put(PutOp { key, .. }) | Op::Add { key, .. } | Op::MergePatch { key, .. } => is_rule_key(key),
+        Op::Txn(inner) => can_set_rule(inner),
+        _ => false,
     })
 }
 

@@ -3,6 +3,7 @@
 //! Invariants: a plan reads at one revision and changes nothing. Its memory is bounded by the limits of a revert.
 
 use super::history::{PlanSize, STALE_READ, is_attached_to_lease};
+use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
 use crate::model::{
     Caller, ChangesOp, DeleteReason, DiffOp, Failure, HistoryItem, KeyPattern, KeyRange, KeyValue, ListOp, Need,
     Rejection, Revert, Reverted, Revision, limits,
@@ -26,6 +27,8 @@ pub(crate) struct ApplyOp {
     pub(crate) includes_leased: bool,
     /// Another prefix, whose keys are deleted in the same revision.
     pub(crate) delete_prefix: Option<Bytes>,
+    /// The schema that the prefix gets in the same revision.
+    pub(crate) schema: Option<Bytes>,
     /// The revision to plan at. `None` uses the current one.
     pub(crate) seen: Option<Revision>,
 }
@@ -109,7 +112,6 @@ impl Past<'_> {
     pub(crate) async fn plan_apply(self, context: &Context, mut op: ApplyOp) -> Result<Answer<ChangePlan>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let seen = op.seen.unwrap_or(view.revision());
-        drop(view);
         let mut plan = ChangePlan {
             seen,
             includes_leased: op.includes_leased,
@@ -117,7 +119,19 @@ impl Past<'_> {
             ..ChangePlan::default()
         };
         let mut ranges: Vec<_> = op.delete_prefix.iter().chain([&op.prefix]).cloned().map(KeyRange::prefix).collect();
-        ranges.sort_by(|one, other| one.start.cmp(&other.start));
+        let mut schema_range = None;
+        if let Some(schema) = op.schema.take() {
+            let key = Scope(op.prefix.clone()).to_schema_key();
+            let stored = view.get(&context.caller, &key, seen)?;
+            // An unchanged schema is left out, so that it needs no right to write.
+            if stored.as_ref().is_none_or(|stored| stored.value != schema) {
+                schema_range = Some(KeyRange::key(key.clone()));
+                plan.add_change(key, stored, Some((schema, Some("application/json".to_owned()))));
+            } else if let Some(revision) = view.find_last_change(&key).filter(|revision| *revision > seen) {
+                return Err(Rejection::ChangedMeanwhile { key, revision }.into());
+            }
+        }
+        drop(view);
         for range in &ranges {
             let mut list =
                 ListOp { revision: seen, ..ListOp::at_latest_revision(range.clone(), limits::LIST_PAGE_DEFAULT) };
@@ -139,6 +153,8 @@ impl Past<'_> {
         }
         plan.size.check()?;
         plan.changes.sort_by(|one, other| one.key.cmp(&other.key));
+        ranges.extend(schema_range);
+        ranges.sort();
         Ok(Answer::new(header, ChangePlan { ranges, ..plan }))
     }
 
@@ -162,40 +178,46 @@ impl Past<'_> {
         }
     }
 
-    /// Plans the reverse of what a revision did within `range`. The caller needs rights only for the keys that it changed.
+    /// Plans the reverse of what a revision did under `prefix`. The caller needs rights only for the keys that it changed.
     pub(crate) async fn plan_undo(
         self,
         context: &Context,
         revision: Revision,
-        range: KeyRange,
+        prefix: Bytes,
     ) -> Result<Answer<ChangePlan>, Failure> {
+        let range = KeyRange::prefix(prefix.clone());
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         // This refusal names no key that the caller may not read.
         let may_read_all = view.require_access(&context.caller, &Need::Read(range.clone()));
         drop(view);
         let system = Context::new(Caller::System, context.timeout);
         let (limit, bytes_max) = (limits::LIST_PAGE_DEFAULT, limits::LIST_PAGE_BYTES_MAX);
-        let mut diff = DiffOp { range, from: revision, to: revision - 1, resume: None, limit, bytes_max };
         let mut plan = ChangePlan { seen: revision, ..ChangePlan::default() };
-        loop {
-            let page = self.diff(&system, STALE_READ, diff.clone()).await?.body;
-            let view = self.core.view();
-            for difference in page.items {
-                let key = KeyRange::key(difference.key.clone());
-                context.audit_read(&key);
-                view.require_access(&context.caller, &Need::Read(key)).or_else(|_| may_read_all.clone())?;
-                if is_attached_to_lease(&difference) {
-                    plan.left_alone += 1;
-                } else {
-                    let after = difference.after.map(|kv| (kv.value, kv.content_type));
-                    plan.add_change(difference.key, difference.before, after);
+        // Rules are hidden from `range`, but old data may not fit the schema that was set with the new.
+        let rules = [SCHEMA_PREFIX, SECRET_PREFIX].map(|rules| KeyRange::prefix([rules.as_bytes(), &prefix].concat()));
+        for searched in [range].into_iter().chain(rules) {
+            let mut diff = DiffOp { range: searched, from: revision, to: revision - 1, resume: None, limit, bytes_max };
+            loop {
+                let page = self.diff(&system, STALE_READ, diff.clone()).await?.body;
+                let view = self.core.view();
+                for difference in page.items {
+                    let key = KeyRange::key(difference.key.clone());
+                    context.audit_read(&key);
+                    view.require_access(&context.caller, &Need::Read(key)).or_else(|_| may_read_all.clone())?;
+                    if is_attached_to_lease(&difference) {
+                        plan.left_alone += 1;
+                    } else {
+                        let after = difference.after.map(|kv| (kv.value, kv.content_type));
+                        plan.add_change(difference.key, difference.before, after);
+                    }
+                }
+                diff.resume = page.next;
+                if diff.resume.is_none() {
+                    break;
                 }
             }
-            diff.resume = page.next;
-            if diff.resume.is_none() {
-                break;
-            }
         }
+        plan.changes.sort_by(|one, other| one.key.cmp(&other.key));
         plan.size.check()?;
         let ranges = plan.changes.iter().map(|change| KeyRange::key(change.key.clone())).collect();
         Ok(Answer::new(header, ChangePlan { ranges, ..plan }))

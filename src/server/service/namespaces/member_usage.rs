@@ -5,6 +5,7 @@
 use super::request_limit::RequestBudget;
 use crate::model::NamespaceId;
 use crate::service::claims::queue_orders::QueueOrders;
+use crate::service::rules::propose::ScopeLocks;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,6 +19,9 @@ pub(in crate::service) struct NamespaceShare {
     pub(in crate::service) buffer_wait_lock: tokio::sync::Mutex<()>,
     pub(in crate::service) requests: Mutex<RequestBudget>,
     pub(in crate::service) queue_orders: QueueOrders,
+    pub(in crate::service) scope_locks: ScopeLocks,
+    /// Held while a write is validated, so that one namespace's schemas cannot take more than one core.
+    pub(in crate::service) validation_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Debug, Default)]

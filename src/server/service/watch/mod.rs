@@ -85,6 +85,9 @@ impl Watches<'_> {
             return Err(Failure::not_proposed(Why::TooManyStreams));
         }
         let (watcher, listing) = self.start_watcher(&view, &request)?;
+        if !request.keys_only {
+            self.service.rules().audit_watch(context, &request.targets);
+        }
         let revision = watcher.start_revision();
         let ticks = request.progress_every.map(|every| {
             let mut ticks = tokio::time::interval(every);

@@ -8,6 +8,7 @@ use crate::client::{Method, Request, TextOrBase64};
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
 use crate::commands::keys::write::{Summary, ask_confirmation, can_prompt, print_response};
 use crate::commands::listing::{format_count, is_unknown_parameter};
+use crate::commands::masking::{MASK, print_masked_diff};
 use crate::exit::{self, CliError};
 use crate::output::{Mode, escape_bytes};
 use crate::parse_time::RevisionOrTime;
@@ -35,6 +36,7 @@ impl std::fmt::Display for Point {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct State {
+    secret: bool,
     value: Option<String>,
     value_base64: Option<String>,
 }
@@ -52,6 +54,7 @@ struct Item {
     r#type: String,
     version: i64,
     reason: Option<String>,
+    secret: bool,
     value: Option<String>,
     value_base64: Option<String>,
     revision: i64,
@@ -170,7 +173,7 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
         .with_optional_param("since", args.since.as_ref())
         .with_optional_param("until", args.until.as_ref())
         .with_optional_param("before", args.before.as_ref());
-    let mut request = request.with("limit", args.limit.min(PAGE_MAX).to_string());
+    let mut request = args.secrets.mask_unless_set(request).with("limit", args.limit.min(PAGE_MAX).to_string());
     if session.print_if_curl(&request)? {
         return Ok(());
     }
@@ -192,6 +195,7 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
             let row = |item: &Value| {
                 let item = Item::from_json(item)?;
                 let value = escape_bytes(&decode_text_or_base64(item.value.as_ref(), item.value_base64.as_ref()));
+                let value = if item.secret { MASK.to_owned() } else { value };
                 let (what, key) = (item.describe_change(), item.escaped_key());
                 let (at, by) = (item.at.unwrap_or_default(), item.by.unwrap_or_default());
                 Ok((vec![item.revision.to_string(), at, by, what, key, value], item.message))
@@ -217,7 +221,7 @@ pub(crate) async fn show_diff(session: &mut Session, args: &Diff) -> Result<(), 
 async fn compare_revisions(session: &mut Session, mode: Mode, args: &Diff) -> Result<bool, CliError> {
     let request = with_key_or_prefix(Request::new(Method::Get, "/v1/diff"), &args.below);
     let request = request.with_optional_param("from", args.from.as_ref()).with_optional_param("to", args.to.as_ref());
-    let mut request = request.flag("keys_only", args.keys);
+    let mut request = args.secrets.mask_unless_set(request).flag("keys_only", args.keys);
     if session.print_if_curl(&request)? {
         return Ok(false);
     }
@@ -263,6 +267,9 @@ fn print_key_diff(session: &mut Session, item: &Value, keys_only: bool) -> Resul
         return Ok(());
     }
     print_message(&mut session.out, item.message.as_deref())?;
+    if item.before.iter().chain(&item.after).any(|state| state.secret) {
+        return print_masked_diff(&mut session.out);
+    }
     line_diff(
         &mut session.out,
         &State::value_or_empty(item.before.as_ref()),
@@ -278,7 +285,7 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     let request = with_key_or_prefix(Request::new(Method::Post, "/v1/revert"), &args.below).flag("all", args.all);
     let request = request.with("to", args.to.to_string()).flag("leased", args.leased);
     let request = args.fence.add_to_request(with_idempotency_key(request, &args.retry));
-    let trial = request.clone().flag("dry_run", true);
+    let trial = args.secrets.mask_unless_set(request.clone()).flag("dry_run", true);
     if session.print_if_curl(if args.dry_run { &trial } else { &request })? {
         return Ok(());
     }

@@ -7,25 +7,33 @@ use crate::args::{Below, Diff};
 use crate::client::{Entry, Method, Request};
 use crate::commands::history::versions::print_diff;
 use crate::commands::keys::pages::Pager;
+use crate::commands::masking::{mask_change, print_masked_diff};
 use crate::exit::{CliError, DENIED};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
 use owo_colors::Style;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// The keys of one namespace that have not been compared yet.
 struct Side {
     name: String,
     pager: Pager,
     entries: VecDeque<Entry>,
+    secret_keys: BTreeSet<Vec<u8>>,
     revision: i64,
 }
 
 impl Side {
     fn new(name: &str, request: Request) -> Self {
-        Self { name: escape_bytes(name.as_bytes()), pager: Pager::new(request), entries: VecDeque::new(), revision: 0 }
+        Self {
+            name: escape_bytes(name.as_bytes()),
+            pager: Pager::new(request),
+            entries: VecDeque::new(),
+            secret_keys: BTreeSet::new(),
+            revision: 0,
+        }
     }
 
     /// Fetches pages until there is an entry or the listing has ended.
@@ -34,6 +42,7 @@ impl Side {
             let Some(page) = self.pager.next_page(session).await? else { break };
             self.revision = page.revision;
             self.entries = page.items.into();
+            self.secret_keys = page.secret_keys;
         }
         Ok(())
     }
@@ -142,7 +151,7 @@ pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, othe
     session.reject_curl("diff --with")?;
     // Without `--ns`, the member chooses the namespace from the token or the host name.
     let own = session.client.namespace().map(str::to_owned);
-    let request = build_list_request(&args.below);
+    let request = args.secrets.mark_unless_set(build_list_request(&args.below));
     let mut from = Side::new(own.as_deref().unwrap_or("this namespace"), request.clone());
     let mut to = Side::new(other, request.with_namespace(other));
     refill_both(session, &mut from, &mut to).await?;
@@ -154,10 +163,16 @@ pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, othe
     while let Some(pair) = Pair::take_next(&mut from.entries, &mut to.entries) {
         if pair.change().is_some() {
             differs = true;
+            let key = pair.either_entry().map(Entry::key_bytes).unwrap_or_default();
+            let is_secret = from.secret_keys.contains(&key) || to.secret_keys.contains(&key);
+            let mut item = pair.to_json(args.keys);
+            if is_secret {
+                mask_change(&mut item);
+            }
             match mode {
-                Mode::Json => items.push(pair.to_json(args.keys)),
-                Mode::Ndjson => session.out.print_json_line(&pair.to_json(args.keys))?,
-                _ => print_pair(session, &pair, &pair.format_heading(&from.name, &to.name), args.keys)?,
+                Mode::Json => items.push(item),
+                Mode::Ndjson => session.out.print_json_line(&item)?,
+                _ => print_pair(session, &pair, &pair.format_heading(&from.name, &to.name), args.keys, is_secret)?,
             }
         }
         refill_both(session, &mut from, &mut to).await?;
@@ -175,11 +190,20 @@ pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, othe
     Ok(differs)
 }
 
-fn print_pair(session: &mut Session, pair: &Pair, heading: &str, keys_only: bool) -> Result<(), CliError> {
+fn print_pair(
+    session: &mut Session,
+    pair: &Pair,
+    heading: &str,
+    keys_only: bool,
+    is_secret: bool,
+) -> Result<(), CliError> {
     let heading = session.out.colourize(heading, Style::new().yellow());
     session.out.print_raw_line(heading)?;
     if keys_only {
         return Ok(());
+    }
+    if is_secret {
+        return print_masked_diff(&mut session.out);
     }
     let value = |entry: Option<&Entry>| entry.map(Entry::value_bytes).unwrap_or_default();
     print_diff(&mut session.out, &value(pair.before.as_ref()), &value(pair.after.as_ref()))

@@ -8,6 +8,8 @@ use crate::api::errors::problem::Problem;
 use crate::api::errors::status::Code;
 use crate::api::json::Writer;
 use crate::api::rest::codec::query::AllowedParams;
+use crate::api::rest::codec::response::ValueDisplay;
+use crate::api::rest::codec::secrets::SecretPolicy;
 use crate::env::format_timestamp;
 use crate::model::backup_periods::{Period, Restorable};
 use crate::model::{KeyRange, quote};
@@ -88,6 +90,7 @@ pub(crate) async fn dry_run_restore(call: &mut Call) -> Outcome {
     let query = call.parse_query(&DRY_RUN)?;
     call.require_acceptable_type(&["application/json"])?;
     let context = call.build_context(&query)?;
+    let policy = SecretPolicy::from_request(call)?;
     // The prefix must be text, because it becomes part of a command line.
     let prefix = query.get_string("prefix")?.unwrap_or_default();
     let service = call.service.clone();
@@ -107,7 +110,8 @@ pub(crate) async fn dry_run_restore(call: &mut Call) -> Outcome {
     json.write_bool("more", found.has_more);
     json.write_field_name("changes");
     json.begin_array();
-    found.changes.iter().for_each(|change| write_change(&mut json, change));
+    let mut secrets = policy.build_filter(&service);
+    found.changes.iter().for_each(|change| write_change(&mut json, change, secrets.choose_display(&change.key, false)));
     json.end_array();
     // Even an empty prefix is given. Without one, the command would also replace users and other namespaces.
     let command = format!(
@@ -121,10 +125,14 @@ pub(crate) async fn dry_run_restore(call: &mut Call) -> Outcome {
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
-fn write_change(json: &mut Writer, change: &RestoredKey) {
+fn write_change(json: &mut Writer, change: &RestoredKey, values: ValueDisplay) {
     json.begin_object();
     json.write_store_key(&change.key);
     json.write_string("type", if change.restored.is_some() { "put" } else { "delete" });
+    values.write_secret_flag(json);
+    if values == ValueDisplay::Masked {
+        return json.end_object();
+    }
     if let Some(value) = &change.restored {
         json.write_utf8_or_base64("value", "value_base64", value);
     }

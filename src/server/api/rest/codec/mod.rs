@@ -12,4 +12,5 @@ pub(crate) mod message;
 pub(in crate::api) mod query;
 pub(super) mod response;
 mod revision;
+pub(super) mod secrets;
 pub(super) mod streaming;

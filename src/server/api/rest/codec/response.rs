@@ -6,16 +6,36 @@ use crate::model::auth::qualified_names::Author;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{DeleteReason, KeyValue, LeaseId, Revision, Stamp};
 
-/// Whether an entry is written with its value or only with its size.
+/// How much of a value is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ValueDisplay {
     Shown,
+    /// Only its size.
     Omitted,
+    /// Only that it is secret.
+    Masked,
+    /// The value, and that it is secret.
+    Marked,
 }
 
 impl ValueDisplay {
     pub(crate) fn from_keys_only(keys_only: bool) -> Self {
         if keys_only { Self::Omitted } else { Self::Shown }
+    }
+
+    pub(crate) fn write_value(self, json: &mut Writer, value: &[u8], size: u64) {
+        match self {
+            Self::Shown | Self::Marked => json.write_utf8_or_base64("value", "value_base64", value),
+            Self::Omitted => json.write_u64("size", size),
+            Self::Masked => {}
+        }
+        self.write_secret_flag(json);
+    }
+
+    pub(crate) fn write_secret_flag(self, json: &mut Writer) {
+        if matches!(self, Self::Masked | Self::Marked) {
+            json.write_bool("secret", true);
+        }
     }
 }
 
@@ -27,10 +47,7 @@ pub(crate) fn write_entry(json: &mut Writer, kv: &KeyValue, values: ValueDisplay
 pub(crate) fn write_entry_with_ttl(json: &mut Writer, kv: &KeyValue, values: ValueDisplay, ttl_ms: Option<u64>) {
     json.begin_object();
     json.write_store_key(&kv.key);
-    match values {
-        ValueDisplay::Shown => json.write_utf8_or_base64("value", "value_base64", &kv.value),
-        ValueDisplay::Omitted => json.write_u64("size", kv.value_size),
-    }
+    values.write_value(json, &kv.value, kv.value_size);
     if let Some(content_type) = &kv.content_type {
         json.write_string("content_type", content_type);
     }
@@ -49,9 +66,9 @@ pub(crate) fn estimate_json_size(items: &[KeyValue]) -> usize {
     items.iter().map(|kv| kv.key.len() + kv.value.len() + 128).sum()
 }
 
-pub(crate) fn entry_to_json(kv: &KeyValue) -> Vec<u8> {
+pub(crate) fn entry_to_json(kv: &KeyValue, values: ValueDisplay) -> Vec<u8> {
     let mut json = Writer::with_capacity(estimate_json_size(std::slice::from_ref(kv)));
-    write_entry(&mut json, kv, ValueDisplay::Shown);
+    write_entry(&mut json, kv, values);
     json.into_bytes()
 }
 
@@ -173,7 +190,7 @@ mod tests {
             lease: 0,
         };
         let expected = r#"{"key":"a","value":"1","content_type":"application/json","create_revision":2,"mod_revision":3,"version":2}"#;
-        assert_eq!(String::from_utf8(entry_to_json(&kv)).unwrap(), expected);
+        assert_eq!(String::from_utf8(entry_to_json(&kv, ValueDisplay::Shown)).unwrap(), expected);
         kv.lease = 0x3f9a;
         kv.content_type = None;
         let mut json = Writer::default();

@@ -39,6 +39,7 @@ const NAMESPACED_ROUTES: &[&str] = &[
     "revert",
     "apply",
     "undo",
+    "schemas",
     "counters",
     "ttl",
     "leases",

@@ -1,0 +1,188 @@
+//! `tenure schema` and `tenure secret`. Schemas and secret patterns are ordinary keys (`model::key::rules`).
+
+use super::sources::read_schema;
+use crate::args::{History, RawBytes, Reveal, SchemaCommand, SchemaSet, SecretCommand};
+use crate::client::{Body, Method, Request, TextOrBase64, bytes_to_json_field};
+use crate::commands::history::versions::show_history;
+use crate::commands::keys::pages::Pager;
+use crate::commands::keys::write::{Summary, print_response};
+use crate::exit::{CliError, NOT_FOUND};
+use crate::internal::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};
+use crate::model::KeyPattern;
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, print_note};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+const KV: &str = "/v1/kv/";
+
+#[derive(Debug, Deserialize)]
+struct WriteResult {
+    revision: i64,
+    deleted: Option<u64>,
+}
+
+fn to_key(prefix: &str, name: &[u8]) -> Vec<u8> {
+    [prefix.as_bytes(), name].concat()
+}
+
+pub(crate) async fn run_schema_command(session: &mut Session, command: &SchemaCommand) -> Result<(), CliError> {
+    let missing = |scope: &RawBytes| {
+        format!("{} has no schema of its own; `tenure schema ls` lists the schemas", escape_bytes(&scope.0))
+    };
+    let explain = |error: CliError, scope| match &error {
+        CliError::Client(refusal) if refusal.has_code("key-not-found") => error.with_message(missing(scope)),
+        _ => error,
+    };
+    match command {
+        SchemaCommand::Set(args) => set_schema(session, args).await,
+        SchemaCommand::Show(name) => {
+            show_schema(session, &name.scope.0).await.map_err(|error| explain(error, &name.scope))
+        }
+        SchemaCommand::Ls => list_schemas(session).await,
+        SchemaCommand::History { name, limit } => {
+            let key = RawBytes(to_key(SCHEMA_PREFIX, &name.scope.0));
+            let history = History { key, diff: true, limit: *limit, secrets: Reveal { reveal: true } };
+            show_history(session, &history).await.map_err(|error| match error {
+                // That hint is about folders of ordinary keys.
+                CliError::WithHint { error, .. } => explain(*error, &name.scope),
+                error => explain(error, &name.scope),
+            })
+        }
+        SchemaCommand::Rm(name) => {
+            let done = format!("removed the schema of {}", escape_bytes(&name.scope.0));
+            remove_rule(session, &to_key(SCHEMA_PREFIX, &name.scope.0), &done, missing(&name.scope)).await
+        }
+        SchemaCommand::Check(args) => super::check::check_files(args, session.mode, &mut session.out),
+    }
+}
+
+async fn set_schema(session: &mut Session, args: &SchemaSet) -> Result<(), CliError> {
+    let (scope, shown) = (&args.name.scope.0, escape_bytes(&args.name.scope.0));
+    let request = Request::for_key(Method::Put, KV, &to_key(SCHEMA_PREFIX, scope)).flag("dry_run", args.dry_run);
+    let request =
+        request.header("Content-Type", "application/json").body(Body::Inline(read_schema(&args.file)?.text.into()));
+    let done = if args.dry_run { format!("the schema fits {shown}") } else { format!("set the schema of {shown}") };
+    put_rule(session, &request, &done).await.map_err(|error| match &error {
+        CliError::Client(refusal) if refusal.has_code("schema-violation") => error.with_hint(
+            "the schema was not set: fix these keys first, or change both together with `tenure apply --schema`"
+                .to_owned(),
+        ),
+        _ => error,
+    })?;
+    let folder = Request::new(Method::Get, "/v1/kv").with("prefix", [scope, &b"/"[..]].concat());
+    if !scope.ends_with(b"/") && has_any_key(session, folder).await == Some(true) {
+        print_note(&format!("warning: this schema covers only the key {shown}; for the keys below it, name {shown}/"));
+    }
+    Ok(())
+}
+
+/// It serves only warnings, so it returns `None` on an error and where nobody would read them.
+async fn has_any_key(session: &mut Session, listing: Request) -> Option<bool> {
+    if session.is_curl_mode() || session.mode != Mode::Human {
+        return None;
+    }
+    let mut pager = Pager::new(listing.flag("keys_only", true).with("limit", "1"));
+    while let Some(page) = pager.next_page(session).await.ok()? {
+        if !page.items.is_empty() {
+            return Some(true);
+        }
+    }
+    Some(false)
+}
+
+async fn show_schema(session: &mut Session, scope: &[u8]) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    match session.send_or_print_curl(&Request::for_key(Method::Get, KV, &to_key(SCHEMA_PREFIX, scope))).await? {
+        None => Ok(()),
+        Some(answer) if mode == Mode::Ndjson => session.out.print_json_line(&answer.json::<Value>()?),
+        Some(answer) => session.out.print_value(&[answer.body.trim_ascii_end(), b"\n"].concat()),
+    }
+}
+
+async fn list_schemas(session: &mut Session) -> Result<(), CliError> {
+    let Some(list) =
+        session.fetch_or_print_json::<Value>(&Request::new(Method::Get, "/v1/schemas").flag("check", true)).await?
+    else {
+        return Ok(());
+    };
+    let to_row = |item: &Value| {
+        let scope = TextOrBase64 { text: item["scope"].as_str(), base64: item["scope_base64"].as_str() };
+        let state = if item["valid"] == true { "valid" } else { "invalid" };
+        vec![escape_bytes(&scope.to_bytes()), item["revision"].to_string(), state.to_owned()]
+    };
+    session.out.print_table(
+        &["SCOPE", "REVISION", "KEYS"],
+        list["items"].as_array().into_iter().flatten().map(to_row).collect(),
+    )
+}
+
+pub(crate) async fn run_secret_command(session: &mut Session, command: &SecretCommand) -> Result<(), CliError> {
+    match command {
+        SecretCommand::Add(name) => add_secret(session, &name.pattern).await,
+        SecretCommand::Ls => list_secrets(session).await,
+        SecretCommand::Rm(name) => {
+            let (key, shown) = (to_key(SECRET_PREFIX, name.pattern.as_bytes()), escape_bytes(name.pattern.as_bytes()));
+            let missing = format!("{shown} is not a secret pattern; `tenure secret ls` lists the patterns");
+            remove_rule(session, &key, &format!("removed the pattern {shown}"), missing).await
+        }
+    }
+}
+
+async fn add_secret(session: &mut Session, pattern: &KeyPattern) -> Result<(), CliError> {
+    let pattern = pattern.as_bytes();
+    let request = Request::for_key(Method::Put, KV, &to_key(SECRET_PREFIX, pattern)).body(Body::Inline("".into()));
+    put_rule(session, &request, &format!("keys that match {} are secret", escape_bytes(pattern))).await?;
+    let search =
+        Request::new(Method::Get, "/v1/kv").with("prefix", find_pattern_range(pattern).start).with("match", pattern);
+    if has_any_key(session, search).await == Some(false) {
+        print_note("no key matches yet; a pattern must match the whole key, with the same upper and lower case");
+    }
+    Ok(())
+}
+
+async fn list_secrets(session: &mut Session) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let request = Request::new(Method::Get, "/v1/kv").with("prefix", SECRET_PREFIX);
+    if session.print_if_curl(&request)? {
+        return Ok(());
+    }
+    let keys: Vec<_> =
+        Pager::new(request).read_all(session).await?.items.iter().map(|entry| entry.key_bytes()).collect();
+    let mut patterns = keys.iter().filter_map(|key| key.strip_prefix(SECRET_PREFIX.as_bytes()));
+    let to_json = |pattern| {
+        let (field, pattern) = bytes_to_json_field("pattern", pattern);
+        json!({ field: pattern })
+    };
+    match mode {
+        Mode::Json => session.out.print_json(&json!({ "items": patterns.map(to_json).collect::<Vec<_>>() })),
+        Mode::Ndjson => patterns.try_for_each(|pattern| session.out.print_json_line(&to_json(pattern))),
+        _ => session.out.print_table(&["PATTERN"], patterns.map(|pattern| vec![escape_bytes(pattern)]).collect()),
+    }
+}
+
+async fn put_rule(session: &mut Session, request: &Request, done: &str) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    if session.print_if_curl(request)? {
+        return Ok(());
+    }
+    // An older member lacks this route, and would store the key without knowing that it is a rule.
+    session.send(&Request::new(Method::Get, "/v1/schemas")).await?;
+    let answer = session.send(request).await?;
+    print_response(session, mode, &answer, |result| summarize(done, &result))
+}
+
+async fn remove_rule(session: &mut Session, key: &[u8], done: &str, missing: String) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let Some(answer) = session.send_or_print_curl(&Request::for_key(Method::Delete, KV, key)).await? else {
+        return Ok(());
+    };
+    if answer.json::<WriteResult>()?.deleted == Some(0) {
+        return Err(CliError::new(NOT_FOUND, missing));
+    }
+    print_response(session, mode, &answer, |result| summarize(done, &result))
+}
+
+fn summarize(done: &str, WriteResult { revision, .. }: &WriteResult) -> Summary {
+    Summary::new(format!("{done}, revision {revision}"), revision)
+}

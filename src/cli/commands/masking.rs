@@ -1,0 +1,92 @@
+//! Keeps secret values out of plans, diffs, history and errors. The member decides which keys are secret.
+//!
+//! Invariant: JSON output has `"secret": true` in place of a value, and never a stand-in that a script could store.
+
+use crate::args::Reveal;
+use crate::client::{Entry, Error, Method, Problem, Request};
+use crate::exit::CliError;
+use crate::internal::Violations;
+use crate::output::{Printer, escape_bytes};
+use crate::session::{Session, print_note};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+pub(super) const MASK: &str = "(secret)";
+pub(super) const TENURE_SECRETS: &str = "Tenure-Secrets";
+/// Each takes a request.
+const COPIES_CHECKED_MAX: usize = 100;
+
+/// Asks the member to leave secret values out.
+pub(super) fn mask_secrets(request: Request) -> Request {
+    request.header(TENURE_SECRETS, "mask")
+}
+
+/// Asks for real values with a mark on the secret ones, for a command that must compare or copy them.
+pub(super) fn mark_secrets(request: Request) -> Request {
+    request.header(TENURE_SECRETS, "mark")
+}
+
+impl Reveal {
+    pub(super) fn mask_unless_set(self, request: Request) -> Request {
+        if self.reveal { request } else { mask_secrets(request) }
+    }
+
+    pub(super) fn mark_unless_set(self, request: Request) -> Request {
+        if self.reveal { request } else { mark_secrets(request) }
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct MarkedEntry {
+    #[serde(flatten)]
+    pub(super) entry: Entry,
+    #[serde(rename = "secret")]
+    pub(super) is_secret: bool,
+}
+
+/// Masks both sides of an item of a diff or a plan, as a member would.
+pub(super) fn mask_change(item: &mut Value) {
+    for side in ["before", "after"] {
+        if let Some(state) = item.get_mut(side).and_then(Value::as_object_mut) {
+            state.retain(|name, _| name == "content_type");
+            state.insert("secret".to_owned(), true.into());
+        }
+    }
+}
+
+pub(super) fn print_masked_diff(out: &mut Printer) -> Result<(), CliError> {
+    out.print_line("  (secret; --reveal shows it)")
+}
+
+/// Takes the values out of a schema's refusal. The member does not know that they were copied from secret keys.
+pub(super) fn hide_copied_values(error: Error) -> Error {
+    let hide = |problem: &Problem| {
+        let mut document: Value = serde_json::from_str(&problem.document).ok()?;
+        let mut violations = Violations::deserialize(&document).ok()?;
+        violations.hide_values();
+        (document["detail"], document["violations"]) =
+            (violations.to_string().into(), json!(violations)["violations"].take());
+        Some(Problem { document: document.to_string(), ..serde_json::from_value(document).ok()? })
+    };
+    error.problem().and_then(hide).map_or(error, |problem| Error::Refused(problem.into()))
+}
+
+/// Warns about the first copy of a secret that is not secret itself.
+pub(super) async fn warn_about_unmarked_copy(session: &mut Session, copies: impl Iterator<Item = Vec<u8>>) {
+    for key in copies.take(COPIES_CHECKED_MAX) {
+        let Ok(answer) = session.send(&Request::new(Method::Get, "/v1/schemas").with("key", &key)).await else {
+            return;
+        };
+        if answer.json::<Value>().is_ok_and(|found| found["secret"] == false) {
+            return note_unmarked_copy(&key);
+        }
+    }
+}
+
+pub(super) fn note_unmarked_copy(key: &[u8]) {
+    print_note(&format!(
+        "warning: {} is not secret, but its source is: mark it with `tenure secret add`",
+        escape_bytes(key)
+    ));
+}

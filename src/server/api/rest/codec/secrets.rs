@@ -1,0 +1,74 @@
+//! `Tenure-Secrets`: a client that only displays values asks for secret ones to be left out, or to be marked.
+//!
+//! Invariants: without the header, a response is the same whether or not a key is secret. A masked value has no stand-in
+//! that a program could store. A secret value that is written to a response is audited.
+
+use super::response::ValueDisplay;
+use crate::api::call::Call;
+use crate::api::errors::problem::Problem;
+use crate::model::KeyRange;
+use crate::service::audit::Trail;
+use crate::service::{Secrets, Service};
+use std::sync::Arc;
+
+pub(in crate::api::rest) const TENURE_SECRETS: &str = "tenure-secrets";
+
+/// How one request treats secret values.
+#[derive(Debug, Clone)]
+pub(in crate::api::rest) struct SecretPolicy {
+    display: ValueDisplay,
+    /// `None` without an audit log.
+    trail: Option<Arc<Trail>>,
+}
+
+impl SecretPolicy {
+    pub(in crate::api::rest) fn from_request(call: &Call) -> Result<Self, Problem> {
+        let display = match call.header_text(TENURE_SECRETS)? {
+            None => ValueDisplay::Shown,
+            Some("mask") => ValueDisplay::Masked,
+            Some("mark") => ValueDisplay::Marked,
+            Some(_) => return Err(Problem::invalid_parameter(TENURE_SECRETS, "`Tenure-Secrets` must be mask or mark")),
+        };
+        Ok(Self { display, trail: call.trail.clone().filter(|trail| trail.is_auditing_secrets()) })
+    }
+
+    /// Keeps the service from auditing what it reads, because every value of the response goes through a `SecretFilter`.
+    pub(in crate::api::rest) fn take_over_audit(&self) {
+        self.trail.iter().for_each(|trail| trail.leave_secrets_to_api());
+    }
+
+    pub(in crate::api::rest) fn is_requested(&self) -> bool {
+        self.display != ValueDisplay::Shown
+    }
+
+    /// Call it after the read, so that the rules are at least as new as the values.
+    pub(in crate::api::rest) fn build_filter(&self, service: &Service) -> SecretFilter<'_> {
+        let is_needed = self.is_requested() || self.trail.is_some();
+        SecretFilter { policy: self, secrets: is_needed.then(|| service.rules().find_secrets()) }
+    }
+}
+
+#[derive(Debug)]
+pub(in crate::api::rest) struct SecretFilter<'a> {
+    policy: &'a SecretPolicy,
+    secrets: Option<Secrets>,
+}
+
+impl SecretFilter<'_> {
+    pub(in crate::api::rest) fn add_planned_rule(&mut self, key: &[u8], value: &[u8]) {
+        self.secrets.iter_mut().for_each(|secrets| secrets.add_planned_rule(key, value));
+    }
+
+    /// Returns how to write a key's value, and audits it if a secret is about to be shown.
+    pub(in crate::api::rest) fn choose_display(&mut self, key: &[u8], keys_only: bool) -> ValueDisplay {
+        let is_secret = self.secrets.as_mut().is_some_and(|secrets| secrets.contains(key));
+        match (is_secret, self.policy.display, keys_only) {
+            (false, ..) | (_, ValueDisplay::Shown, true) => ValueDisplay::from_keys_only(keys_only),
+            (_, ValueDisplay::Masked, _) | (.., true) => ValueDisplay::Masked,
+            (_, display, false) => {
+                self.policy.trail.iter().for_each(|trail| trail.record_secret_read(&KeyRange::key(key.to_vec())));
+                display
+            }
+        }
+    }
+}

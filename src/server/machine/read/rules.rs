@@ -1,0 +1,133 @@
+//! Finds the schemas and secret marks that concern a key, a range or a command (`model::key::rules`).
+//!
+//! These reads check no rights: the member makes them for itself. This module must not know what a schema says.
+
+use super::{ReadSource, View, current_key_value, iter_live_keys};
+use crate::machine::state::index::Direction;
+use crate::model::key::rules::{Scope, is_rule_key};
+use crate::model::limits::{CHECKED_BYTES_MAX, CHECKED_KEYS_MAX};
+use crate::model::log::{Command, Op, Txn};
+use crate::model::{Fault, KeyPattern, KeyRange, KeyValue, PutOp, Revision};
+use std::collections::BTreeSet;
+
+/// The rules that a command may touch, whichever branches it takes.
+#[derive(Debug, Default)]
+pub(crate) struct RulesInReach {
+    pub(crate) scopes: BTreeSet<Scope>,
+    may_set_rule: bool,
+}
+
+impl RulesInReach {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.scopes.is_empty() && !self.may_set_rule
+    }
+
+    fn add_command(&mut self, view: &View, command: &Command) {
+        match command {
+            Command::Txn(txn) => self.add_txn(view, txn),
+            Command::In { command, .. } | Command::Annotated { command, .. } | Command::Fenced { command, .. } => {
+                self.add_command(view, command);
+            }
+            _ => {
+                let changes = command.list_reverts().iter().flat_map(|revert| &revert.changes);
+                changes.for_each(|change| self.add_key(view, &change.key));
+            }
+        }
+    }
+
+    fn add_txn(&mut self, view: &View, txn: &Txn) {
+        for op in txn.success.iter().chain(&txn.failure) {
+            match op {
+                Op::Put(PutOp { key, .. })
+                | Op::Add { key, .. }
+                | Op::MergePatch { key, .. }
+                | Op::RateTake { key, .. } => {
+                    self.add_key(view, key);
+                }
+                Op::Delete { range, .. } => self.scopes.extend(view.find_scopes_in(range).cloned()),
+                Op::Txn(inner) => self.add_txn(view, inner),
+                Op::Range(_) | Op::Session { .. } => {}
+            }
+        }
+    }
+
+    fn add_key(&mut self, view: &View, key: &[u8]) {
+        self.may_set_rule |= is_rule_key(key);
+        self.scopes.extend(view.find_scopes(key).cloned().chain(Scope::from_schema_key(key)));
+    }
+}
+
+impl ReadSource<'_> {
+    pub(crate) fn read_schema(&self, scope: &Scope) -> Result<Option<KeyValue>, Fault> {
+        let key = self.root.index.get(&scope.to_schema_key()).filter(|key| key.head.is_live());
+        key.map(|key| Ok(current_key_value(key, self.read_current_value(key)?))).transpose()
+    }
+
+    /// Reads the keys of a scope, and stops after the first one that is past the limits of a checked tree.
+    pub(crate) fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for live in iter_live_keys(self.root, &scope.to_range(), Direction::Forward, self.newest, 0) {
+            let entry = current_key_value(live.key, self.read_current_value(live.key)?);
+            bytes += entry.key.len() + entry.value.len();
+            entries.push(entry);
+            if entries.len() > CHECKED_KEYS_MAX || bytes > CHECKED_BYTES_MAX {
+                break;
+            }
+        }
+        Ok(entries)
+    }
+}
+
+impl View {
+    pub(crate) fn list_scopes(&self) -> &[Scope] {
+        self.root.list_scopes()
+    }
+
+    /// Returns the scopes that cover a key, outermost first.
+    pub(crate) fn find_scopes<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Scope> {
+        self.root.find_scopes(key)
+    }
+
+    /// Returns the scopes that cover a part of a range.
+    pub(crate) fn find_scopes_in<'a>(&'a self, range: &KeyRange) -> impl Iterator<Item = &'a Scope> {
+        let all = self.list_scopes();
+        let later = &all[all.partition_point(|scope| scope.0 <= range.start)..];
+        self.find_scopes(&range.start).chain(later.iter().take_while(|scope| range.contains(&scope.0)))
+    }
+
+    pub(crate) fn find_rules_in_reach(&self, command: &Command) -> RulesInReach {
+        let mut found = RulesInReach::default();
+        found.add_command(self, command);
+        found
+    }
+
+    pub(crate) fn read_schema(&self, scope: &Scope) -> Result<Option<KeyValue>, Fault> {
+        self.read_source().read_schema(scope)
+    }
+
+    pub(crate) fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
+        self.read_source().read_scope(scope)
+    }
+
+    /// Returns the revision that last wrote or deleted a key.
+    pub(crate) fn find_last_change(&self, key: &[u8]) -> Option<Revision> {
+        self.root.index.get(key).map(|key| key.head.main)
+    }
+
+    /// For a deleted key whose last value can still be read, returns a revision with the schema that applied to that value.
+    pub(crate) fn find_former_schema(&self, scope: &Scope, key: &[u8]) -> Option<Revision> {
+        let compacted = self.compacted_revision();
+        let deleted = self.root.index.get(key).filter(|key| !key.head.is_live() && key.head.main > compacted)?;
+        let version = self.root.index.get(&scope.to_schema_key())?.version_at(deleted.head.main - 1)?;
+        (!version.tombstone).then_some(version.main.max(compacted))
+    }
+
+    pub(crate) fn list_secret_patterns(&self) -> &[KeyPattern] {
+        self.root.list_secret_patterns()
+    }
+
+    /// Whether no writer that has lost an earlier race for these scopes is still waiting to retry.
+    pub(crate) fn is_turn_of(&self, writer: u64, scopes: &BTreeSet<Scope>, wall_ms: u64) -> bool {
+        !self.root.writer_queue.has_writer_before(writer, |scope| scopes.contains(scope), self.now_ms().max(wall_ms))
+    }
+}

@@ -1,0 +1,86 @@
+//! What a root keeps about its schemas and secrets (`model::key::rules`), besides their keys.
+//!
+//! Invariant: nothing here is hashed or stored in an image. `RuleIndex` is derived from the keys, and apply decides
+//! nothing by `WriterQueue`.
+
+use super::index::{Direction, Index};
+use super::root::Root;
+use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
+use crate::model::limits::{SCHEMA_QUEUE_MAX, SCHEMA_TURN_MS};
+use crate::model::{KeyPattern, KeyRange};
+use std::sync::{Arc, OnceLock};
+
+/// The names of the rules, so that a write outside them needs no lookup in the index of all keys. It is filled on first
+/// use, and replaced whenever the key of a rule changes.
+#[derive(Debug, Default)]
+pub(crate) struct RuleIndex {
+    scopes: OnceLock<Vec<Scope>>,
+    secrets: OnceLock<Vec<KeyPattern>>,
+}
+
+fn iter_names<'a>(index: &'a Index, prefix: &'static str) -> impl Iterator<Item = &'a [u8]> {
+    let keys = index.iter(&KeyRange::prefix(prefix), Direction::Forward, 0);
+    keys.filter(|key| key.head.is_live()).map(|key| &key.key[prefix.len()..])
+}
+
+impl Root {
+    /// Returns the scopes of all schemas, in order.
+    pub(crate) fn list_scopes(&self) -> &[Scope] {
+        self.rules.scopes.get_or_init(|| {
+            iter_names(&self.index, SCHEMA_PREFIX)
+                .map(|name| Scope(name.to_vec().into()))
+                .filter(Scope::is_valid)
+                .collect()
+        })
+    }
+
+    /// Returns the scopes that cover a key, outermost first.
+    pub(crate) fn find_scopes<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Scope> {
+        let scopes = self.list_scopes();
+        let longest = if scopes.is_empty() { 0 } else { key.len() };
+        let ends = (1..=longest).filter(move |end| *end == key.len() || key[end - 1] == b'/');
+        ends.filter_map(move |end| Some(&scopes[scopes.binary_search_by(|scope| scope.0[..].cmp(&key[..end])).ok()?]))
+    }
+
+    pub(crate) fn list_secret_patterns(&self) -> &[KeyPattern] {
+        let parse = |name| KeyPattern::parse(name).ok();
+        self.rules.secrets.get_or_init(|| iter_names(&self.index, SECRET_PREFIX).filter_map(parse).collect())
+    }
+}
+
+/// The writers that have lost a race for a scope, oldest first. Other writers let them go first. Without that, the leader
+/// would always win, because it is the first to learn of each change.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct WriterQueue(Arc<Vec<QueuedWriter>>);
+
+#[derive(Debug, Clone)]
+struct QueuedWriter {
+    writer: u64,
+    scope: Scope,
+    /// The log time after which the writer is assumed to have given up.
+    until_ms: u64,
+}
+
+impl WriterQueue {
+    /// A writer that loses again keeps its place.
+    pub(crate) fn add(&mut self, writer: u64, scope: Scope, now_ms: u64) {
+        let (queue, until_ms) = (Arc::make_mut(&mut self.0), now_ms.saturating_add(SCHEMA_TURN_MS));
+        queue.iter_mut().filter(|queued| queued.writer == writer).for_each(|queued| queued.until_ms = until_ms);
+        queue.retain(|queued| queued.until_ms > now_ms);
+        let is_queued = queue.iter().any(|queued| queued.writer == writer && queued.scope == scope);
+        if !is_queued && queue.len() < SCHEMA_QUEUE_MAX {
+            queue.push(QueuedWriter { writer, scope, until_ms });
+        }
+    }
+
+    pub(crate) fn remove(&mut self, writer: u64) {
+        if self.0.iter().any(|queued| queued.writer == writer) {
+            Arc::make_mut(&mut self.0).retain(|queued| queued.writer != writer);
+        }
+    }
+
+    pub(crate) fn has_writer_before(&self, writer: u64, is_wanted: impl Fn(&Scope) -> bool, now_ms: u64) -> bool {
+        let mut before = self.0.iter().take_while(|queued| queued.writer != writer);
+        before.any(|queued| queued.until_ms > now_ms && is_wanted(&queued.scope))
+    }
+}

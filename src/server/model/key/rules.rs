@@ -1,0 +1,62 @@
+//! The keys that hold rules about other keys. They count from feature level 5 on.
+//!
+//! - `_tenure/schemas/<scope>` holds a JSON Schema. A scope that ends in `/` is a prefix, and any other is one key.
+//! - `_tenure/secrets/<pattern>` marks the keys that match as secret. Its value is ignored.
+//!
+//! Invariant: no rule covers keys below `_tenure/`. This module must not know how rules are looked up or enforced.
+
+use super::{HIDDEN_PREFIX, KeyRange};
+use bytes::Bytes;
+
+pub const SCHEMA_PREFIX: &str = "_tenure/schemas/";
+pub const SECRET_PREFIX: &str = "_tenure/secrets/";
+
+/// The keys that one schema describes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Scope(pub(crate) Bytes);
+
+impl Scope {
+    pub(crate) fn from_schema_key(key: &[u8]) -> Option<Self> {
+        key.strip_prefix(SCHEMA_PREFIX.as_bytes()).map(|scope| Self(Bytes::copy_from_slice(scope)))
+    }
+
+    pub(crate) fn to_schema_key(&self) -> Bytes {
+        [SCHEMA_PREFIX.as_bytes(), &self.0].concat().into()
+    }
+
+    pub(crate) fn is_valid(&self) -> bool {
+        !self.0.is_empty() && !self.0.starts_with(HIDDEN_PREFIX)
+    }
+
+    pub(crate) fn is_prefix(&self) -> bool {
+        self.0.is_empty() || self.0.ends_with(b"/")
+    }
+
+    pub(crate) fn to_range(&self) -> KeyRange {
+        if self.is_prefix() { KeyRange::prefix(self.0.clone()) } else { KeyRange::key(self.0.clone()) }
+    }
+
+    /// Returns the part of `key` below this scope, or `None` if the scope does not cover it.
+    pub(crate) fn strip_from<'k>(&self, key: &'k [u8]) -> Option<&'k [u8]> {
+        key.strip_prefix(&self.0[..]).filter(|rest| rest.is_empty() || self.is_prefix())
+    }
+}
+
+pub(crate) fn is_rule_key(key: &[u8]) -> bool {
+    key.starts_with(SCHEMA_PREFIX.as_bytes()) || key.starts_with(SECRET_PREFIX.as_bytes())
+}
+
+/// Returns a range that contains every key that a `KeyPattern` can match.
+#[must_use]
+pub fn find_pattern_range(pattern: &[u8]) -> KeyRange {
+    match pattern.iter().position(|byte| b"*?\\".contains(byte)) {
+        Some(wildcard) => KeyRange::prefix(pattern[..wildcard].to_vec()),
+        None => KeyRange::key(pattern.to_vec()),
+    }
+}
+
+/// Returns the keys that the rule in `key` is about, or `None` for another key.
+pub(crate) fn find_ruled_range(key: &[u8]) -> Option<KeyRange> {
+    let secrets = || key.strip_prefix(SECRET_PREFIX.as_bytes()).map(find_pattern_range);
+    Scope::from_schema_key(key).map(|scope| scope.to_range()).or_else(secrets)
+}

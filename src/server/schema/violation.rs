@@ -1,0 +1,160 @@
+//! Violations as users read them: a key, a place in its value, and a reason.
+//!
+//! Invariant: of a value that may not be shown, a violation has neither text nor names, except names that are in the schema.
+
+use super::document::{Document, Holder};
+use super::findings::{Finding, Flaw, join_options, shorten};
+use crate::model::key::rules::Scope;
+use crate::model::key::spelling::find_closest_name;
+use crate::model::{Rejection, RejectionKind};
+use bytes::Bytes;
+use jsonschema::JsonType;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+const BEFORE_VALUE: &str = ", but is ";
+const LISTED_MAX: usize = 100;
+/// How many violations the text has.
+const PRINTED_MAX: usize = 20;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Violation {
+    key: String,
+    /// A JSON Pointer into the key's value.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    path: String,
+    reason: String,
+    scope: String,
+}
+
+/// It is displayed with one violation on each line.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Violations {
+    #[serde(rename = "violations")]
+    pub(crate) listed: Vec<Violation>,
+    #[serde(default, rename = "more_violations")]
+    pub(crate) omitted: usize,
+}
+
+fn to_text(key: &[u8]) -> String {
+    String::from_utf8_lossy(key).into_owned()
+}
+
+impl Violations {
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.listed.is_empty()
+    }
+
+    /// Takes the quoted values out of the reasons.
+    pub fn hide_values(&mut self) {
+        for Violation { reason, .. } in &mut self.listed {
+            reason.truncate(reason.find(BEFORE_VALUE).unwrap_or(reason.len()));
+        }
+    }
+
+    pub(crate) fn add(&mut self, scope: &Scope, key: &[u8], reason: String) {
+        self.push(|| Violation { key: to_text(key), path: String::new(), reason, scope: to_text(&scope.0) });
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        self.omitted += other.omitted;
+        other.listed.into_iter().for_each(|violation| self.push(|| violation));
+    }
+
+    pub(super) fn add_finding(
+        &mut self,
+        document: &Document<'_>,
+        finding: &Finding,
+        can_show: &mut dyn FnMut(&Bytes) -> bool,
+    ) {
+        self.push(|| Violation::from_finding(document, finding, can_show));
+    }
+
+    fn push(&mut self, build: impl FnOnce() -> Violation) {
+        if self.listed.len() < LISTED_MAX { self.listed.push(build()) } else { self.omitted += 1 }
+    }
+
+    /// `Rejection` is a released type, so the violations travel as JSON in its text.
+    pub(crate) fn to_rejection(&self) -> Rejection {
+        RejectionKind::SchemaViolation.with_problem(serde_json::json!(self).to_string())
+    }
+
+    pub(crate) fn from_rejection(rejection: &Rejection) -> Option<Self> {
+        let Rejection::Invalid { problem, .. } = rejection else { return None };
+        (rejection.kind() == Some(RejectionKind::SchemaViolation)).then(|| serde_json::from_str(problem).ok())?
+    }
+}
+
+impl Violation {
+    fn from_finding(
+        document: &Document<'_>,
+        Finding { path, flaw, value }: &Finding,
+        can_show: &mut dyn FnMut(&Bytes) -> bool,
+    ) -> Self {
+        let (outline, scope) = (document.outline, to_text(&document.scope.0));
+        let (key, depth, is_shown) = match document.find_holder(path) {
+            Some(Holder { entry, depth }) => {
+                (to_text(&entry.key), depth, !outline.is_secret(&path[..depth]) && can_show(&entry.key))
+            }
+            None => (format!("{scope}{}", path.join("/")), path.len(), false),
+        };
+        let (mut pointer, mut field) = (String::new(), outline.find_field(&path[..depth]));
+        for name in &path[depth..] {
+            let types = field.list_types();
+            let is_position =
+                name.parse::<u16>().is_ok() && types.contains(JsonType::Array) && !types.contains(JsonType::Object);
+            let is_public = is_shown || is_position || field.list_names().any(|known| known == name);
+            pointer.push('/');
+            pointer.push_str(&if is_public {
+                shorten(name).replace('~', "~0").replace('/', "~1")
+            } else {
+                "*".to_owned()
+            });
+            field = field.find_child(name);
+        }
+        let mut reason = match flaw {
+            Flaw::Expected { options, .. } => format!("must be {}", join_options(options)),
+            Flaw::UnknownName => "is not a known setting".to_owned(),
+            Flaw::Other(reason) => reason.clone(),
+        };
+        if let (Flaw::UnknownName, Some((name, parent))) = (flaw, path.split_last())
+            && let Some(close) =
+                find_closest_name(name, outline.find_field(parent).list_names().filter(|known| known != name))
+        {
+            let folder = if pointer.is_empty() { key.strip_suffix(name.as_str()).unwrap_or_default() } else { "" };
+            reason.push_str(&format!(". Did you mean {folder}{close}?"));
+        }
+        reason.extend(value.as_ref().filter(|_| is_shown).map(|value| format!("{BEFORE_VALUE}{value}")));
+        let takes_null =
+            matches!(flaw, Flaw::Expected { options, .. } if options.iter().any(|option| option == "null"));
+        if takes_null && is_shown && pointer.is_empty() && value.as_deref() == Some("\"\"") {
+            // A null in a file is stored as an empty value, which the clients do not read as null.
+            reason.push_str(". For null, leave the key out or store the text \"null\"");
+        }
+        Self { key, path: pointer, reason, scope }
+    }
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { key, path, reason, scope } = self;
+        let key = if key.is_empty() { "the configuration" } else { key };
+        let place = if path.is_empty() { key.to_owned() } else { format!("{key} at {path}") };
+        // A name must not be able to start a line of its own.
+        write!(f, "{} {reason}", place.replace('\n', "\\n"))?;
+        if reason.ends_with('?') || scope.is_empty() { Ok(()) } else { write!(f, " (schema of {scope})") }
+    }
+}
+
+impl fmt::Display for Violations {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let [only] = &self.listed[..] {
+            return only.fmt(f);
+        }
+        let total = self.listed.len() + self.omitted;
+        write!(f, "{total} settings do not match their schema:")?;
+        self.listed.iter().take(PRINTED_MAX).try_for_each(|violation| write!(f, "\n  {violation}"))?;
+        if total > PRINTED_MAX { write!(f, "\n  and {} more", total - PRINTED_MAX) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,58 @@
+//! Schemas and secrets (`model::key::rules`).
+//!
+//! `propose` takes a write under a schema through the log, `validate` judges its result, and `secrets` tells which values
+//! are masked and audited. Invariant: apply refuses a write under a schema that has not come this way, so a member that is
+//! behind, or a code path that forgets the check, cannot store a broken value.
+
+pub(super) mod cache;
+pub(super) mod propose;
+pub(super) mod secrets;
+mod validate;
+
+use super::{Answer, Context, ReadOptions, Rules};
+use crate::model::key::rules::Scope;
+use crate::model::{Failure, KeyRange, Revision};
+use crate::schema::FieldDescription;
+use bytes::Bytes;
+
+#[derive(Debug)]
+pub(crate) struct SchemaInfo {
+    pub(crate) scope: Scope,
+    /// The revision at which the schema was set.
+    pub(crate) revision: Revision,
+    pub(crate) field: Option<FieldDescription>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SchemaList {
+    pub(crate) items: Vec<SchemaInfo>,
+    /// Set if a key was asked for.
+    pub(crate) is_secret: Option<bool>,
+}
+
+impl Rules<'_> {
+    /// Lists the schemas that cover `key`, with what they say about it. Without a key, lists all that the caller may read.
+    pub(crate) async fn list_schemas(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        key: Option<&Bytes>,
+    ) -> Result<Answer<SchemaList>, Failure> {
+        let (header, view) = self.core.read_view(context, read).await?;
+        let check_read = |key| view.require_access(&context.caller, &KeyRange::key(key));
+        let scopes: Vec<&Scope> = match key {
+            Some(key) => check_read(key.clone()).map(|()| view.find_scopes(key).collect())?,
+            None => view.list_scopes().iter().filter(|scope| check_read(scope.to_schema_key()).is_ok()).collect(),
+        };
+        let is_secret = key.map(|key| self.find_secrets().contains(key));
+        let mut items = Vec::new();
+        for scope in scopes {
+            let Some(stored) = view.read_schema(scope)? else { continue };
+            let describe = |rest| Some(self.core.schema_cache().compile(&stored.value).ok()?.describe_field(rest));
+            let mut field = key.and_then(|key| scope.strip_from(key)).and_then(describe);
+            field.iter_mut().filter(|_| is_secret == Some(true)).for_each(|field| field.default = None);
+            items.push(SchemaInfo { scope: scope.clone(), revision: stored.mod_revision, field });
+        }
+        Ok(Answer::new(header, SchemaList { items, is_secret }))
+    }
+}

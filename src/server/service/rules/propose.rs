@@ -1,0 +1,97 @@
+//! Proposes a write under a schema: tries it on the newest state, validates the result, and proposes it on the condition
+//! that the result is still the same. If another write came first, it starts again.
+//!
+//! Invariants: an attempt is repeated only after a rejection that left no trace. Writers of one scope take turns, on this
+//! member through a lock and between members through `View::is_turn_of`. Both are only for progress; apply decides.
+
+use crate::machine::{FEATURE_LEVEL_0_4, View};
+use crate::model::key::rules::Scope;
+use crate::model::limits::SCHEMA_TURN_MS;
+use crate::model::log::{Command, Outcome, Proposal, SchemaCheck};
+use crate::model::{Failure, RejectionKind, Why};
+use crate::service::Context;
+use crate::service::core::Core;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// The locks of the scopes that this member is writing to.
+#[derive(Debug, Default)]
+pub(in crate::service) struct ScopeLocks(Mutex<BTreeMap<Option<Scope>, Weak<tokio::sync::Mutex<()>>>>);
+
+impl ScopeLocks {
+    /// The first scope is the outermost, so writers under nested schemas share a lock.
+    fn find_lock(&self, scopes: &BTreeSet<Scope>) -> Arc<tokio::sync::Mutex<()>> {
+        let mut locks = self.0.lock();
+        locks.retain(|_, lock| lock.strong_count() > 0);
+        let slot = locks.entry(scopes.first().cloned()).or_default();
+        let lock = slot.upgrade().unwrap_or_default();
+        *slot = Arc::downgrade(&lock);
+        lock
+    }
+}
+
+fn is_unchecked(outcome: &Outcome) -> bool {
+    outcome.result.as_ref().is_err_and(|rejection| rejection.kind() == Some(RejectionKind::SchemaUnchecked))
+}
+
+impl Core {
+    pub(in crate::service) fn needs_validation(&self, view: &View, command: &Command) -> bool {
+        !view.find_rules_in_reach(command).is_empty() && self.cluster_view().feature_level() >= FEATURE_LEVEL_0_4
+    }
+
+    /// Proposes any command. A violation is returned as a rejection in the outcome.
+    pub(in crate::service) async fn propose_if_valid(
+        &self,
+        context: &Context,
+        proposal: &Proposal,
+    ) -> Result<Outcome, Failure> {
+        if !self.needs_validation(&self.view(), &proposal.command) {
+            let outcome = self.propose_when_open(context, proposal).await?;
+            // This member may not have applied a new schema yet.
+            if !is_unchecked(&outcome) {
+                return Ok(outcome);
+            }
+        }
+        Box::pin(self.validate_and_propose(context, proposal)).await
+    }
+
+    async fn validate_and_propose(&self, context: &Context, proposal: &Proposal) -> Result<Outcome, Failure> {
+        let (clock, writer) = (&self.parts().clock, self.parts().entropy.next_u64());
+        let deadline = clock.monotonic().saturating_add(context.timeout);
+        let timed_out = || Failure::not_proposed(Why::Timeout);
+        let with_time_left = || {
+            let timeout = deadline.checked_sub(clock.monotonic()).filter(|left| !left.is_zero());
+            timeout.map(|timeout| Context::new(context.caller.clone(), timeout)).ok_or_else(timed_out)
+        };
+        let find_scopes = || self.view().find_rules_in_reach(&proposal.command).scopes;
+        let lock = self.namespace.share.scope_locks.find_lock(&find_scopes());
+        let _turn = tokio::time::timeout(context.timeout, lock.lock()).await.map_err(|_| timed_out())?;
+        loop {
+            self.read_barrier(&with_time_left()?).await?;
+            self.ensure_exists()?;
+            self.wait_for_turn(writer, &find_scopes(), with_time_left()?.timeout).await;
+            let trial = match self.simulate_and_validate(&with_time_left()?, proposal).await {
+                Err(Failure::Rejected(rejection)) => return Ok(Outcome { result: Err(rejection), replayed: false }),
+                trial => trial?,
+            };
+            // A command that the dry run rejects is proposed too, so that apply records its outcome as for any other.
+            let check = SchemaCheck { seen: trial.seen, digest: trial.digest, writer };
+            let command = Command::Checked { check, command: Box::new(proposal.command.without_namespace().clone()) };
+            let (caller, idempotency) = (proposal.caller.clone(), proposal.idempotency.clone());
+            let checked = Proposal { caller, idempotency, command: command.in_namespace(self.namespace.id) };
+            let outcome = self.propose_when_open(&with_time_left()?, &checked).await?;
+            if !is_unchecked(&outcome) {
+                return Ok(outcome);
+            }
+        }
+    }
+
+    /// The wait is bounded, because an earlier writer may have given up.
+    async fn wait_for_turn(&self, writer: u64, scopes: &BTreeSet<Scope>, timeout: Duration) {
+        let mut applied = self.parts().consensus.reads().watch_applied();
+        let turn = applied.wait_for(|_| self.view().is_turn_of(writer, scopes, self.parts().clock.wall_ms()));
+        tokio::time::timeout(timeout.min(Duration::from_millis(SCHEMA_TURN_MS)), turn).await.ok();
+    }
+}
