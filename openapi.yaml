@@ -4298,6 +4298,88 @@ paths:
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
 
+  /v1/erase:
+    post:
+      operationId: eraseStart
+      tags: [maintenance]
+      summary: Erase compacted history from all members' files
+      description: |
+        Has every member remove from its files the values that are compacted in any namespace, and the deleted
+        namespaces. It does not compact: call `POST /v1/compact` first. Members also delete their lost replicas of groups
+        that are ready. Backups are not changed.
+
+        The members work in the background. The data is gone once `GET /v1/erase` shows the state `done`, with this
+        `id` or a greater one. It is safe to repeat this request. It needs feature level 5 and, with authentication on,
+        the cluster's role `root`.
+      x-curl: |
+        curl -X POST localhost:2379/v1/erase   # → 202 …"state":"running"…
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '202':
+          description: The members that could be reached have begun.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Erasure' }
+              examples:
+                one: { value: { id: 57, state: running, members: [{ name: n1, state: running, step: catching up, problems: [], deleted_replicas: [] }], backups: [] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+    get:
+      operationId: eraseGet
+      tags: [maintenance]
+      summary: Get the progress of the newest erasure
+      description: |
+        Asks every member how far it is. A member forgets an erasure when it restarts, and then counts as `incomplete`.
+        With authentication on, this requires the cluster's role `root`.
+      x-curl: |
+        curl localhost:2379/v1/erase   # → 200 {"id":…
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The progress. The status is 200 even if a member could not erase.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Erasure' }
+              examples:
+                one: { value: { id: 57, state: done, members: [{ name: n1, state: done, problems: [], deleted_replicas: [] }], backups: ['s3://backups/tenure'] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
+
   /v1/cluster:
     get:
       operationId: clusterGet
@@ -11333,6 +11415,47 @@ components:
       required: [compacted_revision]
       properties:
         compacted_revision: { $ref: '#/components/schemas/Revision' }
+      additionalProperties: false
+
+    Erasure:
+      type: object
+      required: [id, state, members, backups]
+      properties:
+        id:
+          description: The newest erasure that a member knows of, or 0. A later one has a greater id.
+          type: integer
+          format: int64
+          minimum: 0
+        state:
+          description: It is `running` while any member is, and `done` only if all members are.
+          type: string
+          enum: [running, done, incomplete]
+        members:
+          type: array
+          items: { $ref: '#/components/schemas/MemberErasure' }
+        backups:
+          description: The locations of the continuous backups, which still hold the data.
+          type: array
+          items: { type: string }
+      additionalProperties: false
+
+    MemberErasure:
+      type: object
+      required: [name, state, problems, deleted_replicas]
+      properties:
+        name: { type: string }
+        state: { type: string, enum: [running, done, incomplete, unreachable] }
+        step:
+          description: What a running member is doing. The wording may change.
+          type: string
+        problems:
+          description: Why the member may still hold the data.
+          type: array
+          items: { type: string }
+        deleted_replicas:
+          description: The directories of the lost replicas that the member has deleted.
+          type: array
+          items: { type: string }
       additionalProperties: false
 
     Cluster:

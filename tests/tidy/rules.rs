@@ -55,7 +55,19 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
 const PARTS: &[(&str, &[&str])] = &[
     (
         "machine",
-        &["error", "state", "read", "writer", "apply", "image", "dry_run", "trim", "new_history", "namespaces"],
+        &[
+            "error",
+            "state",
+            "read",
+            "writer",
+            "apply",
+            "image",
+            "dry_run",
+            "trim",
+            "scrub",
+            "new_history",
+            "namespaces",
+        ],
     ),
     ("raft", &["protocol", "settings", "log", "state", "snapshots", "proposals", "link", "handle", "groups"]),
 ];

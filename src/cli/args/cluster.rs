@@ -126,15 +126,22 @@ pub(crate) enum LeaderCommand {
 }
 
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("target").args(["revision", "keep_revisions", "keep", "erase"]).required(true).multiple(true))]
 pub(crate) struct Compact {
     #[command(flatten)]
     pub(crate) up_to: CompactUpTo,
+    /// Also remove the discarded versions from every member's files. On its own, it discards all history
+    ///
+    /// Use this after you have overwritten or deleted a leaked value. Every member rewrites its data, and drops deleted
+    /// namespaces and lost replicas too. Backups are not changed. You need the cluster's role `root`.
+    #[arg(long)]
+    pub(crate) erase: bool,
     #[command(flatten)]
     pub(crate) fence: Fence,
 }
 
 #[derive(Debug, Args)]
-#[group(required = true, multiple = false)]
+#[group(multiple = false)]
 pub(crate) struct CompactUpTo {
     /// Discard versions that were replaced or deleted at or before this revision or time
     #[arg(value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]

@@ -8,7 +8,7 @@ use super::call::{Call, Outcome};
 use super::operation::{Effect, OperationDef, Route};
 use super::ops::{self, health, metrics, openapi};
 use super::rest::access::{accounts, auth, guests, oidc};
-use super::rest::cluster::{backups, groups, maintenance, members, namespaces, reports, top};
+use super::rest::cluster::{backups, erasure, groups, maintenance, members, namespaces, reports, top};
 use super::rest::leases::{self, hold};
 use super::rest::{
     apply, changes, claims, counters, history, import, kv, list, ratelimits, revert, schemas, ttl, txn, watch,
@@ -141,6 +141,8 @@ operations! {
 
     KvImport POST "/v1/import" "kvImport": Writes, Users, Namespace => import::post;
     Compact POST "/v1/compact" "compact": Writes, Users, Namespace, is_always_audited = true => maintenance::compact;
+    EraseStart POST "/v1/erase" "eraseStart": WritesUnfenced, Root, Cluster => erasure::start;
+    EraseGet GET "/v1/erase" "eraseGet": Reads, Root, Cluster, is_monitoring = true => erasure::get_status;
 
     ClusterGet GET "/v1/cluster" "clusterGet": Reads, Users, Cluster, is_monitoring = true => members::get;
     // The handler refuses a namespace's users, because the statuses describe `default`.

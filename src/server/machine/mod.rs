@@ -23,6 +23,7 @@ mod image;
 mod namespaces;
 mod new_history;
 mod read;
+mod scrub;
 mod state;
 #[cfg(test)]
 mod tests;

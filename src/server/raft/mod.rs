@@ -33,6 +33,7 @@ pub(crate) use groups::{
     take_membership_step,
 };
 pub use handle::consensus::{Consensus, Parts, StartError};
+pub(crate) use handle::erase::{EraseError, Eraser};
 pub use handle::integrity::Integrity;
 pub use handle::leadership::Leadership;
 pub use handle::membership::Membership;

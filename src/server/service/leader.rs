@@ -49,6 +49,7 @@ pub(super) fn register_handlers(service: &Service) {
                 | Question::Room { .. }
                 | Question::NamespacePorts
                 | Question::Report(_)
+                | Question::Erase(_)
                 | Question::Replica { .. } => Err(Fault::Invariant("that is asked of every member".to_owned()).into()),
                 Question::BackupAlarm => Ok(codec::encode(&service.health().backup_alarm())?.into()),
                 Question::Left(ids) => {
@@ -78,6 +79,10 @@ pub(super) fn register_handlers(service: &Service) {
             Question::Report(request) => {
                 let service = service.ok_or_else(|| Fault::Invariant("this member has stopped".to_owned()))?;
                 service.reports().build_own_report(request)
+            }
+            Question::Erase(order) => {
+                let service = service.ok_or_else(|| Fault::Invariant("this member has stopped".to_owned()))?;
+                Ok(codec::encode(&service.erasure().answer_as_member(order)?)?.into())
             }
             Question::Replica { group, namespaces } => {
                 Ok(codec::encode(&service.and_then(|service| service.groups().build_report(group, &namespaces)))?

@@ -16,6 +16,7 @@ pub(crate) mod backup;
 pub mod claims;
 pub(crate) mod cluster;
 mod core;
+pub(crate) mod erasure;
 #[doc(hidden)]
 pub mod groups;
 mod kv;
@@ -75,6 +76,7 @@ use auth::{AuthState, PasswordState, PlanLock, TokenState};
 use backup::BackupState;
 use backup::continuous::ContinuousBackupState;
 use cluster::disk_space::DiskState;
+use erasure::ErasureState;
 use groups::LocalGroups;
 use leases::renewals::Renewals;
 use namespaces::member_usage::Shares;
@@ -198,6 +200,8 @@ topics! {
     pub health => Health(service) { health: Arc<HealthState> };
     /// Collects what each member reports about itself.
     pub(crate) reports => Reports(service) { reports: Arc<ReportState> };
+    /// Erases compacted history from the files of all members.
+    pub(crate) erasure => Erasure(service) { erasure: Arc<ErasureState> };
 }
 
 impl Service {
@@ -213,6 +217,7 @@ impl Service {
             cluster: None,
             continuous_backup: Arc::default(),
             disk: Arc::default(),
+            erasure: Arc::default(),
             groups: Arc::default(),
             health: Arc::new(HealthState::new(started)),
             passwords: Arc::new(PasswordState::new(&parts)),
@@ -239,6 +244,7 @@ impl Service {
             cluster: Some(self.default_namespace_handle()),
             continuous_backup: Arc::clone(&member.continuous_backup),
             disk: Arc::clone(&member.disk),
+            erasure: Arc::clone(&member.erasure),
             groups: Arc::clone(&member.groups),
             health: Arc::clone(&member.health),
             passwords: Arc::clone(&member.passwords),

@@ -2,6 +2,7 @@
 //! protocol.
 
 use super::core::Core;
+use super::erasure::EraseOrder;
 use crate::model::group::GroupId;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Caller, Failure, LeaseId, NamespaceId, Revision, codec};
@@ -48,6 +49,8 @@ pub(super) enum Question {
     Replica { group: GroupId, namespaces: Vec<NamespaceId> },
     /// Restores a namespace of a lost group into group 0, from this staged backup. The answer is its new revision.
     TakeOver { namespace: NamespaceId, from: GroupId, digest: [u8; 32], keep_leases: bool },
+    /// Asks any member how far its erasure is, after giving it this order. The answer is an `EraseReport`.
+    Erase(Option<EraseOrder>),
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

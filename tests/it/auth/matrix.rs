@@ -229,6 +229,7 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "topGet" => ("/v1/top?for=10ms", ""),
         "clusterStatusGet" => ("/v1/cluster/status", ""),
         "clusterMetricsGet" => ("/v1/cluster/metrics", ""),
+        "eraseStart" | "eraseGet" => ("/v1/erase", ""),
         "doctorGet" => ("/v1/doctor", ""),
         "auditList" => ("/v1/audit", ""),
         "hashGet" => ("/v1/hash", ""),

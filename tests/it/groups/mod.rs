@@ -6,10 +6,12 @@
 //! - Two groups on six members, through failures and changes: `six_members`.
 //! - A namespace moves to another group: `moves`.
 //! - Backups, restores and recovery, probes and metrics: `backups`.
+//! - `compact --erase`, with and without groups: `erasure`.
 //! - A group's only replica, or group 0, is gone: `outages`.
 
 mod auth;
 mod backups;
+mod erasure;
 mod grpc;
 mod guests;
 mod holds;

@@ -306,6 +306,7 @@ fn is_mutating(operation: &Operation) -> bool {
             | "memberReplace"
             | "leaderMove"
             | "restore"
+            | "eraseStart"
             | "revert"
             | "apply"
             | "undo"
@@ -668,6 +669,8 @@ async fn check_maintenance_operations(run: &mut ContractChecker) {
     run.call_and_check("clusterStatusGet", "/v1/cluster/status", NO_HEADERS, "", 200).await;
     run.call_and_check("clusterMetricsGet", "/v1/cluster/metrics?after_ms=0", NO_HEADERS, "", 200).await;
     run.call_and_check("clusterMetricsGet", "/v1/cluster/metrics?after_ms=-1", NO_HEADERS, "", 400).await;
+    run.call_and_check("eraseGet", "/v1/erase", NO_HEADERS, "", 200).await;
+    run.call_and_check("eraseStart", "/v1/erase", NO_HEADERS, "", 202).await;
     run.call_and_check("doctorGet", "/v1/doctor", NO_HEADERS, "", 200).await;
     let audit = run.call_and_check("auditList", "/v1/audit?limit=1000", NO_HEADERS, "", 200).await.json();
     assert_eq!(audit, json!({"members": [{"name": "n1", "enabled": false}], "items": []}));

@@ -2,6 +2,7 @@
 
 pub(crate) mod config;
 pub(crate) mod doctor;
+mod erase;
 pub(crate) mod groups;
 pub(crate) mod member;
 pub(crate) mod namespaces;

@@ -213,11 +213,15 @@ fn describe_health_failure(error: &Error) -> String {
 }
 
 pub(crate) async fn compact_history(session: &mut Session, args: &Compact) -> Result<(), CliError> {
+    let is_up_to_now = args.up_to.revision.is_none() && args.up_to.keep.is_none();
     let request = Request::new(Method::Post, "/v1/compact")
         .with_optional_param("revision", args.up_to.revision.as_ref())
-        .with_optional_param("keep_revisions", args.up_to.keep_revisions)
+        .with_optional_param("keep_revisions", args.up_to.keep_revisions.or(is_up_to_now.then_some(0)))
         .with_optional_param("keep", args.up_to.keep.map(format_api_duration));
     let request = args.fence.add_to_request(request);
+    if args.erase {
+        return super::erase::compact_and_erase(session, &request).await;
+    }
     let Some(compacted) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
     session.out.print_line(format!("history is kept after revision {}", compacted["compacted_revision"]))
 }

@@ -27,6 +27,8 @@ const PHRASES = {
   "apply a configuration": "apply",
   "undo a revision": "undo",
   "compact the history": "compact Compact",
+  "erase the compacted history": "eraseStart",
+  "check on an erasure": "eraseGet",
   "look at schemas": "schemaList",
   "read a counter": "counterGet",
   "add to a counter": "counterAdd",

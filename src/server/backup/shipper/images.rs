@@ -135,6 +135,7 @@ impl GroupShipper {
 
     /// Takes a snapshot of the current state, uploads it and verifies it.
     async fn add_image(&self, work: &TermState, seal: &Seal, catalog: &Catalog) -> Result<(), BackupError> {
+        let _lock = self.consensus.storage().backup_work().image_lock.lock().await;
         let at = self.consensus.storage().write_snapshot(WRITE_TIMEOUT).await;
         let at = at.map_err(|failure| BackupError::store("writing an image", failure))?;
         let expected = self.consensus.storage().recorded_state_hash(at);

@@ -227,6 +227,7 @@ impl GroupShipper {
         loop {
             let Ok(Some(term)) = leading.wait_for(Option::is_some).await.map(|term| *term) else { return };
             let work = TermState::new(term, self.read_timeline(), self.group);
+            self.consensus.storage().backup_work().set_next_entry(Some(0));
             self.is_responsible.send_replace(true);
             self.audit_wakeup.notify_one();
             let timeline_changes = async {
@@ -239,6 +240,7 @@ impl GroupShipper {
                 () = timeline_changes => {}
                 () = Box::pin(self.continue_timeline(&work)) => {}
             }
+            self.consensus.storage().backup_work().set_next_entry(None);
             self.alarms.lock().end_term();
         }
     }
@@ -404,6 +406,7 @@ impl GroupShipper {
         let mut pause = RETRY_MIN;
         let mut applied = self.consensus.reads().watch_applied();
         loop {
+            self.consensus.storage().backup_work().set_next_entry(Some(next));
             if applied.wait_for(|applied| applied.covers(next)).await.is_err() {
                 return;
             }

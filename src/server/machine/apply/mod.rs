@@ -200,6 +200,11 @@ impl Machine {
             Command::Auth(command) => self.apply_auth_command(command),
             reverts @ (Command::Revert(_) | Command::Reverts(_)) => self.apply_reverts(reverts.list_reverts(), events),
             Command::Compact { revision } => self.compact(*revision),
+            Command::ShortenOutcomes { sequences } => {
+                let Root { idempotency, sum, numbers, .. } = &mut self.root;
+                sequences.iter().try_for_each(|sequence| idempotency.shorten_outcome(*sequence, sum))?;
+                Ok(Reply::Outcome { succeeded: true, revision: numbers.revision })
+            }
             Command::RaiseFeatureLevel { level } => self.raise_feature_level(*level),
             Command::SetQuota { bytes } => {
                 self.root.numbers.quota_bytes = *bytes;

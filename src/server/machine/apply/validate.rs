@@ -78,6 +78,7 @@ pub(crate) fn validate_command(command: &Command) -> Result<(), Rejection> {
         | Command::LeaseRevoke { .. }
         | Command::LeaseRenew { .. }
         | Command::Compact { .. }
+        | Command::ShortenOutcomes { .. }
         | Command::RaiseFeatureLevel { .. }
         | Command::Restore(_)
         | Command::SetQuota { .. }

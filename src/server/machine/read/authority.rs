@@ -336,6 +336,7 @@ impl NeedsRights for Command {
         match self {
             Self::Txn(txn) => txn.needs_except(is_waived, need),
             Self::Compact { .. }
+            | Self::ShortenOutcomes { .. }
             | Self::RaiseFeatureLevel { .. }
             | Self::SetQuota { .. }
             | Self::SetValueLimit { .. }

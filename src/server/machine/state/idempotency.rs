@@ -10,7 +10,7 @@
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
 use super::scalars::{FEATURE_LEVEL_0_4, Numbers};
-use crate::model::log::Reply;
+use crate::model::log::{Reply, TxnReply};
 use crate::model::{Caller, Fault, Idempotency, Rejection, Revision, codec, limits};
 use crate::storage::mutant::{self, Mutant};
 use imbl::OrdMap;
@@ -216,6 +216,26 @@ impl Table {
         Ok(())
     }
 
+    /// Returns the sequence numbers of the records that have the full reply to a transaction, if `is_wanted` accepts it.
+    pub(crate) fn list_txn_outcomes(&self, is_wanted: impl Fn(&TxnReply) -> bool) -> Result<Vec<u64>, Fault> {
+        let mut sequences = Vec::new();
+        for kept in self.records.values() {
+            sequences.extend(decode_txn_reply(kept)?.filter(&is_wanted).map(|_| kept.sequence));
+        }
+        Ok(sequences)
+    }
+
+    /// Replaces a transaction's reply with the short form, which has no values. A retry still does not run again.
+    pub(crate) fn shorten_outcome(&mut self, sequence: u64, sum: &mut HashSum) -> Result<(), Fault> {
+        let found = self.order.get(&sequence).and_then(|scope| Some((scope.clone(), self.records.get(scope)?.clone())));
+        let Some((scope, kept)) = found else { return Ok(()) };
+        let Some(TxnReply { succeeded, revision, .. }) = decode_txn_reply(&kept)? else { return Ok(()) };
+        let outcome = codec::encode(&Ok::<Reply, Rejection>(Reply::Outcome { succeeded, revision }))?.into();
+        self.remove(&scope, sum);
+        self.insert(scope, Kept { outcome, ..kept }, sum);
+        Ok(())
+    }
+
     fn insert(&mut self, scope: ScopedKey, kept: Kept, sum: &mut HashSum) {
         sum.add(hash_record(&scope, &kept));
         self.bytes += record_bytes(&scope, &kept);
@@ -263,6 +283,11 @@ impl Table {
     pub(crate) fn restore_sequence(&mut self, next: u64) {
         self.next_sequence = self.next_sequence.max(next);
     }
+}
+
+fn decode_txn_reply(kept: &Kept) -> Result<Option<TxnReply>, Fault> {
+    let outcome: Result<Reply, Rejection> = codec::decode("an idempotency record", &kept.outcome)?;
+    Ok(if let Ok(Reply::Txn(txn)) = outcome { Some(txn) } else { None })
 }
 
 fn is_expired(kept: &Kept, clock_ms: u64) -> bool {

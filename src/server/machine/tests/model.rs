@@ -298,6 +298,7 @@ impl Model {
                 Ok(Reply::Compact { compacted_revision: *revision, revision: current })
             }
             Command::Restore(_)
+            | Command::ShortenOutcomes { .. }
             | Command::Revert(_)
             | Command::Reverts(_)
             | Command::Annotated { .. }

@@ -126,6 +126,10 @@ pub(crate) enum Command {
         check: SchemaCheck,
         command: Box<Command>,
     },
+    /// Removes the values from these idempotency records, for an erasure. Needs feature level 5.
+    ShortenOutcomes {
+        sequences: Vec<u64>,
+    },
 }
 
 /// What the proposing member has validated.
@@ -241,6 +245,7 @@ impl Command {
             | Self::LeaseExpire { .. }
             | Self::Restore(_)
             | Self::Compact { .. }
+            | Self::ShortenOutcomes { .. }
             | Self::Revert(_)
             | Self::Reverts(_)
             | Self::Namespace(_)

@@ -202,6 +202,13 @@ pub(super) fn exists_in(root: &Path) -> bool {
     root.join(FILE).exists() || root.join("wal").join(FILE).exists()
 }
 
+/// Whether a directory has a readable copy of its identity, and none that names another cluster.
+pub(super) fn belongs_to_cluster(root: &Path, cluster_id: u64) -> bool {
+    let paths = [root.join(FILE), root.join("wal").join(FILE)];
+    let copies: Vec<_> = paths.iter().filter_map(|path| read_identity(path).ok()?).collect();
+    !copies.is_empty() && copies.iter().all(|identity| identity.cluster_id == cluster_id)
+}
+
 fn make_dir(dir: &Path) -> Result<(), IdentityError> {
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
     made.map_err(io_error(format!("create {}", dir.display())))

@@ -2,6 +2,7 @@
 
 pub(super) mod etcd_dir;
 pub mod identity;
+pub(super) mod loose_files;
 pub(super) mod member_key;
 pub(super) mod permissions;
 pub(super) mod replica_dirs;

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The extension of a directory that is being deleted.
-const REMOVED: &str = "removed";
+pub(super) const REMOVED: &str = "removed";
 /// Smaller than group 0's, because a member has a log for each group.
 const SEGMENT_BYTES: u64 = 16 << 20;
 

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Subdirectory of the data directory for a dry run's files.
-const SCRATCH_DIR: &str = "backup-dry-run";
+pub(in crate::node) const SCRATCH_DIR: &str = "backup-dry-run";
 const RETENTION_SETTINGS: [&str; 3] = ["backup-keep", "backup-images", "backup-every"];
 const IMAGES_SHOWN_MAX: usize = 20;
 /// How often the whole log is listed. In between, only the log since each newest image is.

@@ -5,6 +5,7 @@ use super::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
 use crate::api;
 use crate::env::TaskSet;
 use crate::node::config::secret_files::is_world_readable;
+use crate::node::data_dir::loose_files::DataDirFiles;
 use crate::node::data_dir::replica_dirs::ReplicaDirs;
 use crate::node::join::wrong_cluster;
 use crate::node::recovery::backup_reader::list_retention_flags;
@@ -135,7 +136,13 @@ pub(in crate::node) fn start_background_tasks(
         cluster_id: identity.cluster_id,
         data_dir: config.data_dir.clone(),
     });
+    let loose_files = DataDirFiles {
+        root: config.data_dir.clone(),
+        cluster_id: identity.cluster_id,
+        has_backup_location: target.is_some(),
+    };
     let backups = start_backup_tasks(target, &service, consensus, tasks);
+    service.erasure().set_files(Arc::new(loose_files));
     let supervisor = build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe(), backups);
     tasks.spawn_until_stop("groups", supervisor.run());
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);

@@ -9,6 +9,7 @@ use crate::machine::{self, Machines, Reader, Readers};
 use crate::model::log::{Outcome, Proposal};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Failure, Fault, NamespaceId};
+use crate::raft::handle::backup_work::BackupWork;
 use crate::raft::handle::integrity::Integrity;
 use crate::raft::handle::leadership::{self, Leadership};
 use crate::raft::handle::membership::Membership;
@@ -189,6 +190,7 @@ impl Consensus {
             link,
             snapshots,
             batcher,
+            backup_work: BackupWork::default(),
             recovered,
             shutting_down: ending,
             rolled_back: CancellationToken::new(),
@@ -358,6 +360,10 @@ impl Consensus {
 
     pub(in crate::raft) fn link(&self) -> &Link {
         &self.0.replica.link
+    }
+
+    pub(super) fn wal(&self) -> &Wal {
+        &self.0.wal
     }
 
     pub(super) fn replica(&self) -> &Replica {

@@ -3,7 +3,9 @@
 //! them.
 
 pub(super) mod adoption;
+mod backup_work;
 pub(super) mod consensus;
+pub(super) mod erase;
 mod export;
 pub(super) mod integrity;
 pub(super) mod leadership;

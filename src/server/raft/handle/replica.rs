@@ -4,6 +4,7 @@
 
 use crate::env::{Clock, TaskSet};
 use crate::model::{Failure, Outcome, Why};
+use crate::raft::handle::backup_work::BackupWork;
 use crate::raft::link::{Link, time_since_quorum_ack, to_millis};
 use crate::raft::proposals::batcher::Batcher;
 use crate::raft::protocol::types::{Member, MemberId};
@@ -56,6 +57,7 @@ pub(super) struct Replica {
     pub(super) link: Arc<Link>,
     pub(super) snapshots: Arc<Snapshots>,
     pub(super) batcher: Batcher,
+    pub(super) backup_work: BackupWork,
     pub(super) recovered: watch::Receiver<bool>,
     /// Set at shutdown. From then on it is not a fault if Raft ends.
     pub(super) shutting_down: AtomicBool,

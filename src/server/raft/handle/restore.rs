@@ -151,6 +151,9 @@ impl Restores {
         if self.have_all_applied(self.replica.state().purged).await {
             self.unstage_unless_logged(move |staged| *staged != digest && read_move_id(&store, staged).is_none()).await;
         }
+        // Staging on the other members may take this long, and so may the activation.
+        let until = self.replica.clock().monotonic() + 2 * STAGE_TIMEOUT;
+        *self.replica.snapshots.staging().awaited.lock() = Some((digest, until));
         self.stage_and_load(import, namespace).await
     }
 

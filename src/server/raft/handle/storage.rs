@@ -3,6 +3,7 @@
 use crate::machine::Images;
 use crate::model::group::moves::MoveId;
 use crate::model::{Failure, Fault, LogPosition, NamespaceId, Rejection, Revision};
+use crate::raft::handle::backup_work::BackupWork;
 use crate::raft::handle::replica::Replica;
 use crate::raft::settings::DiskStall;
 use crate::raft::snapshots::Snapshots;
@@ -70,6 +71,10 @@ impl Storage {
     pub async fn export_namespace(&self, namespace: NamespaceId) -> Result<(Revision, RawSnapshot), Failure> {
         let written = self.replica.snapshots.export_namespace(&self.replica.link.applier, namespace).await?;
         written.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()).into())
+    }
+
+    pub(crate) fn backup_work(&self) -> &BackupWork {
+        &self.replica.backup_work
     }
 
     pub(in crate::raft) fn snapshots(&self) -> Arc<Snapshots> {

@@ -98,11 +98,13 @@ pub(crate) struct Staging {
     pub(crate) missing: watch::Sender<Option<Digest>>,
     /// The index of the log entry that activated each file.
     pub(crate) activated: Mutex<BTreeMap<Digest, u64>>,
+    /// The backup that was staged last and is not activated yet, and the time until which it still may be.
+    pub(crate) awaited: Mutex<Option<(Digest, Duration)>>,
 }
 
 impl Default for Staging {
     fn default() -> Self {
-        Self { missing: watch::Sender::new(None), activated: Mutex::default() }
+        Self { missing: watch::Sender::new(None), activated: Mutex::default(), awaited: Mutex::default() }
     }
 }
 

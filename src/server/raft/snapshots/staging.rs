@@ -62,6 +62,7 @@ impl Snapshots {
 
     pub(crate) fn record_activation(&self, digest: Digest, index: u64) {
         self.staging().activated.lock().insert(digest, index);
+        self.staging().awaited.lock().take_if(|(awaited, _)| *awaited == digest);
     }
 
     /// Removes the files that were activated by entries up to index `purged`.

@@ -581,6 +581,7 @@ impl Notes {
                 .for_each(|change| self.add_target(AuditTarget::Key(change.key.clone()))),
             Command::LeaseRenew { .. }
             | Command::Compact { .. }
+            | Command::ShortenOutcomes { .. }
             | Command::Restore(_)
             | Command::RaiseFeatureLevel { .. }
             | Command::SetQuota { .. }

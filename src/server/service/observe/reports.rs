@@ -145,7 +145,7 @@ impl Reports<'_> {
     }
 
     pub(crate) async fn fetch_checkup(self, member: u64) -> Result<Checkup, NoReport> {
-        self.ask(member, ReportRequest::Checkup).await
+        self.ask(member, &Question::Report(ReportRequest::Checkup)).await
     }
 
     /// Returns the doctor's report.
@@ -154,18 +154,25 @@ impl Reports<'_> {
         Ok(reporter.examine_cluster(self.service, context).await)
     }
 
-    /// Returns the answers in the order of the members' names.
     async fn ask_all<T: DeserializeOwned>(self, request: ReportRequest) -> Vec<MemberAnswer<T>> {
+        self.ask_every_member(&Question::Report(request)).await
+    }
+
+    /// Returns the answers in the order of the members' names.
+    pub(in crate::service) async fn ask_every_member<T: DeserializeOwned>(
+        self,
+        question: &Question,
+    ) -> Vec<MemberAnswer<T>> {
         let mut members = self.service.membership().list();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let asked = members.into_iter().map(|member| async move {
-            MemberAnswer { report: self.ask(member.id, request).await, name: member.name }
+            MemberAnswer { report: self.ask(member.id, question).await, name: member.name }
         });
         join_all(asked).await
     }
 
-    async fn ask<T: DeserializeOwned>(self, member: u64, request: ReportRequest) -> Result<T, NoReport> {
-        let question = codec::encode(&Question::Report(request)).map_err(|_| NoReport::Unsupported)?;
+    async fn ask<T: DeserializeOwned>(self, member: u64, question: &Question) -> Result<T, NoReport> {
+        let question = codec::encode(question).map_err(|_| NoReport::Unsupported)?;
         // The transport gets more time, because its errors do not tell a timeout from a broken connection.
         let asked = self.core.cluster().questions().ask_member(member, question.into(), ANSWER_TIMEOUT * 2);
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, asked).await.map_err(|_| NoReport::TimedOut)?;

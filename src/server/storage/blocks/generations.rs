@@ -82,6 +82,8 @@ pub(super) struct Generation {
 pub(super) struct Generations {
     pub(super) newest: Generation,
     older: Vec<Generation>,
+    /// Engines with a lower number are drained, however full they are.
+    pub(super) replaced_below: u64,
 }
 
 impl Generation {
@@ -96,7 +98,7 @@ impl Generation {
 
 impl Generations {
     pub(super) fn new(number: u64, engine: Arc<dyn Engine>) -> Self {
-        Self { newest: Generation::new(number, engine), older: Vec::new() }
+        Self { newest: Generation::new(number, engine), older: Vec::new(), replaced_below: 0 }
     }
 
     pub(super) fn newest(&self) -> &Generation {
@@ -159,6 +161,9 @@ impl Generations {
     /// Returns the engine whose blocks should be copied out, if any. With too many engines, that is the one with the
     /// least content. With files that are too large, it is the sparsest.
     pub(super) fn find_engine_to_drain(&self, rotation: &Rotation, content_bytes: u64) -> Option<&Generation> {
+        if let Some(replaced) = self.find_replaced_engine() {
+            return Some(replaced);
+        }
         if self.count() > rotation.engines_max {
             return self.older.iter().min_by_key(|generation| generation.content_bytes);
         }
@@ -169,6 +174,10 @@ impl Generations {
         let share = |generation: &Generation| generation.content_bytes * 10_000 / generation.file_bytes.max(1);
         let sparse = self.older.iter().filter(|generation| generation.is_sparse());
         sparse.min_by_key(|generation| share(generation))
+    }
+
+    pub(super) fn find_replaced_engine(&self) -> Option<&Generation> {
+        self.older.iter().find(|generation| generation.number < self.replaced_below)
     }
 
     pub(super) fn push_newest(&mut self, next: Generation) {

@@ -17,6 +17,7 @@ mod cache;
 mod generations;
 mod read;
 mod rotate;
+mod scrub;
 mod state;
 mod trim;
 mod writer;
@@ -25,6 +26,7 @@ mod writer;
 pub use crate::compat::renamed::storage_blocks::*;
 pub use generations::Rotation;
 pub use read::{KeyFilter, WalkResult, WalkedBlock, WalkedContent, next_place};
+pub(crate) use scrub::ScrubStep;
 pub use state::EncodedBlock;
 pub use trim::TrimProgress;
 

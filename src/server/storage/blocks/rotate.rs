@@ -28,7 +28,9 @@ struct CopyChunk {
 impl Engines {
     /// Returns whether blocks should be copied out of some engine.
     pub(super) fn needs_draining(&self, rotation: Option<&Rotation>) -> bool {
-        rotation.is_some_and(|rotation| self.generations.find_engine_to_drain(rotation, self.content_bytes()).is_some())
+        self.is_replacement_wanted
+            || rotation
+                .is_some_and(|rotation| self.generations.find_engine_to_drain(rotation, self.content_bytes()).is_some())
     }
 
     /// Removes a block from an engine's accounting, and retires older engines that are now empty.
@@ -65,7 +67,7 @@ impl State {
 }
 
 impl Shared {
-    /// Measures the newest engine's file, and starts a new engine if it is full.
+    /// Measures the newest engine's file, and starts a new engine if it is full or is to be replaced.
     pub(super) fn rotate_engine_if_full(&self) -> Result<(), Fault> {
         let Some(rotation) = &self.options.rotation else { return Ok(()) };
         let (number, engine) = {
@@ -80,7 +82,7 @@ impl Shared {
                 return Ok(());
             }
             state.engines.generations.newest.file_bytes = file_bytes;
-            rotation.is_full(file_bytes, state.engines.generations.file_bytes())
+            state.engines.is_replacement_wanted || rotation.is_full(file_bytes, state.engines.generations.file_bytes())
         };
         if !is_full {
             return Ok(());
@@ -91,6 +93,9 @@ impl Shared {
             if state.engines.generations.newest.number == number {
                 let number = state.engines.allocate_engine_number();
                 state.engines.generations.push_newest(Generation::new(number, next));
+                if std::mem::take(&mut state.engines.is_replacement_wanted) {
+                    state.engines.generations.replaced_below = number;
+                }
                 let empty = state.engines.generations.take_empty_engines().collect::<Vec<_>>();
                 state.engines.retired.extend(empty);
             }

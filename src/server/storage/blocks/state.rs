@@ -144,9 +144,9 @@ pub(super) enum SealedContent {
 pub(super) struct State {
     pub(super) engines: Engines,
     /// The histories, by number.
-    histories: BTreeMap<u64, History>,
+    pub(super) histories: BTreeMap<u64, History>,
     /// Histories whose stores were dropped. Their blocks are removed from the engines in steps.
-    dropped_histories: Vec<(u64, History)>,
+    pub(super) dropped_histories: Vec<(u64, History)>,
     /// The number of the most recently created history.
     last_history_number: u64,
 }
@@ -169,6 +169,8 @@ pub(super) struct Engines {
     pub(super) queue: VecDeque<Arc<SealedBlock>>,
     /// Whether the writer has taken blocks from the queue and is still writing them.
     pub(super) is_writing: bool,
+    /// Whether the writer is to start a new engine, and drain all others.
+    pub(super) is_replacement_wanted: bool,
     /// The total bytes of the blocks in all maps.
     content_bytes: u64,
     next_id: u64,
@@ -191,6 +193,8 @@ pub(super) struct History {
     pub(super) sparse: BTreeSet<Place>,
     /// Trims have examined every block that starts before this position.
     pub(super) cursor: Place,
+    /// Where the scrub continues, or `None` unless one is due.
+    pub(super) scrub_cursor: Option<Place>,
     totals: HistoryTotals,
 }
 
@@ -345,6 +349,7 @@ impl Engines {
             idle_waiters: 0,
             queue: VecDeque::new(),
             is_writing: false,
+            is_replacement_wanted: false,
             content_bytes: 0,
             next_id: 1,
             failed: None,
@@ -415,7 +420,7 @@ impl HistoryHandle<'_> {
         Ok(())
     }
 
-    fn seal_tail(&mut self) {
+    pub(super) fn seal_tail(&mut self) {
         let records = std::mem::take(&mut self.history.tail);
         let dead = std::mem::take(&mut self.history.tail_dead);
         self.history.tail_bytes = 0;
@@ -518,6 +523,7 @@ impl History {
             empty: BTreeSet::new(),
             sparse: BTreeSet::new(),
             cursor: (Revision::MIN, 0),
+            scrub_cursor: None,
             totals: HistoryTotals::default(),
         }
     }

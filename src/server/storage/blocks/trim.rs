@@ -27,7 +27,7 @@ pub struct TrimProgress {
 }
 
 /// A predicate that returns whether a record is still needed.
-type KeepPredicate<'a> = &'a dyn Fn(Revision, u32, &Record) -> bool;
+pub(super) type KeepPredicate<'a> = &'a dyn Fn(Revision, u32, &Record) -> bool;
 
 /// The blocks that may be trimmed: those that start at or after `from` and end at or before revision `upto`.
 #[derive(Debug, Clone, Copy)]

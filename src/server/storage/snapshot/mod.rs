@@ -11,6 +11,7 @@
 //! It must not know what is in the blocks, or the Raft library.
 
 mod format;
+mod leftovers;
 mod reader;
 mod temporary;
 mod writer;

@@ -20,6 +20,7 @@ mod segment;
 mod state;
 mod writer;
 
+mod cut;
 mod error;
 mod open;
 mod read;
@@ -208,6 +209,7 @@ enum WriterRunner {
 struct WalInner {
     shared: Arc<Shared>,
     runner: WriterRunner,
+    disk: Arc<dyn Disk>,
     options: WalOptions,
 }
 

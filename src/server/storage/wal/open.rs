@@ -148,7 +148,7 @@ impl ReplayedLog {
         remove_leftover_segments(&*disk, &options, newest_consecutive_segments(found), found)?;
         writer.drop_segments_before(needed)?;
         let runner = start_writer(writer, options.threading)?;
-        Ok((Wal { inner: Arc::new(WalInner { shared, runner, options }) }, recovered))
+        Ok((Wal { inner: Arc::new(WalInner { shared, runner, disk, options }) }, recovered))
     }
 }
 

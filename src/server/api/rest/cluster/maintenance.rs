@@ -59,6 +59,10 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
             ));
         }
     };
+    if !matches!(target, CompactTarget::Revision(_)) {
+        // A follower that lags would keep more than was asked for, and an erasure would then miss it.
+        call.service.read_barrier(&context).await?;
+    }
     let answer = call.service.past().compact(&context, target).await?;
     let mut json = Writer::with_capacity(48);
     json.begin_object();

@@ -1,0 +1,21 @@
+//! What a group's continuous backup is doing on this replica, so that an erasure can wait for it.
+
+use parking_lot::Mutex;
+
+#[derive(Debug, Default)]
+pub(crate) struct BackupWork {
+    /// The first entry that has yet to be shipped, or `None` unless this replica ships the log.
+    next_entry: Mutex<Option<u64>>,
+    /// Held while an image is uploaded and read back.
+    pub(crate) image_lock: tokio::sync::Mutex<()>,
+}
+
+impl BackupWork {
+    pub(crate) fn set_next_entry(&self, index: Option<u64>) {
+        *self.next_entry.lock() = index;
+    }
+
+    pub(super) fn needs_entry(&self, index: u64) -> bool {
+        self.next_entry.lock().is_some_and(|next| next <= index)
+    }
+}

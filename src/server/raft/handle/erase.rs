@@ -1,0 +1,261 @@
+//! The steps that remove compacted data from one replica's history, log and snapshots, while it serves.
+//!
+//! Invariants: the log and the snapshots go the usual way, once two newer snapshots are verified, so a crash at any step
+//! loses nothing. A step succeeds only after it has seen its result. It must not know other groups.
+
+use crate::model::group::GroupCommand;
+use crate::model::log::{Command, Proposal};
+use crate::model::{Caller, Failure, Fault, NamespaceId, Why};
+use crate::raft::handle::consensus::Consensus;
+use crate::raft::handle::replica::Replica;
+use crate::raft::snapshots::temp_export::read_move_id;
+use crate::storage::blocks::ScrubStep;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use thiserror::Error;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a group may be without a quorum.
+const QUORUM_PATIENCE: Duration = Duration::from_secs(20);
+/// How long a request, a transfer or a backup may hold on to old data.
+const PATIENCE: Duration = Duration::from_secs(60);
+const BLOCKS_PER_STEP: usize = 64;
+const OUTCOMES_PER_PROPOSAL: usize = 1024;
+/// The disk space needed for each byte of history: two snapshots, and engines that are half full.
+const SPACE_FACTOR: u64 = 4;
+
+/// Why data could not be erased, in words for the operator.
+#[derive(Debug, Error)]
+#[error("{0}")]
+pub(crate) struct EraseError(pub(crate) String);
+
+impl From<Fault> for EraseError {
+    fn from(fault: Fault) -> Self {
+        Self(fault.to_string())
+    }
+}
+
+impl From<Failure> for EraseError {
+    fn from(failure: Failure) -> Self {
+        Self(failure.to_string())
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Eraser<'a>(pub(crate) &'a Consensus);
+
+impl<'a> Eraser<'a> {
+    fn replica(self) -> &'a Replica {
+        self.0.replica()
+    }
+
+    /// Waits until this replica has applied all that its group has committed.
+    pub(crate) async fn catch_up(self) -> Result<(), EraseError> {
+        self.retry_while_unavailable(|| self.0.read_barrier(ATTEMPT_TIMEOUT)).await?;
+        self.replica().link.applier.wait_for_long_commands().await;
+        Ok(())
+    }
+
+    /// Removes compacted values from the idempotency records. Every later image of the state is free of them.
+    pub(crate) async fn shorten_outcomes(self) -> Result<(), EraseError> {
+        for namespace in self.0.readers().ids() {
+            let Some(reader) = self.0.readers().get(namespace) else { continue };
+            let sequences = self.run_blocking(move || reader.list_outcomes_to_shorten()).await?;
+            for sequences in sequences.chunks(OUTCOMES_PER_PROPOSAL) {
+                self.commit(Command::ShortenOutcomes { sequences: sequences.to_vec() }.in_namespace(namespace)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A write to a full disk would end the process, and on all members at once.
+    pub(crate) async fn ensure_disk_space(self) -> Result<(), EraseError> {
+        let Replica { link, snapshots, .. } = self.replica();
+        let needed = SPACE_FACTOR * link.applier.block_store().shared_content_bytes() + self.0.wal().segment_bytes();
+        let store = snapshots.store().clone();
+        let free = self.run_blocking(move || store.measure_free_bytes()).await?;
+        if free < needed {
+            let (needed, free) = (needed.div_ceil(1 << 20), free >> 20);
+            return Err(EraseError(format!("erasing needs {needed} MiB of free disk space, but there are {free} MiB")));
+        }
+        Ok(())
+    }
+
+    /// Rewrites the history blocks that have dead records.
+    pub(crate) async fn scrub_history(self) -> Result<(), EraseError> {
+        let applier = &self.replica().link.applier;
+        applier.block_store().begin_scrub();
+        for namespace in self.0.readers().ids() {
+            self.scrub_namespace(namespace).await?;
+        }
+        let obstacle = "a request or a restore still uses a namespace that was deleted, moved or replaced";
+        self.wait_for(obstacle, || applier.block_store().is_scrubbed().then_some(())).await
+    }
+
+    async fn scrub_namespace(self, namespace: NamespaceId) -> Result<(), EraseError> {
+        let Some(reader) = self.0.readers().get(namespace) else { return Ok(()) };
+        let compacted = reader.view().compacted_revision();
+        while self.0.readers().get(namespace).is_some_and(|reader| !reader.is_trimmed_to(compacted)) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        let obstacle = "a request or a snapshot still reads the compacted history";
+        let scrub = Arc::new(self.wait_for(obstacle, || reader.try_begin_scrub()).await?);
+        loop {
+            let scrub = Arc::clone(&scrub);
+            let scrub_some = move || {
+                let mut steps = std::iter::repeat_with(|| scrub.scrub_next_block()).take(BLOCKS_PER_STEP);
+                steps.find(|step| !matches!(step, Ok(ScrubStep::More))).unwrap_or(Ok(ScrubStep::More))
+            };
+            match self.run_blocking(scrub_some).await? {
+                ScrubStep::More => {}
+                ScrubStep::Busy => tokio::time::sleep(POLL_INTERVAL).await,
+                ScrubStep::Done => return Ok(()),
+            }
+        }
+    }
+
+    /// Copies the scrubbed history to new engines. The old ones delete their files when their last readers have gone.
+    pub(crate) async fn replace_engines(self) -> Result<(), EraseError> {
+        let store = self.replica().link.applier.block_store();
+        store.replace_engines();
+        while store.is_replacing_engines()? {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Returns once the log and the snapshot directory have no file from before the call.
+    pub(crate) async fn replace_log_and_snapshots(self) -> Result<(), EraseError> {
+        let (wal, snapshots) = (self.0.wal().clone(), &self.replica().snapshots);
+        let segment = wal.cut_segment()?;
+        let older_snapshot = self.write_newer_snapshot().await?;
+        self.write_newer_snapshot().await?;
+        self.wait_until_deleted(move || wal.find_segment_before(segment)).await?;
+        self.unstage_files().await?;
+        let snapshots = Arc::clone(snapshots);
+        self.wait_until_deleted(move || {
+            drop(snapshots.partial_snapshot().lock().take());
+            snapshots.store().find_leftover(older_snapshot)
+        })
+        .await
+    }
+
+    /// Removes the files of past and abandoned restores. The log must have been purged.
+    async fn unstage_files(self) -> Result<(), EraseError> {
+        let (restores, store) = (self.0.restores(), self.replica().snapshots.store().clone());
+        let list =
+            move || Ok(store.list_staged()?.into_iter().map(|file| (file, read_move_id(&store, &file))).collect());
+        let staged: Vec<_> = self.run_blocking(list).await?;
+        let deadline = self.now() + QUORUM_PATIENCE;
+        while !staged.is_empty() && !restores.have_all_applied(self.0.state().purged).await {
+            if self.now() >= deadline {
+                return Err(EraseError("the file of a restore or a move is kept for a member that is down".to_owned()));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        // The image of a move is removed by the task that knows whether the move is over.
+        for (digest, _) in staged.into_iter().filter(|(_, move_id)| move_id.is_none()) {
+            let awaited = *self.replica().snapshots.staging().awaited.lock();
+            if let Some((_, until)) = awaited.filter(|(awaited, until)| *awaited == digest && self.now() < *until) {
+                let minutes = until.saturating_sub(self.now()).as_secs().div_ceil(60);
+                return Err(EraseError(format!(
+                    "a restore is under way, or keeps its file for {minutes} more minutes"
+                )));
+            }
+            restores.unstage(digest).await;
+        }
+        Ok(())
+    }
+
+    /// Writes a snapshot that is newer than every entry so far, and returns its index.
+    async fn write_newer_snapshot(self) -> Result<u64, EraseError> {
+        self.commit(Command::Group(GroupCommand::AdvanceTime)).await?;
+        let (storage, applied) = (self.0.storage(), self.0.state().applied.unwrap_or(0));
+        let obstacle = "the continuous backup still needs the log: see `tenure backup status`";
+        self.wait_for(obstacle, || (!storage.backup_work().needs_entry(applied)).then_some(())).await?;
+        loop {
+            match storage.write_snapshot(ATTEMPT_TIMEOUT).await {
+                Err(Failure::Unavailable { why: Why::Timeout, .. }) => {}
+                written => return Ok(written?.index),
+            }
+            // Another attempt would ask for a still newer snapshot, and a large one would never be in time.
+            if let Some(index) = self.0.state().snapshot.filter(|index| *index >= applied) {
+                return Ok(index);
+            }
+            if let Some(failure) = storage.snapshot_failure() {
+                return Err(EraseError(format!("a snapshot cannot be written: {failure}")));
+            }
+        }
+    }
+
+    /// Runs `work` at a time when this replica is not reading back a backup image.
+    pub(crate) async fn run_between_backup_images(
+        self,
+        work: impl FnOnce() -> Result<(), Fault> + Send + 'static,
+    ) -> Result<(), EraseError> {
+        let lock = tokio::time::timeout(PATIENCE, self.0.storage().backup_work().image_lock.lock()).await;
+        let _lock = lock.map_err(|_| EraseError("a backup image is still being uploaded or verified".to_owned()))?;
+        self.run_blocking(work).await
+    }
+
+    /// Proposes a command that is safe to repeat, and waits until it is applied here.
+    async fn commit(self, command: Command) -> Result<(), EraseError> {
+        let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+        let outcome = self.retry_while_unavailable(|| self.0.submit(&proposal, ATTEMPT_TIMEOUT)).await?;
+        outcome.result.map_err(Failure::from)?;
+        self.catch_up().await
+    }
+
+    async fn retry_while_unavailable<T, F: Future<Output = Result<T, Failure>>>(
+        self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, Failure> {
+        let deadline = self.now() + QUORUM_PATIENCE;
+        loop {
+            match attempt().await {
+                Err(Failure::Unavailable { .. }) if self.now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
+                settled => return settled,
+            }
+        }
+    }
+
+    /// Waits until `poll` returns something. `obstacle` is the error if it does not.
+    pub(crate) async fn wait_for<T>(self, obstacle: &str, poll: impl Fn() -> Option<T>) -> Result<T, EraseError> {
+        let deadline = self.now() + PATIENCE;
+        while self.now() < deadline {
+            if let Some(found) = poll() {
+                return Ok(found);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Err(EraseError(obstacle.to_owned()))
+    }
+
+    /// Waits until `find_file`, which may block, finds none.
+    pub(crate) async fn wait_until_deleted(
+        self,
+        find_file: impl FnOnce() -> Result<Option<PathBuf>, Fault> + Clone + Send + 'static,
+    ) -> Result<(), EraseError> {
+        let deadline = self.now() + PATIENCE;
+        while let Some(path) = self.run_blocking(find_file.clone()).await? {
+            if self.now() >= deadline {
+                return Err(EraseError(format!("{} is still in use", path.display())));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn run_blocking<T: Send + 'static>(
+        self,
+        work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, EraseError> {
+        Ok(self.replica().snapshots.run_blocking(work).await?)
+    }
+
+    fn now(self) -> Duration {
+        self.replica().clock().monotonic()
+    }
+}

@@ -1,0 +1,195 @@
+//! Erases compacted history and deleted namespaces from the files of all members.
+//!
+//! The member that is asked sends every member an order, and each then works by itself (`job`). Invariants: an erasure
+//! covers all that an earlier one did. A member remembers only its newest order, and none across a restart, so it never
+//! vouches for files that it has not checked. It must not know where the files are.
+
+mod job;
+
+use super::observe::reports::MemberAnswer;
+use super::questions::Question;
+use super::{Context, Erasure, Service};
+use crate::machine::FEATURE_LEVEL_0_4;
+use crate::model::group::{GroupCommand, GroupId};
+use crate::model::log::Command;
+use crate::model::{Failure, Fault};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+/// The parts of the data directory that no log or snapshot store keeps track of. The methods block.
+pub(crate) trait LooseFiles: Debug + Send + Sync {
+    /// Returns the directories of a replica's history engines. Their names are never reused.
+    fn list_engines(&self, group: GroupId) -> Result<Vec<PathBuf>, Fault>;
+
+    /// Deletes what an interrupted check of a backup image has left.
+    fn remove_backup_scratch(&self, group: GroupId) -> Result<(), Fault>;
+
+    /// Returns the directory of a restore's dry run, while one is running.
+    fn find_dry_run(&self) -> Result<Option<PathBuf>, Fault>;
+
+    /// Returns all that is stored next to the replicas of these groups.
+    fn list_other_replicas(&self, groups: &[GroupId]) -> Result<Vec<OtherReplica>, Fault>;
+
+    fn remove_lost_replica(&self, path: &Path) -> Result<(), Fault>;
+}
+
+#[derive(Debug)]
+pub(crate) struct OtherReplica {
+    pub(crate) path: PathBuf,
+    /// The group, if this is a replica of this cluster that was set aside as lost.
+    pub(crate) lost_from: Option<GroupId>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct EraseOrder {
+    /// An index in group 0's log, so a later erasure has a greater id.
+    id: u64,
+    /// The counters of the table of groups. They show whether data may have travelled between members meanwhile.
+    table_version: u64,
+    replicas_issued: u64,
+}
+
+/// What a member says about its newest order.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct EraseReport {
+    order: Option<EraseOrder>,
+    progress: EraseProgress,
+    backup_location: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct EraseProgress {
+    /// What the member is doing, or `None` once it has ended.
+    pub(crate) step: Option<String>,
+    pub(crate) problems: Vec<String>,
+    pub(crate) deleted_replicas: Vec<String>,
+}
+
+/// The state of one member or of all. That of all is the greatest of theirs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum EraseState {
+    Done,
+    Incomplete,
+    Running,
+}
+
+impl EraseProgress {
+    fn from_problem(problem: String) -> Self {
+        Self { problems: vec![problem], ..Self::default() }
+    }
+
+    pub(crate) fn state(&self) -> EraseState {
+        match self.step {
+            Some(_) => EraseState::Running,
+            None if self.problems.is_empty() => EraseState::Done,
+            None => EraseState::Incomplete,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct MemberErasure {
+    pub(crate) name: String,
+    pub(crate) has_answered: bool,
+    pub(crate) progress: EraseProgress,
+}
+
+#[derive(Debug)]
+pub(crate) struct EraseStatus {
+    /// The newest erasure that a member knows of, or 0.
+    pub(crate) id: u64,
+    pub(crate) members: Vec<MemberErasure>,
+    /// The locations of the continuous backups, which are not erased.
+    pub(crate) backups: BTreeSet<String>,
+}
+
+impl EraseStatus {
+    pub(crate) fn state(&self) -> EraseState {
+        self.members.iter().map(|member| member.progress.state()).max().unwrap_or(EraseState::Incomplete)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ErasureState {
+    files: OnceLock<Arc<dyn LooseFiles>>,
+    report: Mutex<EraseReport>,
+}
+
+impl Erasure<'_> {
+    /// Only the first call counts.
+    pub(crate) fn set_files(self, files: Arc<dyn LooseFiles>) {
+        self.state.files.get_or_init(|| files);
+    }
+
+    /// Has every member begin to erase.
+    pub(crate) async fn start(self, context: &Context) -> Result<EraseStatus, Failure> {
+        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
+        // This entry gives the erasure an id of its own, and has apply check the caller's rights.
+        self.core.propose(context, Command::Group(GroupCommand::AdvanceTime), None).await?;
+        self.core.read_barrier(context).await?;
+        let (id, table) = (self.core.view().applied().map_or(0, |at| at.index), self.core.group_table());
+        let order = EraseOrder { id, table_version: table.last_version, replicas_issued: table.replicas_issued };
+        Ok(self.ask_members(Some(order)).await)
+    }
+
+    pub(crate) async fn fetch_status(self, context: &Context) -> Result<EraseStatus, Failure> {
+        // An outdated list of members could leave one out.
+        self.core.read_barrier(context).await?;
+        Ok(self.ask_members(None).await)
+    }
+
+    async fn ask_members(self, order: Option<EraseOrder>) -> EraseStatus {
+        let answers = self.service.reports().ask_every_member::<EraseReport>(&Question::Erase(order)).await;
+        let reports = || answers.iter().filter_map(|answer| answer.report.as_ref().ok());
+        let id = reports().filter_map(|report| report.order).chain(order).map(|order| order.id).max().unwrap_or(0);
+        let recorded = self.service.continuous_backup().recorded_policy().map(|policy| policy.location);
+        let backups = reports().filter_map(|report| report.backup_location.clone()).chain(recorded).collect();
+        let describe = |MemberAnswer { name, report }: MemberAnswer<EraseReport>| MemberErasure {
+            has_answered: report.is_ok(),
+            progress: match report {
+                Ok(report) if report.order.is_some_and(|order| order.id == id) => report.progress,
+                Ok(_) => EraseProgress::from_problem("it was not asked to erase, or has restarted since".to_owned()),
+                Err(why) => EraseProgress::from_problem(why.describe("it")),
+            },
+            name,
+        };
+        EraseStatus { id, members: answers.into_iter().map(describe).collect(), backups }
+    }
+
+    /// Takes an order if it is the newest, and reports. An order that arrives during another is carried out afterwards.
+    pub(super) fn answer_as_member(self, order: Option<EraseOrder>) -> Result<EraseReport, Fault> {
+        let files = self.state.files.get().ok_or_else(|| Fault::Invariant("this member is starting".to_owned()))?;
+        let backup_location = self.service.continuous_backup().own_policy().map(|policy| policy.location);
+        let mut report = self.state.report.lock();
+        if let Some(order) = order.filter(|order| report.order.is_none_or(|known| known.id < order.id)) {
+            report.order = Some(order);
+            if report.progress.step.is_none() {
+                report.progress = EraseProgress { step: Some("catching up".to_owned()), ..EraseProgress::default() };
+                let task = carry_out_orders(self.service.clone(), Arc::clone(files), order);
+                self.core.parts().tasks.spawn_until_stop("erasure", task);
+            }
+        }
+        Ok(EraseReport { backup_location, ..report.clone() })
+    }
+}
+
+async fn carry_out_orders(service: Service, files: Arc<dyn LooseFiles>, mut order: EraseOrder) {
+    loop {
+        let problems = Box::pin(job::Job { service: &service, files: &files, order }.run()).await;
+        if problems.is_empty() {
+            tracing::info!(id = order.id, "erased the compacted history from this member's files");
+        } else {
+            tracing::warn!(id = order.id, "failed to erase the compacted history: {}", problems.join("; "));
+        }
+        let mut report = service.erasure().state.report.lock();
+        let Some(newer) = report.order.filter(|newest| *newest != order) else {
+            (report.progress.step, report.progress.problems) = (None, problems);
+            return;
+        };
+        order = newer;
+    }
+}

@@ -1,0 +1,34 @@
+//! Ends a segment early, so that a purge can delete all that the log holds now.
+
+use super::{Wal, segment};
+use crate::model::Fault;
+use std::path::PathBuf;
+
+impl Wal {
+    /// Starts a new segment, and returns its number.
+    pub(crate) fn cut_segment(&self) -> Result<u32, Fault> {
+        let mut number = None;
+        self.enqueue_change(Box::new(drop), |state| {
+            state.begin_segment();
+            number = Some(state.tail.segment);
+            Ok(())
+        });
+        number.ok_or_else(super::closed_fault)
+    }
+
+    /// Returns the file of a segment before this one, even if it is no longer part of the log.
+    pub(crate) fn find_segment_before(&self, number: u32) -> Result<Option<PathBuf>, Fault> {
+        // An idle writer does not notice that the last reader of a dropped segment has gone.
+        self.inner.shared.work_available.notify_one();
+        let dir = &self.inner.options.dir;
+        let names = self.inner.disk.list(dir).map_err(|error| Fault::io("list the log's directory", &error))?;
+        let is_older = |name: &String| {
+            segment::parse_file_name(name.trim_end_matches(segment::DROPPED_SUFFIX)).is_some_and(|found| found < number)
+        };
+        Ok(names.into_iter().find(is_older).map(|name| dir.join(name)))
+    }
+
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        self.inner.options.segment_bytes
+    }
+}
