@@ -96,7 +96,9 @@ async fn poll_status(session: &Session) -> Result<Value, Error> {
 }
 
 fn print_result(session: &mut Session, status: &Value) -> Result<(), CliError> {
-    session.out.print_line(format!("history is kept after revision {}", status["compacted_revision"]))?;
+    let (revision, namespace) = (&status["compacted_revision"], session.client.namespace().unwrap_or("default"));
+    let kept = format!("history is kept after revision {revision} in {namespace}; other namespaces were not compacted");
+    session.out.print_line(kept)?;
     for member in array_items(&status["members"]) {
         let name = format_cell(&member["name"]);
         for path in array_items(&member["deleted_replicas"]) {
@@ -113,5 +115,5 @@ fn print_result(session: &mut Session, status: &Value) -> Result<(), CliError> {
         let location = format_cell(location);
         session.out.print_line(format!("the backups in {location} still hold the data, until they expire"))?;
     }
-    session.out.print_line("saved snapshots, exports and the disks of former members are not erased")
+    session.out.print_line("saved snapshots, exports, audit logs and the disks of former members are not erased")
 }

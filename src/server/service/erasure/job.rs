@@ -9,6 +9,10 @@ use crate::raft::{EraseError, Eraser};
 use crate::service::Service;
 use crate::service::groups::GroupState;
 use std::sync::Arc;
+use std::time::Duration;
+
+const TABLE_CHANGED: &str = "a namespace was moving, or a group was changing";
+const TABLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Job<'a> {
     /// The handle on `default`.
@@ -57,7 +61,7 @@ impl Job<'_> {
         cluster.catch_up().await?;
         let table = self.service.core.group_table();
         if table.current_move.is_some() || table.last_version != self.order.table_version {
-            return Err(EraseError("a namespace was moving, or a group was changing".to_owned()));
+            return Err(EraseError(TABLE_CHANGED.to_owned()));
         }
         for replica in prepared {
             problems.extend(run_in_group(&replica, self.erase_replica(&replica)).await.err());
@@ -97,12 +101,25 @@ impl Job<'_> {
         let old_engines = eraser.run_blocking(move || files.list_engines(group)).await?;
         eraser.replace_engines().await?;
         self.show_step(group, "replacing the snapshots and the log");
-        eraser.replace_log_and_snapshots().await?;
+        tokio::select! {
+            replaced = eraser.replace_log_and_snapshots() => replaced?,
+            // The image of a later move stays until the next purge, so waiting for it would be in vain.
+            () = self.wait_for_table_change() => return Err(EraseError(TABLE_CHANGED.to_owned())),
+        }
         let files = Arc::clone(self.files);
         let find_old_engine = move || Ok(files.list_engines(group)?.into_iter().find(|dir| old_engines.contains(dir)));
         eraser.wait_until_deleted(find_old_engine).await?;
         let files = Arc::clone(self.files);
         eraser.run_between_backup_images(move || files.remove_backup_scratch(group)).await
+    }
+
+    async fn wait_for_table_change(&self) {
+        loop {
+            tokio::time::sleep(TABLE_CHECK_INTERVAL).await;
+            if self.service.core.group_table().last_version != self.order.table_version {
+                return;
+            }
+        }
     }
 
     async fn remove_if_redundant(&self, OtherReplica { path, lost_from }: OtherReplica) -> Result<(), EraseError> {

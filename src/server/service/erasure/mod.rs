@@ -137,6 +137,8 @@ impl Erasure<'_> {
     }
 
     pub(crate) async fn fetch_status(self, context: &Context) -> Result<EraseStatus, Failure> {
+        // A client asks this before it compacts, to learn whether it could erase.
+        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
         // An outdated list of members could leave one out.
         self.core.read_barrier(context).await?;
         Ok(self.ask_members(None).await)
