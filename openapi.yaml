@@ -266,7 +266,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/UnprocessableWrite' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -499,7 +499,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/UnprocessableWrite' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -556,7 +556,7 @@ paths:
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '412': { $ref: '#/components/responses/PreconditionFailed' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
-        '422': { $ref: '#/components/responses/UnprocessableWrite' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -756,7 +756,7 @@ paths:
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '412': { $ref: '#/components/responses/Fenced' }
-        '422': { $ref: '#/components/responses/UnprocessableWrite' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -3008,7 +3008,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/UnprocessableWrite' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -3387,7 +3387,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/UnprocessableWrite' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -3462,7 +3462,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/UnprocessableWrite' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -3540,7 +3540,7 @@ paths:
         '412': { $ref: '#/components/responses/PreconditionFailed' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/UnprocessableWrite' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -3935,7 +3935,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/UnprocessableWrite' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -4217,7 +4217,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
-        '422': { $ref: '#/components/responses/UnprocessableWrite' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
@@ -9806,7 +9806,7 @@ components:
                 retryable: false
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
-    UnprocessableWrite:
+    IdempotencyKeyReused:
       description: |
         The result would not match a schema, or the `Idempotency-Key` was already used for a different request.
         `code` is `schema-violation`, which always has `violations`, or `idempotency-key-reused`.
@@ -9823,7 +9823,7 @@ components:
           x-tenure-refinements:
             - properties:
                 status: { const: 422 }
-                code: { enum: [schema-violation, idempotency-key-reused] }
+                code: { enum: [idempotency-key-reused, schema-violation] }
           examples:
             schema-violation:
               value:
@@ -9837,25 +9837,6 @@ components:
                 retryable: false
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
-    IdempotencyKeyReused:
-      description: |
-        The `Idempotency-Key` was already used for a different request.
-        `code` is `idempotency-key-reused`.
-      headers:
-        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
-        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
-        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
-        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
-        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
-        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
-      content:
-        application/problem+json:
-          schema: { $ref: '#/components/schemas/Problem' }
-          x-tenure-refinements:
-            - properties:
-                status: { const: 422 }
-                code: { enum: [idempotency-key-reused] }
-          examples:
             idempotency-key-reused:
               value:
                 type: urn:tenure:problem:idempotency-key-reused
