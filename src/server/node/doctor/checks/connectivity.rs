@@ -1,5 +1,6 @@
 //! Checks which members are reachable, which vote, and whether they agree on state, time and release.
 
+use super::groups::{describe_outage, name_groups_on};
 use super::maintenance::advice_for_tls_failure;
 use crate::model::quote;
 use crate::node::doctor::facts::{ClockOffset, ClusterFacts, MemberFacts, MemberReport};
@@ -29,8 +30,14 @@ fn knows_leader(own: &MemberReport) -> bool {
     own.status.leader.is_some()
 }
 
+fn count_running_voters(examined: &ClusterFacts) -> usize {
+    examined.voters().filter(|voter| voter.has_answered() || voter.info.state != "unreachable").count()
+}
+
+/// A member may still name a leader after the majority is gone.
 fn has_leader(examined: &ClusterFacts) -> bool {
     examined.member_reports().any(|(_, own)| knows_leader(own))
+        && count_running_voters(examined) >= quorum_size(examined)
 }
 
 /// An interrupted replacement leaves `NAME-replaced` behind, and the original command resumes it.
@@ -105,7 +112,8 @@ pub(super) fn check_quorum(examined: &ClusterFacts) -> Vec<Finding> {
             let finding = Finding::new(Level::Now, "no-quorum", problem).with_members(member_names(down));
             return vec![finding.with_advice(advice).with_command("tenure doctor")];
         }
-        let problem = format!("there is no quorum: {answering} of {all} voters answer, so nothing can be written");
+        let problem =
+            format!("there is no quorum: {answering} of {all} voters answer, so {}", describe_outage(examined));
         let advice = format!(
             "bring back {}. If too many of them are lost for good, begin a new cluster with what one member holds",
             join_with_and(member_names(down.iter().copied()))
@@ -119,8 +127,9 @@ pub(super) fn check_quorum(examined: &ClusterFacts) -> Vec<Finding> {
         ];
     }
     let problem = format!(
-        "nobody leads, though {} answer: nothing can be written",
-        join_with_and(member_names(up.iter().copied()))
+        "nobody leads, though {} answer: {}",
+        join_with_and(member_names(up.iter().copied())),
+        describe_outage(examined)
     );
     let missing = up.iter().filter_map(|member| Some((&member.info.name, &member.report.as_ref()?.status.missing)));
     let missing: Vec<String> = missing
@@ -178,7 +187,10 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
     }
     let problem = format!("{name} does not answer: {} ({})", member.failure_reason, member.info.client_url);
     if member.info.role != "voter" {
-        let advice = "start it again; it is a learner, so nothing else depends on it";
+        let advice = match name_groups_on(examined, name) {
+            Some(groups) => format!("start it again; it is a member of {groups}"),
+            None => "start it again; it is a learner, so nothing else depends on it".to_owned(),
+        };
         return Some(Finding::new(Level::Soon, "unreachable", problem).with_members([name]).with_advice(advice));
     }
     if !has_leader {
@@ -186,11 +198,11 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
             "start it again on its data, or look at its host and network; members cannot be changed without a quorum";
         return Some(Finding::new(Level::Now, "unreachable", problem).with_members([name]).with_advice(advice));
     }
-    let left = examined.voters().filter(|voter| voter.report.is_some() || voter.info.state != "unreachable").count();
-    let spare = left.saturating_sub(quorum_size(examined));
+    let spare = count_running_voters(examined).saturating_sub(quorum_size(examined));
+    let place = if examined.groups.len() > 1 { " in group 0" } else { "" };
     let rest = match spare {
-        0 => "; if another voter fails, nothing can be written".to_owned(),
-        spare => format!("; {spare} more may fail before nothing can be written"),
+        0 => format!("; if another voter fails, nothing can be written{place}"),
+        spare => format!("; {spare} more may fail before nothing can be written{place}"),
     };
     let advice = "start it again, or look at its host and network. If its disk is lost, let a new one take its place";
     let command = format_replace_command(name);
@@ -347,7 +359,10 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
     match voters.len() {
         0 => {}
         1 => {
-            let problem = "there is one member, and no copy of what it holds: while it is down, so is the store";
+            let problem = match examined.groups.len() {
+                ..=1 => "there is one member, and no copy of what it holds: while it is down, so is the store",
+                _ => "group 0 has one voter: while it is down, so are that group's namespaces",
+            };
             let advice = "two more make a cluster that any one of them may leave";
             let command = "tenure member add NAME http://HOST:2380";
             findings.push(Finding::new(Level::Note, "single", problem).with_advice(advice).with_command(command));
@@ -364,6 +379,7 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
     findings.extend(check_voters_sharing_host(examined, &voters));
     let is_ready = |member: &&MemberFacts| {
         member.info.role == "learner"
+            && name_groups_on(examined, &member.info.name).is_none()
             && member.report.is_some()
             && member.info.lag_entries.is_some_and(|lag| lag <= LAG_ENTRIES_MAX)
     };

@@ -47,6 +47,28 @@ fn check_group(group: &GroupFacts, can_change_members: bool) -> Option<Finding> 
     Some(finding.with_members(down))
 }
 
+fn name_groups(examined: &ClusterFacts, is_wanted: impl Fn(&GroupFacts) -> bool) -> Option<String> {
+    let wanted = examined.groups.iter().filter(|group| group.id != 0 && is_wanted(group));
+    let ids: Vec<String> = wanted.map(|group| group.id.to_string()).collect();
+    (!ids.is_empty()).then(|| format!("{} {}", if ids.len() == 1 { "group" } else { "groups" }, join_with_and(&ids)))
+}
+
+/// Names the groups that run on a member, as in "groups 1 and 2".
+pub(super) fn name_groups_on(examined: &ClusterFacts, member: &String) -> Option<String> {
+    name_groups(examined, |group| group.members.contains(member))
+}
+
+/// Says what it means that group 0 has no leader.
+pub(super) fn describe_outage(examined: &ClusterFacts) -> String {
+    match name_groups(examined, |group| group.leader.is_some() && group.namespaces > 0) {
+        Some(groups) => format!(
+            "the namespaces of group 0 are unavailable, and the cluster's users cannot log in. The namespaces of \
+             {groups} still serve"
+        ),
+        None => "nothing can be written".to_owned(),
+    }
+}
+
 fn find_move(examined: &ClusterFacts) -> Option<Finding> {
     let current = examined.groups.iter().find_map(|group| group.current_move.as_ref())?;
     let problem = format!("a namespace is moving from group {} to group {}", current.from, current.to);
