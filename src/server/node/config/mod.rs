@@ -24,6 +24,7 @@ pub use keys::{KEYS, KeyDef};
 pub(crate) use settings::Settings;
 pub use tls::{Tls, TlsMode};
 
+use super::data_dir::identity;
 use super::tasks::audit_writer::Target as AuditTarget;
 use crate::backup::Retention;
 use crate::model::limits;
@@ -483,6 +484,10 @@ impl SettingsParser<'_> {
                 let problem = "cannot be combined with join or bootstrap-expect".to_owned();
                 self.record_if_invalid("initial-cluster", Err(problem));
             } else if !members.iter().any(|(member, _)| member == name) {
+                // A member that was added later may have the founders' settings. Its log lists the members.
+                if parse::path(self.setting_text("data-dir")).is_ok_and(|dir| identity::has_joined(&dir)) {
+                    return Forming::Join(members.into_iter().map(|(_, url)| url).collect());
+                }
                 self.record_if_invalid(
                     "initial-cluster",
                     Err(format!("does not include this member's name, {name:?}; add it, or set name")),

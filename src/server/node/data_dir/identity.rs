@@ -197,6 +197,11 @@ impl DataDir {
     }
 }
 
+/// Whether the member in this directory has joined a cluster.
+pub(in crate::node) fn has_joined(root: &Path) -> bool {
+    read_identity(&root.join(FILE)).is_ok_and(|identity| identity.is_some_and(|identity| identity.bootstrapped))
+}
+
 /// Whether a store was created in this directory, even if one copy of its identity is lost.
 pub(super) fn exists_in(root: &Path) -> bool {
     root.join(FILE).exists() || root.join("wal").join(FILE).exists()
