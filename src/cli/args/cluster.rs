@@ -88,6 +88,9 @@ pub(crate) struct MemberRemove {
     /// replica of a group
     #[arg(long)]
     pub(crate) force: bool,
+    /// Do not ask on a terminal, even if a group would lose its majority
+    #[arg(long, requires = "force")]
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, Args)]

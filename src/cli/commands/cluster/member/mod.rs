@@ -1,5 +1,6 @@
 //! `member` and `leader`: showing and changing membership and leadership.
 
+mod remove;
 mod replace;
 
 use crate::args::{LeaderCommand, MemberAdd, MemberCommand};
@@ -45,14 +46,7 @@ pub(crate) async fn run_member_command(session: &mut Session, command: &MemberCo
             }
             Ok(())
         }
-        MemberCommand::Remove(remove) => {
-            let request =
-                Request::for_named_resource(Method::Delete, MEMBERS, &remove.member, "").flag("force", remove.force);
-            if session.fetch_or_print_json::<Value>(&request).await?.is_some() {
-                session.out.print_line(format!("{} is no member any more", remove.member))?;
-            }
-            Ok(())
-        }
+        MemberCommand::Remove(args) => remove::remove_member(session, args).await,
         MemberCommand::Replace(args) => replace::replace_member(session, args).await,
     }
 }

@@ -79,16 +79,20 @@ pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) 
 async fn wait_for_replicas(session: &Session, name: &str, wait: Duration) -> Result<(), CliError> {
     let deadline = host_time() + wait;
     loop {
-        let found = fetch_or_null(session, &Request::new(Method::Get, "/v1/groups")).await;
-        let mut held =
-            array_items(&found["groups"]).iter().filter(|group| array_items(&group["members"]).contains(&name.into()));
-        let Some(group) = held.find(|group| group["state"] != "ready") else { return Ok(()) };
-        if group["state"] == "lost" || host_time() >= deadline {
-            let message = format!(
-                "{name} has replaced the old member, but group {} is {}",
-                group["id"],
-                format_cell(&group["state"])
-            );
+        let (obstacle, is_final) = match session.client.send(&Request::new(Method::Get, "/v1/groups")).await {
+            Ok(answer) => {
+                let found: Value = answer.json()?;
+                let is_held = |group: &&Value| array_items(&group["members"]).contains(&name.into());
+                let mut held = array_items(&found["groups"]).iter().filter(is_held);
+                let Some(group) = held.find(|group| group["state"] != "ready") else { return Ok(()) };
+                (format!("group {} is {}", group["id"], format_cell(&group["state"])), group["state"] == "lost")
+            }
+            // Releases before 0.3.0 have no groups.
+            Err(error) if error.problem().is_some_and(|problem| problem.status == 404) => return Ok(()),
+            Err(error) => (format!("the state of its groups is unknown: {error}"), false),
+        };
+        if is_final || host_time() >= deadline {
+            let message = format!("{name} has replaced the old member, but {obstacle}");
             let hint = "do not run this command again: `tenure doctor` says what the group needs".to_owned();
             return Err(CliError::Failed { message, hint: Some(hint), code: OUTCOME_UNKNOWN });
         }
