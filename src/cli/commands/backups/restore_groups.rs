@@ -8,16 +8,21 @@ use super::outcome::{restore_error_to_cli, warn_about_missing_namespaces};
 use super::temp_dir::TempDirGuard;
 use super::upload::{build_restore_request, upload_backup};
 use crate::args::RestoreTarget;
-use crate::client::{Method, Request};
+use crate::client::{Answer, Method, Request};
 use crate::commands::access::tokens::fetch_or_null;
 use crate::commands::listing::array_items;
-use crate::exit::{CliError, NOT_FOUND, OTHER, UNAVAILABLE};
+use crate::exit::{CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN, UNAVAILABLE};
 use crate::node::restore_parts::SnapshotSplitter;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const MOVE_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How often a restore begins, if moves keep interrupting it.
+const ATTEMPTS_MAX: u32 = 3;
 
 fn get(path: &str) -> Request {
     Request::new(Method::Get, path)
@@ -28,9 +33,68 @@ fn index_groups_by_namespace(listed: &Value) -> BTreeMap<String, u64> {
     array_items(&listed["namespaces"]).iter().filter_map(placement).collect()
 }
 
+/// Restores all groups while no namespace is moving, and begins again if a move gets in the way.
+pub(super) async fn restore_between_moves(
+    session: &mut Session,
+    request: &Request,
+    file: &Path,
+    target: &RestoreTarget,
+) -> Result<Answer, CliError> {
+    let mut attempt = 1;
+    loop {
+        wait_for_move(session).await;
+        let before = fetch_placements(session).await;
+        let restored = restore_all_groups(session, request, file, target).await;
+        // A restore with an unknown outcome may have ended, and programs may have written since.
+        let is_refused = restored.as_ref().is_err_and(|error| error.exit_code() != OUTCOME_UNKNOWN);
+        if !is_refused || attempt == ATTEMPTS_MAX {
+            return restored;
+        }
+        let has_moved = |(name, group): (String, u64)| before.get(&name).is_some_and(|former| *former != group);
+        if !wait_for_move(session).await && !fetch_placements(session).await.into_iter().any(has_moved) {
+            return restored;
+        }
+        print_note("a namespace has moved meanwhile, so the restore begins again by itself");
+        attempt += 1;
+    }
+}
+
+async fn fetch_placements(session: &Session) -> BTreeMap<String, u64> {
+    index_groups_by_namespace(&fetch_or_null(session, &get("/v1/namespaces")).await)
+}
+
+/// Returns whether there was a move to wait for. Group 0 ends each move in time, unless it has no leader.
+async fn wait_for_move(session: &Session) -> bool {
+    let mut has_waited = false;
+    loop {
+        let listed = fetch_or_null(session, &get("/v1/groups")).await;
+        let moving = array_items(&listed["groups"]).iter().find_map(|group| group["move"]["namespace"].as_str());
+        let Some(name) = moving.filter(|_| listed["groups"][0]["leader"].is_string()) else { return has_waited };
+        if !std::mem::replace(&mut has_waited, true) {
+            print_note(&format!("waiting for the move of the namespace {name}"));
+        }
+        tokio::time::sleep(MOVE_POLL_INTERVAL).await;
+    }
+}
+
+async fn restore_all_groups(
+    session: &mut Session,
+    request: &Request,
+    file: &Path,
+    target: &RestoreTarget,
+) -> Result<Answer, CliError> {
+    let scratch = TempDirGuard::new("parts");
+    let rest = restore_other_groups(session, file, target, &scratch).await?;
+    upload_backup(session, request, &rest).await.inspect_err(|_| {
+        if rest != file {
+            print_note("the restore stopped at group 0: run this command again to finish it");
+        }
+    })
+}
+
 /// Restores the namespaces that are not in group 0, and returns the file for group 0. If the cluster has none, or will
 /// refuse the restore anyway, it returns the file as it is.
-pub(super) async fn restore_other_groups(
+async fn restore_other_groups(
     session: &mut Session,
     file: &Path,
     target: &RestoreTarget,

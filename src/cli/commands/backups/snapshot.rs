@@ -1,9 +1,8 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
 use super::outcome::{note_time_and_omissions, print_restore_outcome, restore_error_to_cli};
-use super::restore_groups::{restore_lost_group, restore_other_groups};
-use super::temp_dir::TempDirGuard;
-use super::upload::{build_restore_request, upload_backup};
+use super::restore_groups::{restore_between_moves, restore_lost_group};
+use super::upload::build_restore_request;
 use crate::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
 use crate::client::{Body, Method, Request};
 use crate::commands::transfer::export::AtomicFile;
@@ -199,13 +198,7 @@ pub(crate) async fn restore_running_cluster(
     if session.print_if_curl(&request.clone().body(Body::File(file.to_owned())))? {
         return Ok(());
     }
-    let scratch = TempDirGuard::new("parts");
-    let rest = restore_other_groups(session, file, target, &scratch).await?;
-    let answer = upload_backup(session, &request, &rest).await.inspect_err(|_| {
-        if rest != file {
-            print_note("the restore stopped at group 0: run this command again to finish it");
-        }
-    })?;
+    let answer = restore_between_moves(session, &request, file, target).await?;
     if mode != Mode::Human {
         if fields.is_empty() {
             return session.out.print_raw_json(&answer.body);
