@@ -1,12 +1,13 @@
 //! Applies the commands about Raft groups: in group 0 they change the table, and in another group they change its copy
 //! of the cluster's settings, rights and namespaces.
 //!
-//! Invariants: a group's version rises with every change that the group has to follow; only one replica ever founds a
-//! group. `Machines` creates and deletes the stores themselves. This module must not know which group it runs in.
+//! Invariants: a group's version rises with every change that the group has to follow; all of a group's replicas
+//! descend from one founder. `Machines` creates and deletes the stores themselves. This module must not know which group
+//! it runs in.
 
 use crate::machine::error::MachineError;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::FEATURE_LEVEL_0_3;
+use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4};
 use crate::machine::writer::Machine;
 use crate::model::group::moves::{Move, MoveId, MoveStage};
 use crate::model::group::{
@@ -33,9 +34,13 @@ impl Machine {
             GroupCommand::SetMembers { group, members } => {
                 namespaces.change_groups(sum, |table| set_members(table, group, members))?
             }
-            GroupCommand::Enrol { group, member, replaces } => {
-                namespaces.change_groups(sum, |table| enrol(table, group, member, replaces))?
-            }
+            GroupCommand::Enrol { group, member, replaces } => namespaces.change_groups(sum, |table| {
+                let replica = enrol(table, group, member, replaces)?;
+                if numbers.feature_level >= FEATURE_LEVEL_0_4 {
+                    require_group(table, group)?.start_over_if_stuck(member);
+                }
+                Ok(replica)
+            })?,
             GroupCommand::Reinstate { group, member, replica } => {
                 namespaces.change_groups(sum, |table| reinstate(table, group, member, replica))?
             }

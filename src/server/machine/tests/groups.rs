@@ -154,6 +154,24 @@ fn founder_that_was_replaced_cannot_found_the_group() {
 }
 
 #[test]
+fn group_starts_over_only_before_it_has_formed_and_from_level_5_on() {
+    for (level, voters, expected) in [(5, 1, Stage::New), (4, 1, Stage::Founded), (5, 3, Stage::Formed)] {
+        let mut cluster = Log::at_level(level);
+        cluster.change(GroupCommand::Add { members: [1, 2, 3].into() }).unwrap();
+        let replicas = [1, 2, 3].map(|member| cluster.enrol(member, None).unwrap());
+        cluster.report_voters(1, &replicas[..1]).unwrap();
+        cluster.report_voters(1, &replicas[..voters]).unwrap();
+        cluster.enrol(2, Some(replicas[1])).unwrap();
+        cluster.enrol(1, Some(replicas[0])).unwrap();
+        let table = cluster.table();
+        assert_eq!(
+            (table.groups[&1].stage, table.is_replica_removed(1, replicas[2])),
+            (expected, expected == Stage::New)
+        );
+    }
+}
+
+#[test]
 fn group_creates_changes_and_deletes_its_own_namespaces_only() {
     let (mut cluster, mut group) = (Log::at_level(4), Log::new());
     let [own, other] = [(); 2].map(|()| cluster.add_formed_group());

@@ -161,6 +161,15 @@ impl Group {
         self.replicas.keys().eq(&self.members) && self.voters == self.replicas.values().copied().collect()
     }
 
+    /// Has `founder` begin again if the group has lost its majority before it could hold any data. The other members
+    /// then delete their replicas, and enrol new ones.
+    pub(crate) fn start_over_if_stuck(&mut self, founder: u64) {
+        if self.stage == Stage::Founded && self.list_holders().count() <= self.voters.len() / 2 {
+            self.replicas.retain(|member, _| *member == founder);
+            (self.stage, self.voters, self.voters_index) = (Stage::New, BTreeSet::new(), 0);
+        }
+    }
+
     /// Records the group's committed membership, and forgets leaving replicas that are no longer in it.
     pub(crate) fn record_membership(&mut self, membership: &GroupMembership) {
         let GroupMembership { index, voters, learners } = membership;

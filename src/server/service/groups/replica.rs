@@ -6,7 +6,7 @@
 use super::duties::TableWatch;
 use crate::env::TaskSet;
 use crate::model::Fault;
-use crate::model::group::{GroupId, ReplicaId};
+use crate::model::group::{Group, GroupId, ReplicaId, Stage};
 use crate::raft::{self, Consensus, GroupTransport, NewStore, StartError, Transport};
 use crate::service::core::GroupReplica;
 use crate::service::kv::compactor::{self, AutoCompact};
@@ -130,8 +130,14 @@ impl RunningReplica {
         });
     }
 
-    pub(super) fn start_backups(&self, backups: &dyn ReplicaBackups) {
-        self.tasks().spawn_until_stop("backup", self.service.groups().run_backups(backups));
+    /// Waits for the group to form first. Until then it may start over, with another log.
+    pub(super) fn start_backups(&self, backups: &dyn ReplicaBackups, mut table: TableWatch) {
+        let (id, backups) = (self.service.core.group_id(), self.service.groups().run_backups(backups));
+        self.tasks().spawn_until_stop("backup", async move {
+            let is_forming = |group: &Group| group.stage != Stage::Formed;
+            table.wait_for(|table| !table.groups.get(&id).is_some_and(is_forming)).await.ok();
+            backups.await;
+        });
     }
 
     pub(super) fn consensus(&self) -> &Consensus {

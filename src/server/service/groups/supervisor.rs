@@ -92,7 +92,7 @@ impl Supervisor {
         };
         let (running, is_new) = started?;
         let id = running.service.core.raft_id();
-        self.backups.iter().for_each(|backups| running.start_backups(&**backups));
+        self.backups.iter().for_each(|backups| running.start_backups(&**backups, table.clone()));
         self.service.core.record_other_group();
         self.groups.insert(group, id, running.consensus().clone());
         self.service.groups().state.running.write().insert(group, Arc::downgrade(&running.service.state));
