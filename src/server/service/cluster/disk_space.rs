@@ -4,7 +4,7 @@
 //! Only members whose disk is low do anything. Each counts the voters with room and reports the result to all others,
 //! so that a write gets the same answer everywhere. It must not measure the disk, and apply never depends on it.
 
-use crate::model::group::GROUP_0;
+use crate::model::group::{GROUP_0, GroupId};
 use crate::model::{Rejection, codec};
 use crate::raft::member_of_replica;
 use crate::service::questions::{Question, Room};
@@ -109,6 +109,15 @@ impl Disk<'_> {
         let nodes = voters.iter().filter_map(|voter| roster.get(*voter));
         let with_room = nodes.filter(|node| !reports.contains_key(&member_of_replica(node))).count();
         if with_room > voters.len() / 2 { Ok(()) } else { Err(Rejection::DiskFull) }
+    }
+
+    /// Call this in group 0, before a namespace is moved to `target`.
+    pub(in crate::service) fn ensure_target_has_space(self, target: GroupId) -> Result<(), Rejection> {
+        let table = self.core.group_table();
+        let Some(group) = table.groups.get(&target) else { return self.ensure_cluster_has_space() };
+        let reports = self.state.reports.lock();
+        let low = group.members.iter().filter(|member| reports.contains_key(member)).count();
+        if low > group.members.len() / 2 { Err(Rejection::DiskFull) } else { Ok(()) }
     }
 
     /// Call this before writing a large file on this member.

@@ -13,7 +13,7 @@ impl Groups<'_> {
     /// Returns once the group `to` serves the namespace.
     ///
     /// # Errors
-    /// `ChangeInProgress` while another move is under way, `MoveUndone`, or an unknown outcome.
+    /// `ChangeInProgress` while another move is under way, `DiskFull`, `MoveUndone`, or an unknown outcome.
     pub(in crate::service) async fn move_namespace(
         self,
         context: &Context,
@@ -27,6 +27,7 @@ impl Groups<'_> {
             None if table.group_of_namespace(namespace) == to => return self.wait_until_applied(context, to).await,
             Some(current) if current.to == to => (current.id, Duration::from_millis(current.max_pause_ms)),
             _ => {
+                self.service.disk().ensure_target_has_space(to)?;
                 let begin = GroupCommand::BeginMove { namespace, to, max_pause_ms: to_millis(max_pause) };
                 (self.propose(&begin, context.timeout).await?, max_pause)
             }
