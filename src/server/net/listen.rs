@@ -45,6 +45,8 @@ const PROBE_EVERY: Duration = Duration::from_secs(10);
 const H2_HEAD_BYTES_MAX: usize = 32 << 10;
 const H2_STREAM_WINDOW: u32 = 256 << 10;
 const H2_CONNECTION_WINDOW: u32 = 1 << 20;
+/// All relayed requests of a member share one connection, and a few stalled uploads must not hold up the others.
+const H2_PEER_CONNECTION_WINDOW: u32 = 64 << 20;
 /// How often an HTTP/2 peer is pinged, and how long it has to respond.
 const H2_PING_INTERVAL: Duration = Duration::from_secs(30);
 const H2_PING_TIMEOUT: Duration = Duration::from_secs(20);
@@ -73,7 +75,7 @@ pub struct Listener {
     tls: Option<ServerTls>,
     proxies: Proxies,
     disconnect: CancellationToken,
-    connection_window: u32,
+    is_for_peers: bool,
 }
 
 #[derive(Debug)]
@@ -96,7 +98,7 @@ impl Listener {
             tls: None,
             proxies: Proxies::default(),
             disconnect: CancellationToken::new(),
-            connection_window: H2_CONNECTION_WINDOW,
+            is_for_peers: false,
         })
     }
 
@@ -124,9 +126,9 @@ impl Listener {
         Self { disconnect, ..self }
     }
 
-    /// Sets how many unread bytes all requests of one HTTP/2 connection may have sent.
-    pub(crate) fn with_connection_window(self, connection_window: u32) -> Self {
-        Self { connection_window, ..self }
+    /// Expects HTTP/2 connections from other members, each of which carries the requests of many clients.
+    pub(crate) fn for_peers(self) -> Self {
+        Self { is_for_peers: true, ..self }
     }
 
     /// Returns the bound address, with the actual port if 0 was requested.
@@ -152,7 +154,7 @@ impl Listener {
             tls: self.tls.clone(),
             proxies: self.proxies.clone(),
             disconnect: self.disconnect.clone(),
-            connection_window: self.connection_window,
+            is_for_peers: self.is_for_peers,
         })
     }
 
@@ -173,7 +175,7 @@ impl Listener {
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
         let places = Slots::new(limits.connections_max);
-        let (builder, cut) = (build_http_server(&limits, self.connection_window), CancellationToken::new());
+        let (builder, cut) = (build_http_server(&limits, self.is_for_peers), CancellationToken::new());
         let shared =
             Arc::new(Shared { builder, limits, tls: self.tls, log_throttle: LogThrottle::default(), force_close: cut });
         let introductions = Arc::new(Semaphore::new(PENDING_PROXIED_MAX as usize));
@@ -294,7 +296,7 @@ struct Shared {
     force_close: CancellationToken,
 }
 
-fn build_http_server(limits: &Limits, connection_window: u32) -> Builder<TokioExecutor> {
+fn build_http_server(limits: &Limits, is_for_peers: bool) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -310,9 +312,13 @@ fn build_http_server(limits: &Limits, connection_window: u32) -> Builder<TokioEx
         .max_pending_accept_reset_streams(limits.streams_max as usize)
         .max_header_list_size(u32::try_from(limits.head_bytes_max.max(H2_HEAD_BYTES_MAX)).unwrap_or(u32::MAX))
         .initial_stream_window_size(H2_STREAM_WINDOW)
-        .initial_connection_window_size(connection_window)
+        .initial_connection_window_size(H2_CONNECTION_WINDOW)
         .keep_alive_interval(H2_PING_INTERVAL)
         .keep_alive_timeout(H2_PING_TIMEOUT);
+    if is_for_peers {
+        // A request that is refused before its body is read causes a reset, and h2 never forgets one.
+        builder.http2().max_local_error_reset_streams(None).initial_connection_window_size(H2_PEER_CONNECTION_WINDOW);
+    }
     builder
 }
 

@@ -19,8 +19,6 @@ use tokio_util::sync::CancellationToken;
 /// The drain time for peer streams at shutdown. It is short because they are cut off anyway.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
-/// All relayed requests of a member share one connection, and a few stalled uploads must not hold up the others.
-const CONNECTION_WINDOW: u32 = 64 << 20;
 
 #[derive(Debug)]
 pub(in crate::node) struct PeerPort {
@@ -64,7 +62,7 @@ impl PeerPort {
     pub(in crate::node) fn serve(self, door: PeerServer, tls: &MemberTls) -> RunningPeerPort {
         let (closing, tasks) = (CancellationToken::new(), TaskSet::new());
         let listener = match self.bound {
-            Ok(listener) => listener.with_tls(Some(tls.server_tls())).with_connection_window(CONNECTION_WINDOW),
+            Ok(listener) => listener.with_tls(Some(tls.server_tls())).for_peers(),
             Err(error) => return RunningPeerPort { bind_error: Some(error), closing, tasks },
         };
         let handler = move |request| door.clone().handle(request);
