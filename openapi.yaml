@@ -6884,6 +6884,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
 
   /v1/status:
     get:
@@ -8199,7 +8200,7 @@ components:
       description: The name of the leader, if one is known.
       schema: { type: string, minLength: 1 }
     Tenure-Term:
-      description: The Raft term.
+      description: The Raft term. In a cluster with groups, a namespace adds a multiple of a billion, so that a move never lowers it.
       required: true
       schema: { type: integer, format: int64, minimum: 0 }
     X-Request-Id:

@@ -7,6 +7,7 @@ use super::errors::problem::Problem;
 use super::errors::status::Code;
 use super::json::{Writer, pretty_print};
 use super::operation::{Effect, OperationDef};
+use super::relay::Continuation;
 use super::rest::codec::query::{AllowedParams, Query};
 use super::rest::codec::{fence, keys};
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
@@ -128,6 +129,11 @@ impl Call {
         }
         let (caller, trail, dry_run) = (self.caller.clone(), self.trail.clone(), self.dry_run.clone());
         Ok(Context { caller, timeout, fences: self.read_fences()?, trail, dry_run })
+    }
+
+    /// Returns what the request has done in the groups that its namespace has left since it arrived.
+    pub(super) fn continuation(&self) -> Continuation {
+        Continuation::from_request(&self.parts.headers, &self.service)
     }
 
     /// Returns a header's value as text. A value that is not visible ASCII is refused, not skipped.

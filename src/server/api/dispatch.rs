@@ -12,7 +12,7 @@ use super::errors::{limits, refusal};
 use super::etcd::gateway::{self, Gateway};
 use super::etcd::{self, Etcd};
 use super::operation::{Effect, OperationDef};
-use super::relay::{self, Destination, Relay, Relayed, RepeatableRequest, Reroute, Route};
+use super::relay::{self, Continuation, Destination, Relay, Relayed, RepeatableRequest, Reroute, Route};
 use super::request_id::{self, X_REQUEST_ID};
 use super::rest::codec::message;
 use super::routes::{Operation, ROUTES, RouteMatch};
@@ -31,7 +31,7 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use hyper::header::{ALLOW, CONTENT_LENGTH, ETAG, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
-use hyper::{Method, StatusCode};
+use hyper::{Method, StatusCode, Uri};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use rest::codec::query;
 use std::io;
@@ -90,6 +90,14 @@ impl Handlers {
         move |request| (self.answer)(request.map(axum::body::Body::new))
     }
 
+    pub(crate) fn for_monitoring(
+        &self,
+    ) -> impl Fn(hyper::Request<hyper::body::Incoming>) -> BoxFuture<'static, Response> + Clone + Send + Sync + use<>
+    {
+        let answer = Arc::clone(&self.answer);
+        move |request| serve_monitoring(&answer, request.map(axum::body::Body::new))
+    }
+
     pub(crate) fn for_relayed_requests(&self) -> RelayHandler {
         let (state, answer) = (Arc::clone(&self.state), Arc::clone(&self.answer));
         Arc::new(move |request| {
@@ -99,7 +107,7 @@ impl Handlers {
     }
 }
 
-/// Serves only the public health and metrics endpoints.
+/// Serves only the public health and metrics endpoints, and relays nothing to other members.
 pub fn monitoring_handler<B>(
     state: Arc<State>,
 ) -> impl Fn(hyper::Request<B>) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static
@@ -108,9 +116,13 @@ where
     B::Error: Into<axum::BoxError>,
 {
     let answer = build_handler(state, None);
-    move |request| match request.uri().path() {
-        "/health" | "/version" | "/metrics" => answer(request.map(axum::body::Body::new)),
-        path if path.starts_with("/livez") || path.starts_with("/readyz") => answer(request.map(axum::body::Body::new)),
+    move |request| serve_monitoring(&answer, request.map(axum::body::Body::new))
+}
+
+fn serve_monitoring(answer: &SharedHandler, request: Request) -> BoxFuture<'static, Response> {
+    match request.uri().path() {
+        "/health" | "/version" | "/metrics" => answer(request),
+        path if path.starts_with("/livez") || path.starts_with("/readyz") => answer(request),
         path => {
             let problem = Problem::new(Code::NoSuchRoute, format!("there is nothing at {path}"));
             let problem = problem.with_hint("this address serves only /livez, /readyz, /health, /version and /metrics");
@@ -130,13 +142,14 @@ struct RestApi {
 
 /// etcd's gRPC services, and the JSON gateway in front of them.
 struct EtcdApi {
-    etcd: Etcd,
+    etcd: Arc<Etcd>,
     gateway: Gateway,
 }
 
 /// Returns a concrete type. Inside generic code, the compiler would inspect all of this state for every trait check.
 fn build_handler(state: Arc<State>, relay: Option<Arc<Relay>>) -> SharedHandler {
-    let api = Arc::new(EtcdApi { etcd: Etcd::new(Arc::clone(&state), relay.clone()), gateway: Gateway::new() });
+    let api =
+        Arc::new(EtcdApi { etcd: Arc::new(Etcd::new(Arc::clone(&state), relay.clone())), gateway: Gateway::new() });
     let router = super::routes::build_router(handle_rest_request)
         .with_state(Arc::new(RestApi { state: Arc::clone(&state), relay }));
     Arc::new(move |request| dispatch_by_protocol(&state, &api, &router, request))
@@ -239,50 +252,78 @@ fn report_handler_panic(state: &State, operation: &str, answer: Response) -> Res
 }
 
 /// Handles one request, and follows its namespace if that moves.
-async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Request) -> Response {
-    let RouteMatch::Operation { operation, rest } = found else {
+async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, mut request: Request) -> Response {
+    let (RouteMatch::Operation { operation, rest }, None) = (&found, request.extensions().get::<Relayed>()) else {
         return answer_rest_request(api, found, request).await;
     };
-    // A watch may outlast the time in which the cluster has only one group.
-    let may_move = operation == Operation::WatchGet || api.state.service.groups().has_others();
-    if !may_move || request.extensions().get::<Relayed>().is_some() {
+    let (operation, rest) = (*operation, *rest);
+    Continuation::remove_from(request.headers_mut());
+    // A long request may outlast the time in which the cluster has only one group.
+    if !may_last_long(operation, request.uri()) && !api.state.service.groups().has_others() {
         return answer_rest_request(api, found, request).await;
     }
-    let (response, parts) = answer_with_repeats(Arc::clone(&api), operation, rest, request).await;
+    let mut request = Box::new(RepeatableRequest::new(request, &api.state));
+    let response = answer_with_repeats(Arc::clone(&api), operation, rest, &mut request).await;
     if Reroute::from_response(&response) != Some(Reroute::Resume) {
         return response;
     }
-    let send =
-        move |request| answer_with_repeats(Arc::clone(&api), operation, rest, request).map(|(next, _)| next).boxed();
-    response.map(|body| relay::resume_after_moves(body, parts, send))
+    relay::resume_after_moves(response, *request, move |request| {
+        answer_with_repeats(Arc::clone(&api), operation, rest, request)
+    })
 }
 
-/// Also returns the request's head.
+fn may_last_long(operation: Operation, uri: &Uri) -> bool {
+    use Operation::{ElectionObserve, KvImport, LeaseHold, WatchGet};
+    matches!(operation, WatchGet | ElectionObserve | LeaseHold | KvImport)
+        || operation.def().waits_for_claim
+        || has_wait_param(uri)
+}
+
+fn has_wait_param(uri: &Uri) -> bool {
+    uri.query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("wait=")))
+}
+
 fn answer_with_repeats(
     api: Arc<RestApi>,
     operation: Operation,
     rest: usize,
-    request: Request,
-) -> BoxFuture<'static, (Response, Parts)> {
+    request: &mut RepeatableRequest,
+) -> BoxFuture<'_, Response> {
     Box::pin(async move {
-        let mut request = RepeatableRequest::new(request);
+        // A later error that knows nothing of the request's progress would claim that nothing has changed.
+        let mut error_with_progress = None;
         loop {
             let found = RouteMatch::Operation { operation, rest };
-            let response = answer_rest_request(Arc::clone(&api), found, request.next_attempt()).await;
+            let mut response = answer_rest_request(Arc::clone(&api), found, request.next_attempt()).await;
+            let has_progress = request.take_progress(response.headers_mut());
+            if has_progress {
+                response = read_into_memory(response).await;
+            }
             if Reroute::from_response(&response) != Some(Reroute::Repeat)
                 || !request.prepare_repeat(|parts| route_rest_request(parts, operation, rest), &api.state).await
             {
-                return (response, request.into_parts());
+                let has_lost_token = operation.def().waits_for_claim && response.status() == StatusCode::UNAUTHORIZED;
+                let is_complete = has_progress || has_lost_token || response.status().is_success();
+                return error_with_progress.filter(|_| !is_complete).unwrap_or(response);
+            }
+            if has_progress {
+                error_with_progress = Some(response);
             }
         }
     })
+}
+
+/// The body of a relayed error can no longer be read once the request has been sent elsewhere.
+async fn read_into_memory(error: Response) -> Response {
+    let (parts, body) = error.into_parts();
+    Response::from_parts(parts, axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default().into())
 }
 
 /// Answers a request here, or relays it. It never fails: a panic in a handler becomes a 500.
 async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Request) -> Response {
     let state = &api.state;
     let started = state.clock.monotonic();
-    let waits = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("wait=")));
+    let waits = has_wait_param(request.uri());
     let (parts, body) = request.into_parts();
     let RouteDecision { operation, next } = precheck_request(&parts, found, state);
     if let (NextStep::Run { operation, rest }, Some(relay)) = (&next, &api.relay)

@@ -138,6 +138,7 @@ impl Machine {
         root.auth.invalidate_sessions_after_restore(auth_revision, &mut root.sum);
         root.numbers.now_ms = root.numbers.now_ms.max(now_ms);
         root.numbers.quota_bytes = quota_bytes;
+        root.numbers.placement_version = self.root.numbers.placement_version;
         root.set_max_value_size(value_bytes_max);
         root.numbers.feature_level = root.numbers.feature_level.max(feature_level);
         self.install(backup);

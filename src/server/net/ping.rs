@@ -49,6 +49,10 @@ impl ClientProbe {
         self.0.is_cut_off.load(Acquire)
     }
 
+    pub(crate) fn share_connection_of(&self, other: &Self) {
+        other.0.pings.get().into_iter().for_each(|pings| self.attach_to(pings));
+    }
+
     pub(super) fn attach_to(&self, pings: &Arc<Pings>) {
         self.0.pings.get_or_init(|| Arc::clone(pings));
     }

@@ -115,13 +115,13 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     tasks.spawn_until_stop("reload", tasks::reload::reload_on_sighup(hangup, reread, background.reload));
     print_banner(config, &listener, &state.service, log_format(config).is_json(), node.clock.wall_ms());
     tasks.spawn("supervisor", supervisor.report_ready_and_stopping(state.service.clone()));
-    monitor.serve(state.clone(), tasks);
     tasks.spawn_until_stop(
         "rescue",
         tasks::rescue::serve_password_reset(config.data_dir.clone(), state.service.clone()),
     );
     let handlers = api::Handlers::new(state, Arc::new(start::wiring::start_relay(&node, &raft)));
     peers.door.set_relay_handler(handlers.for_relayed_requests());
+    monitor.serve(&handlers, tasks);
 
     let listener = listener.with_disconnect_token(background.disconnect);
     let result = serve_until_stopped(&node, listener, handlers, &raft.groups).await;

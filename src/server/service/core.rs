@@ -27,6 +27,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
+/// More terms than a group will ever have.
+const TERMS_PER_PLACEMENT: u64 = 1_000_000_000;
+
 /// This member's identity, as it appears in answers.
 #[derive(Debug, Clone)]
 pub struct Member {
@@ -200,10 +203,18 @@ impl Core {
             member_id: self.member().id,
             member_name: Arc::clone(&self.member().name),
             leader_name,
-            term,
+            term: self.to_client_term(term),
             revision,
             staleness_ms: None,
         }
+    }
+
+    /// Some clients take a member whose term has fallen for a stale one, and another group's term may be lower.
+    pub(super) fn to_client_term(&self, raft_term: u64) -> u64 {
+        if self.is_default() {
+            return raft_term;
+        }
+        self.view().placement_version().saturating_mul(TERMS_PER_PLACEMENT).saturating_add(raft_term)
     }
 
     /// Waits until this member has applied everything that a linearizable read must see.

@@ -309,7 +309,7 @@ impl Service {
     #[must_use]
     pub fn ids_and_term(&self) -> (u64, u64, u64) {
         let (term, _) = self.core.parts().consensus.leader().term_and_leader();
-        (self.core.member().cluster_id, self.core.member().id, term)
+        (self.core.member().cluster_id, self.core.member().id, self.core.to_client_term(term))
     }
 
     /// Returns a token that is cancelled when shutdown begins, or when the namespace moves to another group. Streams
@@ -322,6 +322,11 @@ impl Service {
     /// Whether the namespace has moved to another group since this handle was made.
     pub(crate) fn has_moved(&self) -> bool {
         self.core.has_moved()
+    }
+
+    /// Whether a request that has done a part of its work could continue in another group.
+    pub(crate) fn can_hand_over(&self) -> bool {
+        !self.core.is_default() && self.core.cluster_view().feature_level() >= crate::machine::FEATURE_LEVEL_0_4
     }
 
     /// Waits until this member has applied everything that a linearizable read must see.

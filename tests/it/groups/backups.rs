@@ -194,6 +194,7 @@ async fn lost_group_comes_back_from_a_survivor_or_the_backup_while_the_others_se
     fixture.pair.cluster.kill(HOLDER);
     let survivor = fixture.pair.cluster.data_dir(HOLDER).display().to_string();
     fixture.expect(10, "doctor", "group 1 has no leader");
+    fixture.expect(10, "doctor", "it is a member of group 1");
 
     let recover = format!("recover --data-dir {survivor}");
     let (_cluster, new) =
@@ -205,7 +206,7 @@ async fn lost_group_comes_back_from_a_survivor_or_the_backup_while_the_others_se
     fixture.expect(1, "snapshot restore DIR/one --data-dir DIR/wrong", "only the namespaces of one group");
     let restore_team = "snapshot restore DIR/one --lost-namespace team --confirm tenure";
     fixture.expect(1, restore_team, "may still serve");
-    fixture.expect(0, "member remove n2 --force", "");
+    fixture.expect(0, "member remove n2 --force", "namespaces (other, team) are lost");
     fixture.expect(10, "doctor", "--lost-group 1");
     fixture.expect(1, "group remove 1", "still has namespaces");
     fixture.expect(0, restore_team, "restored");
@@ -225,6 +226,22 @@ async fn lost_group_comes_back_from_a_survivor_or_the_backup_while_the_others_se
     fixture.pair.cluster.kill(RELAY);
     fixture.pair.cluster.restart(RELAY).await;
     assert_eq!(read_colors(&api).await, ["blue", "blue", "next"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_waits_for_a_move() {
+    let mut fixture = Fixture::start().await;
+    let api = fixture.pair.relay.clone();
+    fixture.expect(0, "ns move team --group 0", "");
+    fixture.paint_all("blue").await;
+    fixture.expect(0, "snapshot save DIR/blue", "");
+    fixture.paint_all("red").await;
+    fixture.pair.cluster.kill(HOLDER);
+    let mover = api.clone();
+    tokio::spawn(async move { mover.send("POST /v1/namespaces/team/move", r#"{"group":1}"#).await });
+    eventually("the move is shown", TIMEOUT, async || api.get("/v1/groups/1").await["move"].is_object()).await;
+    fixture.expect(0, "snapshot restore DIR/blue --confirm tenure", "waiting for the move of the namespace team");
+    assert_eq!(read_colors(&api).await, ["blue"; 3]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

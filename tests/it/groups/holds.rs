@@ -57,7 +57,11 @@ async fn relayed_hold_ends_with_its_client_but_outlives_the_relay() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn relayed_hold_ends_when_its_client_stops_answering_pings() {
+async fn hold_ends_when_its_client_stops_answering_pings_also_after_a_move() {
+    tokio::join!(check_silent_client(1), check_silent_client(0));
+}
+
+async fn check_silent_client(group: u64) {
     let pair = RelayPair::start(&[], &[]).await;
     let holder = pair.holder.with_header("tenure-namespace", "team");
     let (proxy, is_cut) = start_blackhole_proxy(pair.cluster.client_address(RELAY)).await;
@@ -67,6 +71,7 @@ async fn relayed_hold_ends_when_its_client_stops_answering_pings() {
     let request = hyper::Request::post(format!("http://{proxy}/v1/locks/l/hold?ns=team&ttl=6s"));
     let hold = sender.send_request(request.body(Empty::<Bytes>::new()).unwrap()).await.unwrap();
     assert_eq!(hold.status(), 200);
+    super::moves::move_team(&pair.relay, group).await;
     holder.wait_for_ttl("8s").await;
     assert_eq!(holder.get("/v1/locks/l").await["held"], true);
     // The connection stays open, and the kernel goes on acknowledging what the relay sends.

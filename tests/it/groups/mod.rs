@@ -4,7 +4,7 @@
 //!   holds (`holds`) and the caller's identity (`auth`). A revoked token's requests end there too (`revocation`).
 //! - The cluster's users have roles in a namespace, wherever it is: `guests`.
 //! - Two groups on six members, through failures and changes: `six_members`.
-//! - A namespace moves to another group: `moves`.
+//! - A namespace moves to another group: `moves`. Holds, waits and imports go on there: `long_requests`.
 //! - Backups, restores and recovery, probes and metrics: `backups`.
 //! - `compact --erase`, with and without groups: `erasure`.
 //! - A group's only replica, or group 0, is gone: `outages`.
@@ -15,6 +15,7 @@ mod erasure;
 mod grpc;
 mod guests;
 mod holds;
+mod long_requests;
 mod moves;
 mod operations;
 mod outages;

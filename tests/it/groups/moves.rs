@@ -1,25 +1,25 @@
 //! A namespace moves between group 0 and two other groups, while its clients stay connected to one member.
 
-use super::{HOLDER, LineStream, RELAY, RelayPair, add_group, get_with_retries};
+use super::{HOLDER, LineStream, RELAY, RelayPair, add_group, create_namespace, get_with_retries};
 use crate::coordination::guards::log_in;
 use crate::support::eventually;
 use crate::support::grpc::{EtcdClient, prefix_watch_request};
 use crate::support::rest_client::{Api, TIMEOUT, pick};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
 /// `team` starts in group 1 on the holder, and group 2 is on the relay. So a client of either member is served locally
 /// after some of these moves, and through a relay after others.
-const ROUND_TRIP: [u64; 6] = [2, 0, 1, 0, 2, 1];
+pub(super) const ROUND_TRIP: [u64; 6] = [2, 0, 1, 0, 2, 1];
 
-async fn start_with_three_groups() -> RelayPair {
+pub(super) async fn start_with_three_groups() -> RelayPair {
     let pair = RelayPair::start(&[], &[]).await;
     assert_eq!(add_group(&pair.relay, &["n1"]).await, 2);
     pair
 }
 
-async fn move_team(api: &Api, group: u64) {
+pub(super) async fn move_team(api: &Api, group: u64) {
     let body = json!({"group": group}).to_string();
     assert_eq!(api.expect_status(200, "POST /v1/namespaces/team/move?timeout=30s", &body).await["group"], group);
 }
@@ -144,42 +144,37 @@ async fn waiting_candidate_keeps_its_place_and_observer_sees_it_lead() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn other_streams_end_as_at_shutdown_and_revoke_nothing() {
+async fn etcd_watch_resumes_and_its_term_rises() {
     let pair = start_with_three_groups().await;
-    let team = pair.relay.with_header("tenure-namespace", "team");
     pair.relay.expect_status(200, "PATCH /v1/namespaces/team", r#"{"hosts":["team.etcd.test"]}"#).await;
     let etcd = EtcdClient::connect_with_host(&pair.cluster.client_address(RELAY), "team.etcd.test:2379").await;
-    team.expect_status(201, "POST /v1/leases?id=a1&ttl=10m", "").await;
-    for group in [0, 2] {
-        let mut lease = LineStream::open(&team, "POST /v1/leases/a1/hold", "").await;
-        let mut lock = LineStream::open(&team, &format!("POST /v1/locks/l{group}/hold?ttl=10m"), "").await;
-        let (held, mut watch) = (lock.next_line().await, etcd.open_watch().await);
+    for group in ROUND_TRIP {
+        let mut watch = etcd.open_watch().await;
         watch.create(prefix_watch_request("k", 0)).await;
-        let seen = watch.next().await.unwrap().header.unwrap().revision;
+        let seen = watch.next().await.unwrap().header.unwrap();
         move_team(&pair.relay, group).await;
         let revision = etcd.put("k", "v").await;
 
         assert_eq!(watch.next().await.unwrap_err().code(), Code::Unavailable);
         let mut watch = etcd.open_watch().await;
-        watch.create(prefix_watch_request("k", seen + 1)).await;
-        assert!(watch.next().await.unwrap().created);
+        watch.create(prefix_watch_request("k", seen.revision + 1)).await;
+        assert!(watch.next().await.unwrap().header.unwrap().raft_term > seen.raft_term);
         assert_eq!(watch.next().await.unwrap().events[0].kv.as_ref().unwrap().mod_revision, revision);
-
-        assert_eq!(read_until(&mut lease, "ended").await["code"], "shutting-down");
-        assert_eq!(read_until(&mut lock, "problem").await["problem"]["code"], "shutting-down");
-        drop((lease, lock));
-        team.expect_status(200, "POST /v1/leases/a1/keepalive", "").await;
-        assert_eq!(team.get(&format!("/v1/locks/l{group}")).await["holder"]["token"], held["token"]);
     }
 }
 
-async fn read_until(stream: &mut LineStream, kind: &str) -> Value {
-    loop {
-        let line = stream.next_line().await;
-        if line["type"] == kind {
-            return line;
-        }
-    }
+#[tokio::test(flavor = "multi_thread")]
+async fn move_to_a_group_without_disk_space_is_refused() {
+    let mut pair = start_with_three_groups().await;
+    move_team(&pair.relay, 2).await;
+    pair.cluster.kill(HOLDER);
+    pair.cluster.set_member_arguments(HOLDER, &["--disk-reserve-bytes=1000000GiB".to_owned()]);
+    pair.cluster.restart(HOLDER).await;
+    create_namespace(&pair.relay, "there", Some(1)).await;
+    eventually("writes are refused", TIMEOUT, async || pair.holder.send("PUT /v1/kv/k?ns=there", "v").await.0 == 507)
+        .await;
+    pair.holder.expect_status(507, "POST /v1/namespaces/team/move", r#"{"group":1}"#).await;
+    pair.relay.expect_status(201, "PUT /v1/kv/k?ns=team", "v").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -142,11 +142,18 @@ async fn compare_rest_operations(pair: &RelayPair) {
         assert!(refusal.map_or(status < 300, |(_, expected)| status == *expected), "{id}: {:?}", direct.text().await);
         assert_eq!(relayed.status(), status, "VIOLATION: {id} through a relay: {:?}", relayed.text().await);
         assert_eq!(read_header(&relayed, "tenure-served-by"), HOLDER_NAME, "{id}");
-        for name in ["tenure-revision", "tenure-leader", "tenure-term", "content-type", "etag"] {
+        for name in ["tenure-revision", "tenure-leader", "content-type", "etag"] {
             assert_eq!(read_header(&relayed, name), read_header(&direct, name), "VIOLATION: {name} of {id}");
         }
+        let terms = [&relayed, &direct].map(|response| to_group_term(read_header(response, "tenure-term")));
+        assert_eq!(terms[0], terms[1], "VIOLATION: the term of {id}");
         twins.compare_and_reset(pair, id).await;
     }
+}
+
+/// Each namespace adds its own multiple of a billion to the group's term.
+fn to_group_term(term: &str) -> u64 {
+    term.parse::<u64>().unwrap() % 1_000_000_000
 }
 
 async fn compare_gateway_calls(pair: &RelayPair) {
@@ -159,11 +166,14 @@ async fn compare_gateway_calls(pair: &RelayPair) {
         let send = async |api: &Api, namespace: &str| {
             let response = api.open(&format!("POST /v3/{path}?ns={namespace}"), &body.to_string()).await;
             let status = response.status().as_u16();
-            let answer: Value = if is_stream {
+            let mut answer: Value = if is_stream {
                 LineStream::new(response).next_line().await["result"].take()
             } else {
                 response.json().await.unwrap()
             };
+            if let Some(term) = answer.pointer_mut("/header/raft_term") {
+                *term = to_group_term(term.as_str().unwrap()).into();
+            }
             (status, pick(&answer, &["header", "code"]))
         };
         let (relayed, direct) = tokio::join!(send(&pair.relay, &twins.relayed), send(&pair.holder, &twins.direct));

@@ -1,12 +1,14 @@
 //! What is kept and what is refused while a group's replica, or group 0, is gone.
 
 use super::{HOLDER, RELAY, RelayPair, add_group, create_namespace, get_with_retries, send_with_retries};
+use crate::support::grpc::{EtcdClient, error_code_and_message, etcd};
 use crate::support::members::Cluster;
 use crate::support::rest_client::{Api, TIMEOUT};
 use crate::support::{binary_path, eventually};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
+use tenure_test_support::ports::free_port;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 const ROOT_USER: &str = r#"{"name":"root","password":"rootpw","roles":["root"]}"#;
@@ -103,4 +105,62 @@ async fn replacing_a_learner_of_group_0_rebuilds_its_replica() {
     assert_eq!(api.get("/v1/cluster").await["members"].as_array().unwrap().len(), 3);
     cluster.kill(1);
     assert_eq!(send_with_retries(&api, "PUT /v1/kv/k?ns=team", "w").await.0, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn relay_says_no_leader_only_to_a_watch_that_asked_for_one() {
+    let mut pair = RelayPair::start(&[], &[]).await;
+    pair.cluster.kill(HOLDER);
+    eventually("the relay has noticed", TIMEOUT, async || pair.relay.send("PUT /v1/kv/k?ns=team", "").await.0 == 503)
+        .await;
+    let mut client =
+        etcd::watch_client::WatchClient::new(EtcdClient::connect(&pair.cluster.client_address(RELAY)).await.0);
+    for (needs_leader, message) in [("true", "etcdserver: no leader"), ("false", "etcdserver: request timed out")] {
+        let mut request = tonic::Request::new(futures_util::stream::pending());
+        request.metadata_mut().insert("tenure-namespace", "team".parse().unwrap());
+        request.metadata_mut().insert("hasleader", needs_leader.parse().unwrap());
+        assert_eq!(error_code_and_message(client.watch(request).await), (tonic::Code::Unavailable, message.to_owned()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn group_forms_although_its_founder_loses_its_files() {
+    let mut pair = RelayPair::start(&[], &[]).await;
+    let late = [pair.cluster.join_new_member().await, pair.cluster.join_new_member().await];
+    late.iter().for_each(|member| pair.cluster.kill(*member));
+    pair.relay.send("POST /v1/groups", r#"{"members":["n2","n3","n4"],"wait":"1s"}"#).await;
+    let read_group = async || pair.relay.get("/v1/groups/2").await;
+    eventually("n2 has founded it", TIMEOUT, async || read_group().await["replicas"][0]["role"] == "voter").await;
+    pair.cluster.kill(HOLDER);
+    fs::remove_dir_all(pair.cluster.data_dir(HOLDER).join("group/2")).unwrap();
+    for member in late.into_iter().chain([HOLDER]) {
+        pair.cluster.restart(member).await;
+    }
+    eventually("it is ready", 2 * TIMEOUT, async || read_group().await["state"] == "ready").await;
+    create_namespace(&pair.relay, "next", Some(2)).await;
+    assert!(send_with_retries(&pair.relay, "PUT /v1/kv/k?ns=next", "v").await.0 < 300);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn later_member_restarts_with_the_founders_settings_and_relays_probes_without_group_0() {
+    let mut pair = RelayPair::start(&[], &[]).await;
+    let later = pair.cluster.join_new_member().await;
+    pair.cluster.terminate(later).await;
+    let (founder, address) = (pair.cluster.peer_url(RELAY), format!("127.0.0.1:{}", free_port()));
+    let settings = format!("initial-cluster = 'n1={founder}'\nlisten-metrics = '{address}'");
+    pair.cluster.launch_in_shell(later, "tenure serve", &settings);
+    pair.cluster.wait_until_ready(&[later]).await;
+
+    pair.cluster.kill(RELAY);
+    let metrics_port = Api::new(&address);
+    metrics_port.expect_status(503, "GET /readyz", "").await;
+    assert_eq!(get_with_retries(&metrics_port, "/health?ns=team").await["health"], "true");
+    eventually("doctor says what works", TIMEOUT, async || {
+        let mut doctor = tokio::process::Command::new(binary_path());
+        doctor.args(["--endpoints", &pair.cluster.client_address(later), "-o", "json", "doctor"]);
+        String::from_utf8_lossy(&doctor.output().await.unwrap().stdout).contains("of group 1 still serve")
+    })
+    .await;
+    pair.cluster.kill(HOLDER);
+    assert!(metrics_port.send("GET /health?ns=team", "").await.0 >= 500);
 }

@@ -3,7 +3,7 @@
 use super::status::{Applied, Code, classify_failure};
 use crate::api::body::Body;
 use crate::api::json::{Writer, pretty_print};
-use crate::api::relay::Reroute;
+use crate::api::relay::{Progress, Reroute};
 use crate::model::{Failure, Rejection, RejectionKind, Revision};
 use crate::schema::Violations;
 use crate::service::{Admission, Header};
@@ -30,6 +30,7 @@ struct Inner {
     cause: Option<Failure>,
     /// Whether the request should be sent to its namespace's group again.
     should_repeat: bool,
+    progress: Option<Progress>,
 }
 
 /// Request context that the dispatcher adds to every problem.
@@ -56,6 +57,7 @@ impl Problem {
             admission: None,
             cause: None,
             should_repeat: false,
+            progress: None,
         };
         Self(Box::new(inner))
     }
@@ -128,6 +130,12 @@ impl Problem {
     /// Marks the request to be sent again to its namespace's new group, even though it may have changed something.
     pub(crate) fn with_repeat(mut self) -> Self {
         self.0.should_repeat = true;
+        self
+    }
+
+    /// Records how far the request has got, so that a repeat continues from there.
+    pub(in crate::api) fn with_progress(mut self, progress: Progress) -> Self {
+        self.0.progress = Some(progress);
         self
     }
 
@@ -260,6 +268,7 @@ impl Problem {
         {
             headers.insert(header, all);
         }
+        headers.extend(self.0.progress.map(Progress::to_headers).unwrap_or_default());
         if self.0.should_repeat {
             response.extensions_mut().insert(Reroute::Repeat);
         }

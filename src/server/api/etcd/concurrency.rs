@@ -5,17 +5,19 @@
 //! module does the same.
 
 use super::convert::{header_to_proto, key_value_into_proto};
+use super::errors::STOPPED;
 use super::pb::etcdserverpb as pb;
 use super::pb::v3electionpb as election;
 use super::pb::v3electionpb::election_server::Election;
 use super::pb::v3lockpb as lock;
 use super::pb::v3lockpb::lock_server::Lock;
 use super::{GrpcHandler, ResponseStream, parse_grpc_timeout};
+use crate::api::relay::{Continuation, Progress, Reroute};
 use crate::model::{Failure, LeaseId};
 use crate::service::{Context, QueueEntry, QueueObserver, QueueRequest};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use std::time::Duration;
+use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status};
 
 const NO_LEADER: &str = "election: no leader";
@@ -32,9 +34,9 @@ fn unknown_status(text: impl Into<String>) -> Status {
 #[tonic::async_trait]
 impl Lock for GrpcHandler {
     async fn lock(&self, request: Request<lock::LockRequest>) -> Result<Response<lock::LockResponse>, Status> {
-        let (context, wait) = (self.unary_context(&request)?, parse_grpc_timeout(request.metadata()));
-        let lock::LockRequest { name, lease } = request.into_inner();
-        let (at, entry) = self.enqueue_and_wait(&context, name, lease, None, wait).await?;
+        let context = self.unary_context(&request)?;
+        let lock::LockRequest { name, lease } = request.get_ref().clone();
+        let (at, entry) = self.enqueue_and_wait(&context, name, lease, None, request.metadata()).await?;
         Ok(Response::new(lock::LockResponse { header: Some(at), key: entry.key }))
     }
 
@@ -63,9 +65,9 @@ impl Election for GrpcHandler {
         &self,
         request: Request<election::CampaignRequest>,
     ) -> Result<Response<election::CampaignResponse>, Status> {
-        let (context, wait) = (self.unary_context(&request)?, parse_grpc_timeout(request.metadata()));
-        let election::CampaignRequest { name, lease, value } = request.into_inner();
-        let (at, entry) = self.enqueue_and_wait(&context, name.clone(), lease, Some(value), wait).await?;
+        let context = self.unary_context(&request)?;
+        let election::CampaignRequest { name, lease, value } = request.get_ref().clone();
+        let (at, entry) = self.enqueue_and_wait(&context, name.clone(), lease, Some(value), request.metadata()).await?;
         let leader = election::LeaderKey { name, key: entry.key, rev: entry.token, lease: entry.lease };
         Ok(Response::new(election::CampaignResponse { header: Some(at), leader: Some(leader) }))
     }
@@ -142,7 +144,10 @@ fn stream_leader_changes(door: GrpcHandler, observer: QueueObserver) -> Response
                     };
                     Some((Ok(leader), Some(observer)))
                 }
-                Err(failure) => Some((Err(door.audit_failure_to_status(&failure)), None)),
+                Err(failure) => {
+                    let moved = door.to_moved_status(&failure, Progress::Stream);
+                    Some((Err(moved.unwrap_or_else(|| door.audit_failure_to_status(&failure))), None))
+                }
             }
         }
     });
@@ -156,7 +161,20 @@ fn leader_key_to_queue_entry(leader: Option<election::LeaderKey>) -> Result<Queu
 
 impl GrpcHandler {
     fn failure_to_unknown_status(&self, failure: &Failure) -> Status {
-        unknown_status(self.audit_failure_to_status(failure).message())
+        let status = self.audit_failure_to_status(failure);
+        // Only with its own code is the call repeated in the new group.
+        if Reroute::may_help_with(failure) && self.service().has_moved() {
+            status
+        } else {
+            unknown_status(status.message())
+        }
+    }
+
+    /// Returns the status that continues a call in the namespace's new group, if a move has made it fail.
+    fn to_moved_status(&self, failure: &Failure, progress: Progress) -> Option<Status> {
+        let has_moved = matches!(failure, Failure::Unavailable { .. }) && self.service().has_moved();
+        (has_moved && self.service().can_hand_over())
+            .then(|| Status::with_metadata(STOPPED.0, STOPPED.1, MetadataMap::from_headers(progress.to_headers())))
     }
 
     /// Joins the queue and waits to reach its front. A cancelled call leaves the queue.
@@ -166,15 +184,20 @@ impl GrpcHandler {
         name: Bytes,
         lease: LeaseId,
         value: Option<Bytes>,
-        wait: Option<Duration>,
+        metadata: &MetadataMap,
     ) -> Result<(pb::ResponseHeader, QueueEntry), Status> {
         let request = QueueRequest { name, lease: Some(lease).filter(|id| *id != 0), ttl_ms: SESSION_TTL_MS, value };
-        let entered = self.service().queue().enter(context, request);
-        let entered = match wait {
+        let continuation = Continuation::from_request(metadata.as_ref(), self.service());
+        let mut place = continuation.claim_place();
+        let entered = self.service().queue().enter_or_resume(context, request, &mut place);
+        let entered = match parse_grpc_timeout(metadata).map(|wait| continuation.remaining_wait(wait)) {
             Some(wait) => tokio::time::timeout(wait, entered).await.map_err(|_| unknown_status(DEADLINE_EXCEEDED))?,
             None => entered.await,
         };
-        let answer = entered.map_err(|failure| self.failure_to_unknown_status(&failure))?;
+        let answer = entered.map_err(|failure| {
+            let moved = place.and_then(|place| self.to_moved_status(&failure, Progress::Claim(place)));
+            moved.unwrap_or_else(|| self.failure_to_unknown_status(&failure))
+        })?;
         Ok((header_to_proto(&answer.header), answer.body))
     }
 }

@@ -87,6 +87,19 @@ pub(super) fn may_mean_moved(headers: &HeaderMap) -> bool {
         .is_some_and(|status| [UNHEALTHY, STOPPED].contains(&(status.code(), status.message())))
 }
 
+pub(super) fn asks_for_leader(headers: &HeaderMap) -> bool {
+    headers.get("hasleader").is_some_and(|wanted| wanted == "true")
+}
+
+/// Returns the status that ends a stream if the failure will pass. etcd's client opens the stream again after
+/// `Unavailable`, except for "no leader". It never resumes a watch that was cancelled on the stream.
+pub(super) fn to_resumable_status(failure: &Failure, needs_leader: bool) -> Option<Status> {
+    let Failure::Unavailable { why, outcome } = failure else { return None };
+    let error = unavailable_to_etcd_error(*why, *outcome);
+    let error = if error == NO_LEADER && !needs_leader { TIMEOUT } else { error };
+    (error.0 == Code::Unavailable).then(|| etcd_error_to_status(error))
+}
+
 pub(super) fn failure_to_status(failure: &Failure) -> Status {
     match failure {
         Failure::Rejected(rejection) => rejection_to_status(rejection),

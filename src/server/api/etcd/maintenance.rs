@@ -59,15 +59,16 @@ impl Maintenance for GrpcHandler {
         if leader.is_none() {
             errors.push("etcdserver: no leader".to_owned());
         }
+        let header = self.current_header();
         Ok(Response::new(pb::StatusResponse {
-            header: Some(self.current_header()),
+            header: Some(header),
             version: ETCD_VERSION.to_owned(),
             // Report the bytes that count against the quota, because clients compare the two. They treat 0 as no
             // answer.
             db_size: size(status.db_bytes_in_use.max(1)),
             leader: leader.unwrap_or_default(),
             raft_index: status.raft_index,
-            raft_term: status.term,
+            raft_term: header.raft_term,
             raft_applied_index: status.applied_index,
             errors,
             db_size_in_use: size(status.db_bytes_in_use),

@@ -12,6 +12,7 @@ pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
 pub(super) const TXN: &str = "/etcdserverpb.KV/Txn";
 pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 pub(super) const LOCK: &str = "/v3lockpb.Lock/Lock";
+pub(super) const OBSERVE: &str = "/v3electionpb.Election/Observe";
 pub(super) const CAMPAIGN: &str = "/v3electionpb.Election/Campaign";
 pub(super) const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 pub(super) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
@@ -86,9 +87,7 @@ pub(super) static METHODS: &[MethodDef] = &[
     define_method(CAMPAIGN, Users).inherit_from_rest(Operation::ElectionCampaign),
     define_method("/v3electionpb.Election/Proclaim", Users).inherit_from_rest(Operation::ElectionProclaim),
     define_method("/v3electionpb.Election/Leader", Users).inherit_from_rest(Operation::ElectionGet),
-    define_method("/v3electionpb.Election/Observe", Users)
-        .inherit_from_rest(Operation::ElectionObserve)
-        .with_server_streaming(),
+    define_method(OBSERVE, Users).inherit_from_rest(Operation::ElectionObserve).with_server_streaming(),
     define_method("/v3electionpb.Election/Resign", Users).inherit_from_rest(Operation::ElectionResign),
     public_member_method(HEALTH_CHECK),
     public_member_method("/grpc.health.v1.Health/Watch").inherit_from_rest(Operation::WatchGet).with_server_streaming(),

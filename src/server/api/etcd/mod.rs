@@ -33,7 +33,7 @@ use super::State;
 use super::access::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
 use super::access::resolve_namespace;
 use super::access::token_expiry::{TokenEnd, TokenLimits};
-use super::relay::{Relay, Relayed, RepeatableRequest, Reroute};
+use super::relay::{Continuation, Relay, Relayed, RepeatableRequest, resume_after_moves};
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::{AuthRefusal, Caller, Failure, Rejection, Why};
 use crate::net::{Encrypted, OverCapacity};
@@ -43,12 +43,15 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use chunked_response::{BudgetPolicy, attach_final_body};
-use errors::{NO_LEADER, etcd_error_to_status, failure_to_status, status_to_trailers, translate_size_error};
+use errors::{
+    NO_LEADER, etcd_error_to_status, failure_to_status, status_to_trailers, to_resumable_status, translate_size_error,
+};
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use hyper::body::Frame;
+use hyper::body::{Body as _, Frame};
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
-use methods::{CAMPAIGN, HEALTH_CHECK, LOCK, UNKNOWN_METHOD_ACCESS, WATCH, find_method};
+use methods::{CAMPAIGN, HEALTH_CHECK, LOCK, OBSERVE, UNKNOWN_METHOD_ACCESS, WATCH, find_method};
 use pb::etcdserverpb as etcd;
 use std::convert::Infallible;
 use std::fmt;
@@ -120,30 +123,53 @@ impl Etcd {
     }
 
     /// Handles a gRPC call to any service.
-    pub(super) async fn serve_grpc(&self, request: Request) -> Response {
+    pub(super) async fn serve_grpc(self: &Arc<Self>, mut request: Request) -> Response {
         // No gRPC client speaks HTTP/1.1, but a web page in a browser could.
         if request.version() != Version::HTTP_2 {
             return plain_text_response(StatusCode::HTTP_VERSION_NOT_SUPPORTED, "gRPC needs HTTP/2\n");
         }
-        let may_move = self.handler.service.groups().has_others() && request.extensions().get::<Relayed>().is_none();
-        match find_method(request.uri().path()).filter(|_| may_move) {
-            Some(method) => Box::pin(self.call_with_repeats(request, method.required_access)).await,
+        if request.extensions().get::<Relayed>().is_some() {
+            return self.call_with_audit_and_metrics(request).await;
+        }
+        Continuation::remove_from(request.headers_mut());
+        let path = request.uri().path();
+        // A long call may outlast the time in which the cluster has only one group.
+        let may_move = matches!(path, LOCK | CAMPAIGN | OBSERVE) || self.handler.service.groups().has_others();
+        match find_method(path).filter(|_| may_move) {
+            Some(method) => Box::pin(self.call_and_follow_moves(request, method.required_access)).await,
             None => self.call_with_audit_and_metrics(request).await,
         }
     }
 
-    /// Follows the call's namespace if that moves before the call is answered.
-    async fn call_with_repeats(&self, request: Request, required_access: RequiredAccess) -> Response {
-        let (mut request, route) = (RepeatableRequest::new(request), relayed::build_route(required_access));
-        loop {
-            let response = self.call_with_audit_and_metrics(request.next_attempt()).await;
-            if !errors::may_mean_moved(response.headers())
-                || !request.prepare_repeat(|_| route, &self.handler.state).await
-            {
-                request.into_parts();
-                return response;
-            }
+    async fn call_and_follow_moves(self: &Arc<Self>, request: Request, access: RequiredAccess) -> Response {
+        let is_resumable = request.uri().path() == OBSERVE;
+        let mut request = RepeatableRequest::new(request, &self.handler.state);
+        let response = Arc::clone(self).call_with_repeats(&mut request, access).await;
+        if !is_resumable || response.body().is_end_stream() {
+            return response;
         }
+        let etcd = Arc::clone(self);
+        resume_after_moves(response, request, move |request| Arc::clone(&etcd).call_with_repeats(request, access))
+    }
+
+    /// Repeats the call if its namespace moves before it is answered.
+    fn call_with_repeats(
+        self: Arc<Self>,
+        request: &mut RepeatableRequest,
+        access: RequiredAccess,
+    ) -> BoxFuture<'_, Response> {
+        let route = relayed::build_route(access);
+        Box::pin(async move {
+            loop {
+                let mut response = self.call_with_audit_and_metrics(request.next_attempt()).await;
+                request.take_progress(response.headers_mut());
+                if !errors::may_mean_moved(response.headers())
+                    || !request.prepare_repeat(|_| route, &self.handler.state).await
+                {
+                    return response;
+                }
+            }
+        })
     }
 
     /// Asks the guard about a call, and notes the caller in the request's extensions.
@@ -170,7 +196,10 @@ impl Etcd {
             }
             Ok(IdentifiedCaller { permission: Err(failure), .. }) => failure,
             Err(IdentifyError::Namespace(failure)) => {
-                return Err(missing_namespace_status(named, &failure).unwrap_or_else(|| failure_to_status(&failure)));
+                let resumable =
+                    to_resumable_status(&failure, errors::asks_for_leader(headers)).filter(|_| path == WATCH);
+                let status = resumable.or_else(|| missing_namespace_status(named, &failure));
+                return Err(status.unwrap_or_else(|| failure_to_status(&failure)));
             }
             Err(IdentifyError::MalformedCredentials(refusal)) => refusal.into(),
             Err(IdentifyError::Entry(failure)) => failure,
@@ -182,9 +211,11 @@ impl Etcd {
         if let Some(status) = missing_namespace_status(named, &failure) {
             return Err(status);
         }
-        // A client resumes its watches after an unavailable stream, but not after a refusal on the stream.
-        if path != WATCH || (self.handler.service.groups().has_others() && Reroute::may_help_with(&failure)) {
+        if path != WATCH {
             return Err(failure_to_status(&failure));
+        }
+        if let Some(status) = to_resumable_status(&failure, errors::asks_for_leader(headers)) {
+            return Err(status);
         }
         // A watch reports the refusal on its stream, as etcd does.
         request.extensions_mut().insert(Identity(Err(failure)));
@@ -387,7 +418,7 @@ impl GrpcHandler {
 
     /// Returns true if the client wants its call to fail, or its stream to close, when there is no leader.
     fn needs_leader(&self, metadata: &MetadataMap) -> bool {
-        metadata.get("hasleader").is_some_and(|wanted| wanted == "true")
+        errors::asks_for_leader(metadata.as_ref())
     }
 
     /// Builds the context of a unary call, with the client's deadline. Fails if the client requires a leader and there

@@ -2,7 +2,8 @@
 //!
 //! This module must not know which member is chosen, or how it is reached.
 
-use super::errors::{failure_to_status, status_to_trailers};
+use super::errors::{asks_for_leader, failure_to_status, status_to_trailers, to_resumable_status};
+use super::methods::WATCH;
 use super::status_response;
 use crate::api::State;
 use crate::api::access::guard::{Protocol, RequiredAccess};
@@ -33,10 +34,14 @@ pub(super) async fn try_relay(
     let Some(destination) = build_route(required_access).find_destination(&parts, state).await else {
         return ControlFlow::Continue(Request::from_parts(parts, body));
     };
+    let (is_watch, needs_leader) = (parts.uri.path() == WATCH, asks_for_leader(&parts.headers));
     ControlFlow::Break(match relay.pass_on(state, destination, parts, body).await {
         Ok(response) if response.body().is_end_stream() => response,
         Ok(response) => response.map(end_with_status_on_error),
-        Err(failure) => status_response(failure_to_status(&failure)),
+        Err(failure) => {
+            let resumable = to_resumable_status(&failure, needs_leader).filter(|_| is_watch);
+            status_response(resumable.unwrap_or_else(|| failure_to_status(&failure)))
+        }
     })
 }
 

@@ -9,6 +9,8 @@ use crate::env::TaskSet;
 use crate::net::ClientProbe;
 use axum::body::Body;
 use futures_util::{FutureExt, StreamExt, stream};
+use http_body_util::{BodyStream, StreamBody};
+use hyper::body::Frame;
 use std::io;
 use std::task::Poll;
 use std::time::Duration;
@@ -33,29 +35,32 @@ pub(super) fn end_when_client_is_silent(body: Body, client: ClientProbe, ttl: Du
         }
         .fuse(),
     );
-    let mut lines = body.into_data_stream();
-    Body::from_stream(stream::poll_fn(move |cx| match silence.poll_unpin(cx) {
+    let mut lines = BodyStream::new(body);
+    Body::new(StreamBody::new(stream::poll_fn(move |cx| match silence.poll_unpin(cx) {
         Poll::Ready(()) => {
             Poll::Ready(Some(Err(axum::Error::new(io::Error::other("the client does not answer pings")))))
         }
         Poll::Pending => lines.poll_next_unpin(cx),
-    }))
+    })))
 }
 
 /// On the holder, delays dropping a stream until it is known whether the client or the relaying member went away.
 pub(super) fn keep_if_relay_is_lost(body: Body, relay: ClientProbe, tasks: TaskSet) -> Body {
-    let mut guard = DropAfterPing { lines: Some(body.into_data_stream()), relay, tasks };
-    Body::from_stream(stream::poll_fn(move |cx| guard.poll_next_line(cx)))
+    let mut guard = DropAfterPing { lines: Some(BodyStream::new(body)), relay, tasks };
+    Body::new(StreamBody::new(stream::poll_fn(move |cx| guard.poll_next_line(cx))))
 }
 
 struct DropAfterPing {
-    lines: Option<axum::body::BodyDataStream>,
+    lines: Option<BodyStream<Body>>,
     relay: ClientProbe,
     tasks: TaskSet,
 }
 
 impl DropAfterPing {
-    fn poll_next_line(&mut self, cx: &mut std::task::Context<'_>) -> Poll<Option<Result<bytes::Bytes, axum::Error>>> {
+    fn poll_next_line(
+        &mut self,
+        cx: &mut std::task::Context<'_>,
+    ) -> Poll<Option<Result<Frame<bytes::Bytes>, axum::Error>>> {
         self.lines.as_mut().map_or(Poll::Ready(None), |lines| lines.poll_next_unpin(cx))
     }
 }

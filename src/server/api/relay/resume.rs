@@ -1,18 +1,19 @@
-//! Continues a watch stream in its namespace's new group, on the client's existing connection.
+//! Continues a stream in its namespace's new group, on the client's existing connection.
 //!
-//! The member that serves the stream ends it with a trailer, which holds the query parameters that continue it. The
-//! member that the client is connected to then sends the request again with those, and appends the new stream.
+//! The member that serves the stream ends it with a trailer, which says where to continue. The member that the client
+//! is connected to then sends the request again, and appends the new stream.
 //!
-//! Invariant: the client never sees the trailer. This module must not know the format of the stream.
+//! Invariant: the client never sees that trailer. This module must not know the format of the stream.
 
-use super::Reroute;
+use super::{Progress, RepeatableRequest, Reroute};
+use crate::net::ClientProbe;
 use axum::body::Body;
-use axum::extract::Request;
 use axum::response::Response;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
-use hyper::body::Frame;
+use hyper::body::{Body as _, Frame};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use std::sync::{Arc, OnceLock};
@@ -21,53 +22,101 @@ const RESUME_WITH: HeaderName = HeaderName::from_static("tenure-resume-with");
 /// It would take precedence over the new parameters.
 const LAST_EVENT_ID: &str = "last-event-id";
 
-/// A response extension: the parameters that continue a stream, which its handler sets before the stream ends.
+/// A response extension: where a stream continues. Its handler sets that before the stream ends.
 #[derive(Debug, Clone, Default)]
-pub(in crate::api) struct ResumeParams(pub(in crate::api) Arc<OnceLock<String>>);
+pub(in crate::api) struct ResumePoint(Arc<OnceLock<HeaderMap>>);
+
+impl ResumePoint {
+    /// Continues with these query parameters in place of the client's.
+    pub(in crate::api) fn set_params(&self, params: String) {
+        self.0.get_or_init(|| HeaderValue::try_from(params).into_iter().map(|value| (RESUME_WITH, value)).collect());
+    }
+
+    pub(in crate::api) fn set_progress(&self, progress: Progress) {
+        self.0.get_or_init(|| progress.to_headers());
+    }
+}
 
 /// On the serving member, appends the trailer to a stream whose handler may ask for one.
 pub(in crate::api) fn append_resume_trailer(mut response: Response) -> Response {
-    let Some(ResumeParams(params)) = response.extensions_mut().remove() else { return response };
+    let Some(ResumePoint(trailers)) = response.extensions_mut().remove() else { return response };
     response.extensions_mut().insert(Reroute::Resume);
-    let trailer = stream::once(async move {
-        let value = HeaderValue::try_from(params.get()?).ok()?;
-        Some(Ok(Frame::trailers(HeaderMap::from_iter([(RESUME_WITH, value)]))))
-    });
+    let trailer = stream::once(async move { Some(Ok(Frame::trailers(trailers.get()?.clone()))) });
     response.map(|body| Body::new(StreamBody::new(BodyStream::new(body).chain(trailer.filter_map(std::future::ready)))))
 }
 
-/// Returns a body that goes on with the response of `send` whenever it ends with the trailer. If that response is an
-/// error, the body just ends, and the client gets the error when it reconnects.
+/// Makes a stream go on with the response of `send` whenever it ends with the trailer. If that response is an error,
+/// the stream just ends, and the client gets the error when it reconnects.
 pub(in crate::api) fn resume_after_moves(
-    body: Body,
-    request: Parts,
-    send: impl Fn(Request) -> BoxFuture<'static, Response> + Send + Sync + 'static,
-) -> Body {
-    Body::from_stream(stream::unfold((body, Box::new((request, send))), |(mut body, resumer)| async move {
-        loop {
-            let trailers = match body.frame().await?.map(Frame::into_data) {
-                Ok(Ok(chunk)) => return Some((Ok(chunk), (body, resumer))),
-                Ok(Err(frame)) => frame.into_trailers().ok()?,
-                Err(error) => return Some((Err(error), (Body::empty(), resumer))),
-            };
-            let (request, send) = &*resumer;
-            let response = send(replace_params(request, trailers.get(RESUME_WITH)?.to_str().ok()?)?).await;
-            body = Some(response).filter(|response| response.status().is_success())?.into_body();
-        }
-    }))
+    response: Response,
+    request: RepeatableRequest,
+    send: impl Fn(&mut RepeatableRequest) -> BoxFuture<'_, Response> + Send + 'static,
+) -> Response {
+    let probe = response.extensions().get().cloned();
+    response.map(|body| {
+        let frames = stream::unfold(
+            Box::new(Resumer { body, request, probe, send: Box::new(send) }),
+            |mut resumer| async move { Some((resumer.next_frame().await?, resumer)) },
+        );
+        Body::new(StreamBody::new(frames.fuse()))
+    })
 }
 
-fn replace_params(request: &Parts, params: &str) -> Option<Request> {
+type SendRequest = dyn Fn(&mut RepeatableRequest) -> BoxFuture<'_, Response> + Send;
+
+struct Resumer {
+    body: Body,
+    request: RepeatableRequest,
+    /// The probe of the first response. Only that one is attached to the client's connection.
+    probe: Option<ClientProbe>,
+    send: Box<SendRequest>,
+}
+
+impl Resumer {
+    async fn next_frame(&mut self) -> Option<Result<Frame<Bytes>, axum::Error>> {
+        loop {
+            let end = match self.body.frame().await?.map(Frame::into_trailers) {
+                Ok(Err(data)) => return Some(Ok(data)),
+                Ok(Ok(trailers)) => Ok(trailers),
+                Err(error) => Err(error),
+            };
+            self.body = Body::empty();
+            let Ok(mut trailers) = end else { return end.err().map(Err) };
+            match self.open_next_stream(&mut trailers).await {
+                Some(body) => self.body = body,
+                // What is left is the status of a gRPC stream.
+                None => return (!trailers.is_empty()).then(|| Ok(Frame::trailers(trailers))),
+            }
+        }
+    }
+
+    async fn open_next_stream(&mut self, trailers: &mut HeaderMap) -> Option<Body> {
+        if !self.request.take_progress(trailers) {
+            replace_params(&mut self.request.parts, trailers.remove(RESUME_WITH)?.to_str().ok()?)?;
+        }
+        if !self.request.prepare_resume() {
+            return None;
+        }
+        let sent = (self.send)(&mut self.request);
+        let (parts, body) = sent.await.into_parts();
+        if let (Some(first), Some(next)) = (&self.probe, parts.extensions.get::<ClientProbe>()) {
+            next.share_connection_of(first);
+        }
+        // A gRPC error has the status 200, but no body.
+        (parts.status.is_success() && !body.is_end_stream()).then_some(body)
+    }
+}
+
+fn replace_params(request: &mut Parts, params: &str) -> Option<()> {
     let name_of = |pair: &str| pair.split('=').next().unwrap_or_default().to_owned();
     let replaced: Vec<String> = params.split('&').map(name_of).collect();
     let pairs = request.uri.query().into_iter().flat_map(|query| query.split('&'));
     let pairs: Vec<&str> = pairs.filter(|pair| !replaced.contains(&name_of(pair))).chain([params]).collect();
     let mut uri = request.uri.clone().into_parts();
     uri.path_and_query = Some(format!("{}?{}", request.uri.path(), pairs.join("&")).parse().ok()?);
-    let mut request = request.clone();
     request.uri = hyper::Uri::from_parts(uri).ok()?;
     request.headers.remove(LAST_EVENT_ID);
-    Some(Request::from_parts(request, Body::empty()))
+    Some(())
 }
 
 #[cfg(test)]
@@ -77,9 +126,10 @@ mod tests {
     #[test]
     fn new_position_replaces_the_one_that_the_client_gave() {
         let request =
-            Request::get("http://a.example/v1/watch?after=3&key=after%3D&timeout=9s").header(LAST_EVENT_ID, "5");
-        let resumed = replace_params(&request.body(()).unwrap().into_parts().0, "after=7&timeout=20ms").unwrap();
-        assert_eq!(resumed.uri(), "http://a.example/v1/watch?key=after%3D&after=7&timeout=20ms");
-        assert!(resumed.headers().is_empty());
+            hyper::Request::get("http://a.example/v1/watch?after=3&key=after%3D&timeout=9s").header(LAST_EVENT_ID, "5");
+        let mut resumed = request.body(()).unwrap().into_parts().0;
+        replace_params(&mut resumed, "after=7&timeout=20ms").unwrap();
+        assert_eq!(resumed.uri, "http://a.example/v1/watch?key=after%3D&after=7&timeout=20ms");
+        assert!(resumed.headers.is_empty());
     }
 }

@@ -12,6 +12,7 @@ use crate::api::errors::problem::Problem;
 use crate::api::errors::status::{Applied, Code};
 use crate::api::json::Writer;
 use crate::api::receive::{BodyReader, too_large_error};
+use crate::api::relay::{ImportProgress, Progress, Reroute};
 use crate::model::limits::TXN_OPS_MAX;
 use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use crate::model::{
@@ -61,49 +62,54 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let context = call.build_context(&query)?;
     let mut reader = BodyReader::new(call)?;
     call.admission = Some(reserve_byte_budget(&call.service, INITIAL_BUDGET_BYTES)?);
-    let (done, batch) = (ImportProgress::default(), Batch::default());
-    let mut import =
-        Import { on_conflict, prefix, context, progress: done, batch, reserved_bytes: INITIAL_BUDGET_BYTES };
-    let outcome = import.run(call, &mut reader).await;
-    let done = import.progress;
+    let done =
+        if let Some(Progress::Import(done)) = call.continuation().progress { done } else { ImportProgress::default() };
+    let mut import = Import {
+        on_conflict,
+        prefix,
+        context,
+        done,
+        revision: None,
+        header: None,
+        batch: Batch::default(),
+        reserved_bytes: INITIAL_BUDGET_BYTES,
+    };
+    if let Err(problem) = import.run(call, &mut reader).await {
+        return Err(add_progress(call, &mut reader, problem, import.done).await);
+    }
     let mut json = Writer::with_capacity(96);
-    match outcome {
-        Ok(()) => {
-            json.begin_object();
-            done.write_counts(&mut json, call.service.header().revision);
-            if call.dry_run.take().is_some() {
-                json.write_bool("dry_run", true);
-            }
-            json.end_object();
-            call.json_response(StatusCode::OK, done.header, json)
-        }
-        // Earlier batches stay committed, so the problem reports how far the import got.
-        Err(problem) => {
-            reader.discard_remaining(call).await;
-            let problem = problem.with_u64_field("imported", done.imported).with_u64_field("skipped", done.skipped);
-            Err(if done.imported > 0 && call.dry_run.is_none() {
-                problem.with_applied(Applied::Unknown)
-            } else {
-                problem
-            })
-        }
+    json.begin_object();
+    json.write_u64("imported", import.done.imported);
+    json.write_u64("skipped", import.done.skipped);
+    json.write_i64("revision", import.revision.unwrap_or(call.service.header().revision));
+    if call.dry_run.take().is_some() {
+        json.write_bool("dry_run", true);
     }
+    json.end_object();
+    call.json_response(StatusCode::OK, import.header, json)
 }
 
-#[derive(Default)]
-struct ImportProgress {
-    imported: u64,
-    skipped: u64,
-    revision: Option<Revision>,
-    header: Option<Header>,
+/// Earlier batches stay committed, so the problem reports how far the import got. After a move, it continues there.
+async fn add_progress(call: &Call, reader: &mut BodyReader, problem: Problem, done: ImportProgress) -> Problem {
+    let mut problem = problem.with_u64_field("imported", done.imported).with_u64_field("skipped", done.skipped);
+    if done.imported > 0 && call.dry_run.is_none() {
+        problem = problem.with_applied(Applied::Unknown);
+    }
+    if call.service.can_hand_over() {
+        problem = problem.with_progress(Progress::Import(done));
+        if call.service.has_moved() && problem.cause().is_some_and(Reroute::may_help_with) {
+            return problem.with_repeat();
+        }
+    }
+    reader.discard_remaining(call).await;
+    problem
 }
 
-impl ImportProgress {
-    fn write_counts(&self, json: &mut Writer, current: Revision) {
-        json.write_u64("imported", self.imported);
-        json.write_u64("skipped", self.skipped);
-        json.write_i64("revision", self.revision.unwrap_or(current));
-    }
+#[derive(Clone, Copy, Default)]
+struct LinePosition {
+    number: u64,
+    /// The offset in the body at which the next line begins.
+    end: u64,
 }
 
 /// The puts of one transaction, each with its line number.
@@ -112,13 +118,16 @@ struct Batch {
     puts: Vec<(u64, PutOp)>,
     keys: BTreeSet<Bytes>,
     bytes: usize,
+    last_line: LinePosition,
 }
 
 struct Import {
     on_conflict: OnConflict,
     prefix: Bytes,
     context: Context,
-    progress: ImportProgress,
+    done: ImportProgress,
+    revision: Option<Revision>,
+    header: Option<Header>,
     batch: Batch,
     /// The bytes currently reserved in the byte budget.
     reserved_bytes: usize,
@@ -130,14 +139,14 @@ impl Import {
         let line_max = call.state.options.request_bytes_max.saturating_add(ENTRY_OVERHEAD_BYTES);
         let line_max = line_max.saturating_mul(ESCAPED_BYTES_MAX);
         let mut lines = LineSplitter::default();
-        let mut number = 0;
+        let mut at = LinePosition { number: self.done.lines, end: self.done.body_bytes };
         loop {
             while let Some(line) = lines.next_line() {
-                number += 1;
-                self.add_line_to_batch(call, reader, number, &line).await?;
+                at = LinePosition { number: at.number + 1, end: at.end + line.len() as u64 + 1 };
+                self.add_line_to_batch(call, reader, at, &line).await?;
             }
             if lines.buffered_len() > line_max {
-                return Err(too_large_error("line", None, line_max).with_u64_field("line", number + 1));
+                return Err(too_large_error("line", None, line_max).with_u64_field("line", at.number + 1));
             }
             // A line is in memory twice, raw and parsed.
             self.grow_reservation(call, 2 * lines.buffered_len() + self.batch.bytes)?;
@@ -147,7 +156,8 @@ impl Import {
             }
         }
         let last = lines.take_remainder();
-        self.add_line_to_batch(call, reader, number + 1, &last).await?;
+        let at = LinePosition { number: at.number + 1, end: at.end + last.len() as u64 };
+        self.add_line_to_batch(call, reader, at, &last).await?;
         self.flush_batch(call, reader).await
     }
 
@@ -167,12 +177,13 @@ impl Import {
         &mut self,
         call: &Call,
         reader: &mut BodyReader,
-        number: u64,
+        at: LinePosition,
         line: &[u8],
     ) -> Result<(), Problem> {
         if line.trim_ascii().is_empty() {
             return Ok(());
         }
+        let number = at.number;
         let Entry { mut put, lease, ttl_ms } =
             parse_entry(line, &self.prefix).map_err(|problem| problem.with_u64_field("line", number))?;
         let service = &call.service;
@@ -198,6 +209,7 @@ impl Import {
             self.flush_batch(call, reader).await?;
         }
         self.batch.bytes += bytes;
+        self.batch.last_line = at;
         self.batch.keys.insert(put.key.clone());
         self.batch.puts.push((number, put));
         Ok(())
@@ -214,7 +226,7 @@ impl Import {
         let answer = call.service.kv().run_txn(&self.context, build_batch_txn(self.on_conflict, puts), None).await?;
         reader.extend_deadline(call.state.clock.monotonic().saturating_sub(began));
         let Reply::Txn(reply) = answer.body else { return Err(unexpected_reply_error("another command's reply")) };
-        self.progress.header = Some(answer.header);
+        self.header = Some(answer.header);
         if !reply.succeeded {
             let at = reply.failed_if.first().and_then(|at| usize::try_from(*at).ok()).unwrap_or(0);
             let (line, key) = (lines.get(at).copied().unwrap_or(0), keys.get(at).cloned().unwrap_or_default());
@@ -222,9 +234,10 @@ impl Import {
             return Err(Problem::new(Code::KeyExists, detail).with_u64_field("line", line).with_store_key(&key));
         }
         let skipped = reply.results.iter().filter(|result| was_skipped(result)).count() as u64;
-        self.progress.skipped += skipped;
-        self.progress.imported += lines.len() as u64 - skipped;
-        self.progress.revision = Some(reply.revision);
+        self.done.skipped += skipped;
+        self.done.imported += lines.len() as u64 - skipped;
+        (self.done.lines, self.done.body_bytes) = (batch.last_line.number, batch.last_line.end);
+        self.revision = Some(reply.revision);
         Ok(())
     }
 }

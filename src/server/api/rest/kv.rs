@@ -82,7 +82,10 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
                 "`revision` cannot be used with `wait`, which watches the current state",
             ));
         }
-        Some(wait) => wait_for_change(call, context, read, key.clone(), none_match.as_ref(), wait).await?,
+        Some(wait) => {
+            let wait = call.continuation().remaining_wait(wait);
+            wait_for_change(call, context, read, key.clone(), none_match.as_ref(), wait).await?
+        }
     };
     let header = answer.header;
     let Some(mut kv) = answer.body.kvs.into_iter().next() else {

@@ -96,7 +96,11 @@ impl Machines {
         let cluster = Arc::clone(&self.cluster);
         let mut missing = Vec::new();
         for (name, id) in cluster.namespaces.iter() {
-            if self.update_store(id, |machine| machine.root.set_closed(false)).is_none() && !is_kept(name) {
+            let reset = |Machine { root, .. }: &mut Machine| {
+                root.set_closed(false);
+                root.numbers.placement_version = 0;
+            };
+            if self.update_store(id, reset).is_none() && !is_kept(name) {
                 missing.push(id);
             }
             if let Some(placement) = cluster.namespaces.groups().placements.get(&id) {

@@ -245,6 +245,7 @@ impl Machines {
         let mut root = Root::empty(Arc::new(values.new_sibling()), numbers.quota_bytes, idempotency.max_records());
         // Nothing counts as compacted: a watch from revision 1 must still get the whole history.
         root.numbers.revision = namespaces.revision_floor().saturating_add(1);
+        root.numbers.placement_version = self.find_placement_version().unwrap_or(0);
         Ok(Machine::from_root(root))
     }
 

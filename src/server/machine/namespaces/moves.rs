@@ -6,6 +6,7 @@
 
 use super::entry::{Entry, rejected_outcome};
 use super::{EntryResult, Machines, default_detached_error};
+use crate::machine::state::scalars::FEATURE_LEVEL_0_4;
 use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::group::moves::{Move, MoveId};
 use crate::model::group::{GROUP_0, GroupTable};
@@ -29,6 +30,13 @@ impl Machines {
         }
     }
 
+    /// Returns the `placement_version` of a store that is added now, from feature level 5 on. Whatever takes a
+    /// namespace out of a group raises the table's version.
+    pub(super) fn find_placement_version(&self) -> Option<u64> {
+        let table = self.cluster.namespaces.groups();
+        (self.cluster.feature_level >= FEATURE_LEVEL_0_4).then(|| table.last_version.max(table.copied_version))
+    }
+
     /// Adds the only store of `image` as a closed copy of a namespace.
     pub(super) fn adopt_copy(
         &mut self,
@@ -40,6 +48,9 @@ impl Machines {
         let mut copy = image.remove_store(DEFAULT_ID).ok_or_else(default_detached_error)?;
         // Its position was one in the source's log.
         copy.root.applied = Some(at);
+        // A source that lagged may have created the store at a version that this group has not seen.
+        let above_source = copy.root.numbers.placement_version + 1;
+        copy.root.numbers.placement_version = self.find_placement_version().map_or(0, |own| own.max(above_source));
         copy.root.set_closed(!GroupMutant::CopyOpensEarly.is_active());
         copy.publish();
         let outcomes = vec![adopted_outcome(&copy)];

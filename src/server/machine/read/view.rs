@@ -265,6 +265,10 @@ impl View {
         self.root.is_closed
     }
 
+    pub(crate) fn placement_version(&self) -> u64 {
+        self.root.numbers.placement_version
+    }
+
     /// Returns the stage of the move that this group knows of. Call it on the view of the group's root store.
     #[doc(hidden)]
     #[must_use]

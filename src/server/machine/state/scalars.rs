@@ -1,6 +1,7 @@
 //! The state's scalar values, the feature levels, and how sizes count against the quota.
 
 use crate::model::Revision;
+use crate::model::codec::Since;
 use serde::{Deserialize, Serialize};
 
 /// The highest feature level that this release supports.
@@ -25,6 +26,9 @@ pub(crate) struct Numbers {
     pub(crate) quota_bytes: u64,
     /// Logical bytes of current keys.
     pub(crate) live_bytes: u64,
+    /// The version of the table of groups at which the namespace came to its group. It is not a part of the hash.
+    #[serde(with = "Since::<5>")]
+    pub(crate) placement_version: u64,
 }
 
 /// The bytes that every version counts in addition to its key, value and content type.

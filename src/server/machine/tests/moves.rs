@@ -20,7 +20,11 @@ struct Cluster {
 
 impl Cluster {
     fn with_namespace_in(group: GroupId) -> Self {
-        let mut first = Log::at_level(4);
+        Self::at_level(4, group)
+    }
+
+    fn at_level(level: u32, group: GroupId) -> Self {
+        let mut first = Log::at_level(level);
         first.add_formed_group();
         first.add_formed_group();
         let namespace = if group == 0 {
@@ -140,6 +144,25 @@ fn at_most_one_group_takes_writes_after_each_step() {
         assert_eq!(cluster.view(to).unwrap().revision(), revision + 1);
         assert!(cluster.view(from).is_none() && cluster.restore(from, RestoreKind::Backup, &image).is_err());
         assert_eq!(cluster.log(0).change(GroupCommand::UndoMove { id }), Err(Rejection::ChangeInProgress));
+    }
+}
+
+#[test]
+fn placement_version_rises_with_each_move_and_takeover_from_level_5_on() {
+    for level in [4, 5] {
+        let mut cluster = Cluster::at_level(level, 1);
+        let (mut versions, mut oldest) = (vec![cluster.view(1).unwrap().placement_version()], None);
+        for (from, to) in [(1, 2), (2, 0), (0, 1)] {
+            let id = cluster.copy(from, to);
+            let backup = oldest.get_or_insert_with(|| cluster.export(from, id));
+            cluster.decide_and_follow(GroupCommand::FinishMove { id });
+            cluster.restore(to, RestoreKind::Backup, backup).unwrap();
+            versions.push(cluster.view(to).unwrap().placement_version());
+        }
+        cluster.restore(0, RestoreKind::Takeover(1), &oldest.unwrap()).unwrap();
+        let restarted = cluster.log(0).take_backup();
+        versions.push(restarted.readers().get(cluster.namespace).unwrap().view().placement_version());
+        assert!(if level == 4 { versions == [0; 5] } else { versions.is_sorted_by(|a, b| a < b) }, "{versions:?}");
     }
 }
 

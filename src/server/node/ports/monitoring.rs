@@ -8,7 +8,6 @@ use crate::net::tls::ServerTls;
 use crate::node::config::Settings;
 use crate::node::error::{NodeError, io_error};
 use futures_util::FutureExt;
-use std::sync::Arc;
 use std::time::Duration;
 
 const CONNECTIONS_MAX: usize = 64;
@@ -35,10 +34,10 @@ impl MetricsPort {
         Self { listener: self.listener.map(|listener| listener.with_tls(tls)), ..self }
     }
 
-    pub(in crate::node) fn serve(self, state: Arc<api::State>, tasks: &TaskSet) {
+    pub(in crate::node) fn serve(self, handlers: &api::Handlers, tasks: &TaskSet) {
         let Some(listener) = self.listener else { return };
         let (allowed, stopping) = (limits::build_limits(CONNECTIONS_MAX), tasks.stopping().clone());
-        let serving = listener.serve(api::monitoring_handler(state), allowed, tasks.clone(), stopping, DRAIN_TIMEOUT);
+        let serving = listener.serve(handlers.for_monitoring(), allowed, tasks.clone(), stopping, DRAIN_TIMEOUT);
         tasks.spawn("metrics port", serving.map(drop));
     }
 }

@@ -5,11 +5,11 @@
 //! exception: its claim stays until its lease ends, so that a repetition finds it.
 
 use super::queue::{QueueHead, read_semaphore_limit};
-use super::queue_position::{Confirmed, QueuedClaim};
+use super::queue_position::{ClaimPlace, Confirmed, QueuedClaim};
 use super::{Claim, ClaimRequest, Hold, Session, txns};
 use crate::machine::View;
 use crate::model::log::{Reply, Txn, TxnReply};
-use crate::model::{ClaimKind, Failure, Idempotency, LeaseId, Outcome, Rejection, Why};
+use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Outcome, Rejection, Why};
 use crate::service::{Answer, Claims, Context, Header, mark_outcome_unknown, to_millis};
 use crate::telemetry::Metrics;
 use std::time::Duration;
@@ -84,8 +84,20 @@ impl Claims<'_> {
         wait: Duration,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Acquired>, Failure> {
-        let only_if_free = wait.is_zero() && request.of.kind != ClaimKind::Semaphore;
-        let mut done = self.submit_detached(context, request, only_if_free, idempotency).await?;
+        self.acquire_or_resume(context, request, wait, idempotency, &mut None).await
+    }
+
+    /// Like `acquire`, but continues with the claim in `known`, or else records the new claim there.
+    pub(crate) async fn acquire_or_resume(
+        self,
+        context: &Context,
+        request: ClaimRequest,
+        wait: Duration,
+        idempotency: Option<Idempotency>,
+        known: &mut Option<ClaimPlace>,
+    ) -> Result<Answer<Acquired>, Failure> {
+        let only_if_free = wait.is_zero() && request.of.kind != ClaimKind::Semaphore && known.is_none();
+        let mut done = self.submit_or_resume(context, request, only_if_free, idempotency, known).await?;
         let place = &mut done.place;
         if let Some(claim) = done.claim.take_if(|claim| claim.held) {
             place.keep_after_drop();
@@ -164,8 +176,20 @@ impl Claims<'_> {
         wait: Option<Duration>,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Result<Hold, Acquired>>, Failure> {
+        self.hold_or_resume(context, request, wait, idempotency, &mut None).await
+    }
+
+    /// Like `hold`, but continues with the claim in `known`, or else records the new claim there.
+    pub(crate) async fn hold_or_resume(
+        self,
+        context: &Context,
+        request: ClaimRequest,
+        wait: Option<Duration>,
+        idempotency: Option<Idempotency>,
+        known: &mut Option<ClaimPlace>,
+    ) -> Result<Answer<Result<Hold, Acquired>>, Failure> {
         let Submitted { mut place, claim, header, replayed } =
-            self.submit_detached(context, request, false, idempotency).await?;
+            self.submit_or_resume(context, request, false, idempotency, known).await?;
         let claim = claim.ok_or_else(missing_claim_error)?;
         if !claim.held
             && wait.is_some_and(|wait| wait.is_zero())
@@ -178,6 +202,48 @@ impl Claims<'_> {
         }
         let until = wait.map(|wait| self.core.parts().clock.monotonic().saturating_add(wait));
         Ok(Answer { header, body: Ok(Hold::new(place, claim, until)), replayed })
+    }
+
+    async fn submit_or_resume(
+        self,
+        context: &Context,
+        request: ClaimRequest,
+        only_if_free: bool,
+        idempotency: Option<Idempotency>,
+        known: &mut Option<ClaimPlace>,
+    ) -> Result<Submitted, Failure> {
+        if let Some(known) = *known {
+            return Box::pin(self.resume(context, request.of, known)).await.map_err(mark_outcome_unknown);
+        }
+        let done = self.submit_detached(context, request, only_if_free, idempotency).await?;
+        *known = done.claim.is_some().then(|| done.place.to_place());
+        Ok(done)
+    }
+
+    /// Finds the claim that this request has made in another group. It never creates one.
+    async fn resume(self, context: &Context, name: ClaimName, known: ClaimPlace) -> Result<Submitted, Failure> {
+        let ClaimPlace { token, lease, own_ttl_ms, withdraw_on_drop, is_repeatable } = known;
+        let mut place = QueuedClaim {
+            service: self.service.clone(),
+            context: context.clone(),
+            key: name.claim_key(lease),
+            name,
+            token,
+            lease,
+            own_ttl_ms,
+            // The client may hold the claim, so a failure here must not withdraw it.
+            withdraw_on_drop: false,
+            is_waiting: false,
+            is_repeatable,
+        };
+        self.core.read_barrier(context).await?;
+        self.check_key_permission(context, &place.key)?;
+        let (header, claim) = match own_ttl_ms {
+            Some(_) => place.renew_and_read(context.timeout).await?,
+            None => place.read_current()?,
+        };
+        (place.withdraw_on_drop, place.is_waiting) = (withdraw_on_drop, !claim.held);
+        Ok(Submitted { place, claim: Some(claim), header, replayed: false })
     }
 
     /// Submits the request in its own task.

@@ -7,7 +7,7 @@
 //! abandoned.
 
 use super::txns::build_put;
-use super::{ensure_watch_open, txns};
+use super::{ClaimPlace, ensure_watch_open, txns};
 use crate::machine::{QueueOrder, View};
 use crate::model::log::{Op, OpReply, Reply, Txn};
 use crate::model::{
@@ -85,6 +85,10 @@ fn queue_key_range(name: &Bytes) -> KeyRange {
     KeyRange::prefix(start)
 }
 
+fn entry_key(name: &Bytes, lease: LeaseId) -> Bytes {
+    [&queue_key_range(name).start[..], format!("{lease:x}").as_bytes()].concat().into()
+}
+
 fn compare_create_revision(key: &Bytes, revision: Revision) -> Compare {
     Compare { range: KeyRange::key(key.clone()), op: CompareOp::Equal, target: CompareTarget::CreateRevision(revision) }
 }
@@ -96,11 +100,27 @@ impl Queues<'_> {
     /// # Errors
     /// Those of a write, and `LeaseNotFound` or `KeyNotFound` if the entry was deleted while it waited.
     pub async fn enter(self, context: &Context, request: QueueRequest) -> Result<Answer<QueueEntry>, Failure> {
+        self.enter_or_resume(context, request, &mut None).await
+    }
+
+    /// Like `enter`, but continues with the entry in `known`, or else records the new entry there.
+    pub(crate) async fn enter_or_resume(
+        self,
+        context: &Context,
+        request: QueueRequest,
+        known: &mut Option<ClaimPlace>,
+    ) -> Result<Answer<QueueEntry>, Failure> {
         let range = queue_key_range(&request.name);
         let (service, own) = (self.service.clone(), context.clone());
-        // Use a separate task, which can withdraw the entry if the call is dropped meanwhile.
-        let Enqueued { entry, mut guard, revision } =
-            self.service.claim().run_detached(async move { service.queue().enqueue(&own, request).await }).await?;
+        let Enqueued { entry, mut guard, revision } = match *known {
+            Some(known) => self.resume(context, &request.name, known).await.map_err(mark_outcome_unknown)?,
+            // Use a separate task, which can withdraw the entry if the call is dropped meanwhile.
+            None => {
+                self.service.claim().run_detached(async move { service.queue().enqueue(&own, request).await }).await?
+            }
+        };
+        let withdraw_on_drop = guard.entry.is_some();
+        *known = Some(ClaimPlace { token: entry.token, lease: entry.lease, withdraw_on_drop, ..ClaimPlace::default() });
         let header = tokio::select! {
             turn = self.wait_for_turn(context, &range, &entry, revision) => turn.map_err(mark_outcome_unknown)?,
             failure = self.keep_alive_until_rejected(context, entry.lease) => return Err(failure),
@@ -108,6 +128,17 @@ impl Queues<'_> {
         self.service.claim().check_key_permission(context, &entry.key)?;
         guard.entry = None;
         Ok(Answer::new(header, entry))
+    }
+
+    async fn resume(self, context: &Context, name: &Bytes, known: ClaimPlace) -> Result<Enqueued, Failure> {
+        let entry = QueueEntry { key: entry_key(name, known.lease), token: known.token, lease: known.lease };
+        let guard = WithdrawGuard {
+            service: self.service.clone(),
+            context: context.for_follow_up(WITHDRAWAL_TIMEOUT),
+            entry: known.withdraw_on_drop.then(|| entry.clone()),
+        };
+        self.core.read_barrier(context).await?;
+        Ok(Enqueued { entry, guard, revision: self.core.view().revision() })
     }
 
     async fn enqueue(self, context: &Context, request: QueueRequest) -> Result<Enqueued, Failure> {
@@ -118,7 +149,7 @@ impl Queues<'_> {
                 self.service.lease().grant(context, grant, None).await?.body.id
             }
         };
-        let key = Bytes::from([&queue_key_range(&request.name).start[..], format!("{lease:x}").as_bytes()].concat());
+        let key = entry_key(&request.name, lease);
         let value = request.value.clone().unwrap_or_default();
         let txn = Txn {
             compares: vec![compare_create_revision(&key, 0)],

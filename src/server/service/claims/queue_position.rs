@@ -12,6 +12,7 @@ use crate::service::{Claims, Context, Header, Service};
 use crate::storage::mutant::{self, Mutant};
 use crate::watch::{Hub, KeyWait, Kinds, WatchItem, WatchSpec, Watcher};
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// How many times to try withdrawing the claim of a disconnected client. After that, it expires with its lease.
@@ -42,6 +43,16 @@ pub(super) struct QueuedClaim {
     pub(super) is_repeatable: bool,
 }
 
+/// The fields of a `QueuedClaim` that let its call continue in another group.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct ClaimPlace {
+    pub(super) token: Revision,
+    pub(super) lease: LeaseId,
+    pub(super) own_ttl_ms: Option<u64>,
+    pub(super) withdraw_on_drop: bool,
+    pub(super) is_repeatable: bool,
+}
+
 /// A claim that a linearizable view has shown as held.
 pub(super) struct Confirmed {
     pub(super) header: Header,
@@ -65,6 +76,11 @@ impl Drop for QueuedClaim {
 }
 
 impl QueuedClaim {
+    pub(super) fn to_place(&self) -> ClaimPlace {
+        let Self { token, lease, own_ttl_ms, withdraw_on_drop, is_repeatable, .. } = *self;
+        ClaimPlace { token, lease, own_ttl_ms, withdraw_on_drop, is_repeatable }
+    }
+
     /// Lets the claim outlive this call.
     pub(super) fn keep_after_drop(&mut self) {
         (self.withdraw_on_drop, self.is_waiting) = (false, false);
@@ -317,6 +333,9 @@ impl Claims<'_> {
     ) {
         let mut pause = Duration::from_millis(50);
         for _ in 0..WITHDRAWAL_ATTEMPTS {
+            if self.service.has_moved() {
+                return;
+            }
             match self.service.kv().run_txn(&context, txns::delete_claims(&[(key.clone(), token)]), None).await {
                 Err(failure) if is_waiting && failure.is_access_denied() => context.caller = Caller::System,
                 Ok(_) | Err(Failure::Rejected(_)) => return,

@@ -115,7 +115,7 @@ impl Gateway {
         Self { methods: methods.collect() }
     }
 
-    pub(in crate::api) async fn handle_request(&self, etcd: &Etcd, request: Request) -> Response {
+    pub(in crate::api) async fn handle_request(&self, etcd: &Arc<Etcd>, request: Request) -> Response {
         let path = request.uri().path();
         let path = path.strip_prefix("/v3beta").or_else(|| path.strip_prefix("/v3")).unwrap_or(path);
         let Some(method) = self.methods.get(path) else { return error_response(&Status::not_found("Not Found")) };
@@ -215,7 +215,7 @@ struct BodyReader {
 }
 
 impl BodyReader {
-    fn new(body: Body, etcd: &Etcd) -> Self {
+    fn new(body: Body, etcd: &Arc<Etcd>) -> Self {
         let most = etcd.handler.state.options.request_bytes_max.saturating_mul(JSON_FACTOR);
         // etcd has another error for requests up to the gRPC message limit, so those must fit here as base64.
         let most = most.max(etcd.message_bytes_max.saturating_add(etcd.message_bytes_max / 2));

@@ -13,7 +13,9 @@ mod queue;
 
 use super::audit::end_trail_with_code;
 use super::convert::{header_to_proto, key_value_to_proto, to_watch_range};
-use super::errors::{NO_LEADER, STOPPED, etcd_error_to_status, failure_to_status, translate_size_error};
+use super::errors::{
+    NO_LEADER, STOPPED, etcd_error_to_status, failure_to_status, to_resumable_status, translate_size_error,
+};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::watch_create_request::FilterType;
 use super::pb::etcdserverpb::watch_request::RequestUnion;
@@ -87,12 +89,16 @@ impl GrpcHandler {
         // A caller that was refused gets an anonymous group, but never opens a watch in it.
         let group = self.service().watches().open_group(caller.clone().unwrap_or(Caller::Anonymous));
         let group = group.map_err(|failure| self.audit_failure_to_status(&failure))?;
-        let side = Arc::new(SharedStreamState { handler: self.clone(), group, watches: WatchRegistry::default(), out });
+        let side = Arc::new(SharedStreamState {
+            handler: self.clone(),
+            group,
+            watches: WatchRegistry::default(),
+            out,
+            needs_leader,
+        });
         let session =
             Session { shared: side, caller, address: client_ip(request.extensions()), trail, new_watches: follow };
-        self.state
-            .tasks
-            .spawn("etcd watch stream", serve_watch_stream(session, request.into_inner(), needs_leader, followed));
+        self.state.tasks.spawn("etcd watch stream", serve_watch_stream(session, request.into_inner(), followed));
         Ok(Response::new(answers))
     }
 }
@@ -101,13 +107,12 @@ impl GrpcHandler {
 fn serve_watch_stream(
     session: Session,
     requests: Streaming<pb::WatchRequest>,
-    needs_leader: bool,
     followed: mpsc::Receiver<RunningWatch>,
 ) -> BoxFuture<'static, ()> {
     let following = drive_watches(followed, Arc::clone(&session.shared));
     Box::pin(async move {
         tokio::select! {
-            () = session.run(requests, needs_leader) => {}
+            () = session.run(requests) => {}
             () = following => {}
         }
     })
@@ -138,6 +143,7 @@ struct SharedStreamState {
     group: WatchGroup,
     watches: WatchRegistry,
     out: ResponseSender,
+    needs_leader: bool,
 }
 
 impl SharedStreamState {
@@ -156,6 +162,13 @@ impl SharedStreamState {
             });
             self.out.try_send(SharedResponse { watch_id, content: Arc::clone(content) }).is_none()
         })
+    }
+
+    /// Ends the stream if the failure will pass, so that the client creates its watches again. Returns whether it did.
+    async fn end_if_temporary(&self, failure: &Failure) -> bool {
+        let Some(status) = to_resumable_status(failure, self.needs_leader) else { return false };
+        self.out.send_error(status).await;
+        true
     }
 
     /// Sends the progress notification once every watch has reported. Returns false if the client is gone.
@@ -185,9 +198,9 @@ struct Session {
 struct ClientDisconnected;
 
 impl Session {
-    async fn run(self, mut requests: Streaming<pb::WatchRequest>, needs_leader: bool) {
+    async fn run(self, mut requests: Streaming<pb::WatchRequest>) {
         let stopping = self.shared.handler.service().stopping().clone();
-        let leaderless = self.wait_for_leader_loss(needs_leader);
+        let leaderless = self.wait_for_leader_loss(self.shared.needs_leader);
         tokio::pin!(leaderless);
         let mut listening = true;
         loop {
@@ -355,6 +368,7 @@ impl Session {
             }
             // The stream is about to end, and the client then creates this watch again.
             Err(_) if self.shared.handler.service().has_moved() => Ok(()),
+            Err(failure) if self.shared.end_if_temporary(&failure).await => Ok(()),
             Err(failure) => self.reject_watch(NO_WATCH, &format_cancel_reason(&failure)).await,
         }
     }
@@ -482,6 +496,7 @@ impl RunningWatch {
             Failure::Rejected(Rejection::Compacted { compacted, .. }) => {
                 compacted_cancel_response(&self.shared.handler, self.id, compacted)
             }
+            failure if self.shared.end_if_temporary(&failure).await => return false,
             failure => pb::WatchResponse {
                 header: Some(header_to_proto(&self.shared.handler.service().header())),
                 watch_id: self.id,

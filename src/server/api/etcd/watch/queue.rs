@@ -99,6 +99,11 @@ impl ResponseSender {
         self.sender.try_send((Err(status), None)).ok();
     }
 
+    /// Enqueues a final error, waiting for room.
+    pub(super) async fn send_error(&self, status: Status) {
+        self.stopping.run_until_cancelled(self.sender.send((Err(status), None))).await;
+    }
+
     /// Completes when the client has disconnected.
     pub(super) async fn closed(&self) {
         self.sender.closed().await;

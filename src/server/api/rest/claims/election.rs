@@ -8,7 +8,7 @@ use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ
 use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::api::receive;
-use crate::api::relay::ResumeParams;
+use crate::api::relay::ResumePoint;
 use crate::api::rest::codec::conditions::{ETagList, parse_etag_header, strong_etag};
 use crate::api::rest::codec::fields::{Fields, parse_json_body};
 use crate::api::rest::codec::idempotency;
@@ -49,6 +49,7 @@ pub(crate) async fn get_or_wait_for_leader(call: &mut Call) -> Outcome {
     let given = call.parts.headers.contains_key(IF_NONE_MATCH);
     let mut context = call.build_context(&query)?;
     let wait = query.get_duration("wait")?.unwrap_or_default().min(Duration::from_millis(WAIT_MAX_MS));
+    let wait = call.continuation().remaining_wait(wait);
     context.timeout += wait;
     let service = call.service.clone();
     let answer = service.claim().wait_for_new_leader(&context, parse_read_options(&query)?, &of, known, wait).await?;
@@ -136,7 +137,7 @@ pub(crate) async fn observe(call: &mut Call) -> Outcome {
     let admission = call.reserve_response_budget(0)?;
     let answer = call.service.claim().observe_election(&context, read, &of).await?;
     let (observer, request_id) = (Some(answer.body), call.request_id.clone());
-    let resume_params = ResumeParams::default();
+    let resume_point = ResumePoint::default();
     let telling = LeaderStream {
         observer,
         has_started: false,
@@ -144,7 +145,7 @@ pub(crate) async fn observe(call: &mut Call) -> Outcome {
         bookmarks,
         request_id,
         service: call.service.clone(),
-        resume_params: resume_params.clone(),
+        resume_point: resume_point.clone(),
     };
     let lines = unfold(telling, |mut telling| async move {
         let line = telling.next_event().await?;
@@ -154,7 +155,7 @@ pub(crate) async fn observe(call: &mut Call) -> Outcome {
     let body = Body::from_stream(lines).with_admission(Some(admission));
     let mut reply = reply_with_stream(answer.header, body, content_type);
     if call.service.namespace().is_some() {
-        reply.response.extensions_mut().insert(resume_params);
+        reply.response.extensions_mut().insert(resume_point);
     }
     Ok(reply)
 }
@@ -168,7 +169,7 @@ struct LeaderStream {
     request_id: String,
     service: Service,
     /// Set if the stream ends because its namespace has moved, so that it continues in the new group.
-    resume_params: ResumeParams,
+    resume_point: ResumePoint,
 }
 
 impl LeaderStream {
@@ -201,7 +202,7 @@ impl LeaderStream {
                 json.write_string("lease", &format!("{:016x}", leader.lease));
             })),
             Err(_) if self.service.has_moved() => {
-                self.resume_params.0.get_or_init(|| format!("min_revision={}", observer.revision()));
+                self.resume_point.set_params(format!("min_revision={}", observer.revision()));
                 None
             }
             Err(failure) => {

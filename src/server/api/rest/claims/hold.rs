@@ -3,20 +3,21 @@
 //! Invariants: each line is the claim's current state. If the claim ends or the member shuts down, the last line is a
 //! problem. A client that disconnects, or that stops answering HTTP/2 pings, keeps the claim no longer than its lease.
 
-use super::encode;
 use super::request::{AcquireRequest, allowed_params_for_kind, claim_name_from_path, parse_acquire_request};
+use super::{add_claim_place, encode};
 use crate::api::body::Body;
 use crate::api::call::{Call, Outcome};
 use crate::api::errors::problem::{Problem, ProblemContext};
 use crate::api::json::Writer;
 use crate::api::receive;
-use crate::api::relay::HoldTtl;
+use crate::api::relay::{HoldTtl, Progress, ResumePoint};
 use crate::api::rest::codec::idempotency;
 use crate::api::rest::codec::streaming::{NDJSON, reply_with_stream};
-use crate::model::ClaimKind;
 use crate::model::limits::HOLD_TIMEOUT_S;
+use crate::model::{ClaimKind, Failure};
 use crate::net::AckTimeout;
-use crate::service::claims::{Acquired, Hold, HoldStep};
+use crate::service::Service;
+use crate::service::claims::{Acquired, ClaimPlace, Hold, HoldStep};
 use bytes::Bytes;
 use futures_util::stream::unfold;
 use std::io;
@@ -38,18 +39,31 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     call.admission = None;
     let admission = call.reserve_response_budget(0)?;
-    let answer = call.service.claim().hold(&context, request, wait, idempotency).await?;
+    let continuation = call.continuation();
+    let mut place = continuation.claim_place();
+    // A stream that has begun reports the end of its wait in a line, which a wait of zero would not do.
+    let least = if place.is_some() { Duration::from_millis(1) } else { Duration::ZERO };
+    let wait = wait.map(|wait| continuation.remaining_wait(wait).max(least.min(wait)));
+    let answer = call.service.claim().hold_or_resume(&context, request, wait, idempotency, &mut place).await;
+    let answer = answer.map_err(|failure| add_claim_place(call, failure.into(), place))?;
     let hold = match answer.body {
         Ok(hold) => hold,
         Err(Acquired::Refused { holder, waiting, waited_ms }) => {
-            return Err(
-                encode::not_acquired_error(kind, holder.as_ref(), waiting, waited_ms).with_header(answer.header)
-            );
+            let refused = encode::not_acquired_error(kind, holder.as_ref(), waiting, waited_ms);
+            return Err(add_claim_place(call, refused.with_header(answer.header), place));
         }
         Err(_) => return Err(super::super::kv::unexpected_reply_error("a claim that is none")),
     };
     let (probe, own_ttl) = (hold.client_probe(), hold.own_ttl());
-    let stream = ClaimHoldStream { hold: Some(hold), kind, request_id: call.request_id.clone() };
+    let resume_point = ResumePoint::default();
+    let stream = ClaimHoldStream {
+        hold: Some(hold),
+        kind,
+        request_id: call.request_id.clone(),
+        service: call.service.clone(),
+        place,
+        resume_point: resume_point.clone(),
+    };
     let lines = unfold(stream, |mut stream| async move {
         let line = stream.next_line().await?;
         Some((Ok::<_, io::Error>(line), stream))
@@ -57,6 +71,9 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     let mut reply = reply_with_stream(answer.header, Body::from_stream(lines).with_admission(Some(admission)), NDJSON);
     reply.response.extensions_mut().insert(AckTimeout(Duration::from_secs(HOLD_TIMEOUT_S)));
     reply.response.extensions_mut().insert(probe);
+    if call.service.namespace().is_some() {
+        reply.response.extensions_mut().insert(resume_point);
+    }
     if let Some(ttl) = own_ttl {
         reply.response.extensions_mut().insert(HoldTtl(ttl));
     }
@@ -69,6 +86,9 @@ struct ClaimHoldStream {
     hold: Option<Hold>,
     kind: ClaimKind,
     request_id: String,
+    service: Service,
+    place: Option<ClaimPlace>,
+    resume_point: ResumePoint,
 }
 
 impl ClaimHoldStream {
@@ -79,6 +99,10 @@ impl ClaimHoldStream {
             HoldStep::Stands(claim) => encode::write_claim(&mut json, &claim),
             HoldStep::Refused { holder, waiting } => {
                 self.end_with_problem(&mut json, &encode::not_acquired_error(self.kind, holder.as_ref(), waiting, 0));
+            }
+            HoldStep::Lost(Failure::Unavailable { .. }) if self.service.has_moved() && self.service.can_hand_over() => {
+                self.resume_point.set_progress(Progress::Claim(self.place?));
+                return None;
             }
             HoldStep::Lost(failure) => self.end_with_problem(&mut json, &Problem::from(failure)),
         }

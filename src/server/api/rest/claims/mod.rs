@@ -16,11 +16,13 @@ use super::codec::idempotency;
 use super::codec::query::AllowedParams;
 use super::list::add_next_page_link;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, parse_read_options};
+use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::api::receive;
-use crate::model::ClaimKind;
+use crate::api::relay::Progress;
 use crate::model::limits::{LIST_PAGE_DEFAULT, LIST_PAGE_MAX, WAIT_MAX_MS};
-use crate::service::claims::{Acquired, ClaimList};
+use crate::model::{ClaimKind, Failure};
+use crate::service::claims::{Acquired, ClaimList, ClaimPlace};
 use hyper::StatusCode;
 use request::{
     AcquireRequest, allowed_params_for_kind, claim_name_from_path, name_and_lease_from_path, parse_acquire_request,
@@ -78,27 +80,37 @@ pub(crate) async fn acquire(call: &mut Call, kind: ClaimKind) -> Outcome {
     let mut context = call.build_context(&query)?;
     let body = receive::read_whole_body(call).await?;
     let AcquireRequest { request, wait, enqueue } = parse_acquire_request(&query, &body, of)?;
-    let wait = wait.unwrap_or_default();
+    let continuation = call.continuation();
+    let (wait, mut place) = (continuation.remaining_wait(wait.unwrap_or_default()), continuation.claim_place());
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let service = call.service.clone();
     let answer = if enqueue {
         service.claim().enqueue(&context, request, idempotency).await?
     } else {
         context.timeout += wait;
-        service.claim().acquire(&context, request, wait, idempotency).await?
+        let acquired = service.claim().acquire_or_resume(&context, request, wait, idempotency, &mut place).await;
+        acquired.map_err(|failure| add_claim_place(call, failure.into(), place))?
     };
     let (status, claim) = match answer.body {
         Acquired::Held(claim) => (StatusCode::OK, claim),
         Acquired::Waiting(claim) => (StatusCode::ACCEPTED, claim),
         Acquired::Refused { holder, waiting, waited_ms } => {
-            return Err(
-                encode::not_acquired_error(kind, holder.as_ref(), waiting, waited_ms).with_header(answer.header)
-            );
+            let refused =
+                encode::not_acquired_error(kind, holder.as_ref(), waiting, continuation.elapsed_ms + waited_ms);
+            return Err(add_claim_place(call, refused.with_header(answer.header), place));
         }
     };
     let mut json = Writer::with_capacity(256);
     encode::write_claim(&mut json, &claim);
     idempotency::respond_to_write(call, status, answer.header, answer.replayed, json)
+}
+
+/// Lets a request that has a claim continue with it, if it has failed because its namespace has moved.
+fn add_claim_place(call: &Call, problem: Problem, place: Option<ClaimPlace>) -> Problem {
+    let Some(place) = place.filter(|_| call.service.can_hand_over()) else { return problem };
+    let has_moved = matches!(problem.cause(), Some(Failure::Unavailable { .. })) && call.service.has_moved();
+    let problem = problem.with_progress(Progress::Claim(place));
+    if has_moved { problem.with_repeat() } else { problem }
 }
 
 pub(crate) async fn get_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
@@ -107,6 +119,7 @@ pub(crate) async fn get_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
     call.require_acceptable_type(&["application/json"])?;
     let mut context = call.build_context(&query)?;
     let wait = query.get_duration("wait")?.unwrap_or_default().min(Duration::from_millis(WAIT_MAX_MS));
+    let wait = call.continuation().remaining_wait(wait);
     context.timeout += wait;
     let answer = call.service.claim().get(&context, parse_read_options(&query)?, &of, lease, wait).await?;
     let mut json = Writer::with_capacity(256);

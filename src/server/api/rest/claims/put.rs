@@ -66,14 +66,16 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
         // This lets the connection notice that it is closed, and cancel the call before it creates the claim again.
         tokio::task::yield_now().await;
     }
-    let put = ClaimPut { request, lease, ttl_ms, has_value, token, wait };
-    let answer = call.service.claim().put(&context, put).await.map_err(|failure| match failure {
+    let continuation = call.continuation();
+    let put = ClaimPut { request, lease, ttl_ms, has_value, token, wait: continuation.remaining_wait(wait) };
+    let mut answer = call.service.claim().put(&context, put).await.map_err(|failure| match failure {
         Failure::Rejected(Rejection::LeaseNotFound(_) | Rejection::ClaimNotFound { .. }) => {
             claim_lost_error(&name, token)
         }
         Failure::Unavailable { .. } if call.service.has_moved() => Problem::from(failure).with_repeat(),
         other => other.into(),
     })?;
+    answer.body.waited_ms += continuation.elapsed_ms;
     let status = if answer.body.claim.held { StatusCode::OK } else { StatusCode::ACCEPTED };
     let mut json = Writer::with_capacity(256);
     encode::write_claim_status(&mut json, &id, &answer.body);

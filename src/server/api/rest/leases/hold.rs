@@ -11,7 +11,7 @@ use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::api::receive;
-use crate::api::relay::HoldTtl;
+use crate::api::relay::{HoldTtl, Progress, ResumePoint};
 use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::api::rest::codec::query::AllowedParams;
 use crate::api::rest::codec::streaming::{NDJSON, reply_with_stream};
@@ -63,7 +63,7 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     let admission = call.reserve_response_budget(0)?;
     let clock = Arc::clone(&call.state.clock);
     let now = clock.monotonic();
-    let probe = ClientProbe::default();
+    let (probe, resume_point) = (ClientProbe::default(), ResumePoint::default());
     let held = LeaseHoldStream {
         guard: RevokeOnDrop {
             service: call.service.clone(),
@@ -81,6 +81,7 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
         heartbeat_at: now + HEARTBEAT_INTERVAL,
         first_line: Some(format_renewed_line(id, answer.body)),
         ended: false,
+        resume_point: resume_point.clone(),
     };
     let lines = unfold(held, |mut held| async move {
         let line = held.next_line().await?;
@@ -89,6 +90,9 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     let mut reply = reply_with_stream(answer.header, Body::from_stream(lines).with_admission(Some(admission)), NDJSON);
     reply.response.extensions_mut().insert(AckTimeout(ttl.min(Duration::from_secs(HOLD_TIMEOUT_S))));
     reply.response.extensions_mut().insert(probe);
+    if call.service.namespace().is_some() {
+        reply.response.extensions_mut().insert(resume_point);
+    }
     if renews {
         reply.response.extensions_mut().insert(HoldTtl(ttl));
     }
@@ -106,6 +110,7 @@ struct LeaseHoldStream {
     heartbeat_at: Duration,
     first_line: Option<Bytes>,
     ended: bool,
+    resume_point: ResumePoint,
 }
 
 impl LeaseHoldStream {
@@ -119,6 +124,10 @@ impl LeaseHoldStream {
         }
         let service = self.guard.service.clone();
         let line = service.stopping().run_until_cancelled(self.wait_for_renewal_or_heartbeat()).await;
+        if line.is_none() && service.has_moved() && service.can_hand_over() {
+            self.resume_point.set_progress(Progress::Stream);
+            return None;
+        }
         let line = line.unwrap_or_else(|| self.end_with_code("shutting-down"));
         self.heartbeat_at = self.clock.monotonic() + HEARTBEAT_INTERVAL;
         Some(line)

@@ -35,7 +35,7 @@ pub(super) async fn serve_long_poll(
     let answer = call.service.watches().open(context, request).await?;
     let (mut header, mut stream) = (answer.header, answer.body);
     let mut gathered = CollectedEvents { json: Writer::with_capacity(512), events: 0, revision: None, more: false };
-    let first = tokio::time::timeout(bounds.wait, stream.next()).await;
+    let first = tokio::time::timeout(call.continuation().remaining_wait(bounds.wait), stream.next()).await;
     let first = match first {
         Ok(first) => Some(first),
         // A watch that starts at a future revision has no progress to report yet.

@@ -6,7 +6,7 @@ use crate::api::access::credentials::client_ip;
 use crate::api::body::Body;
 use crate::api::call::{Call, Outcome};
 use crate::api::errors::problem::Problem;
-use crate::api::relay::ResumeParams;
+use crate::api::relay::ResumePoint;
 use crate::api::rest::codec::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
 use crate::env::Clock;
 use crate::model::{Failure, Rejection};
@@ -37,9 +37,9 @@ pub(super) async fn serve_stream(
     answer.body.record_client_address(client_ip(&call.parts.extensions));
     let resumption = call.service.namespace().map(|_| {
         let clock = Arc::clone(&call.state.clock);
-        Resumption { params: ResumeParams::default(), opened_at: clock.monotonic(), clock }
+        Resumption { point: ResumePoint::default(), opened_at: clock.monotonic(), clock }
     });
-    let resume_params = resumption.as_ref().map(|resumption| resumption.params.clone());
+    let resume_point = resumption.as_ref().map(|resumption| resumption.point.clone());
     // Boxed, because the future that owns it would otherwise hold it twice, and there may be very many watches.
     let lines = Box::new(OpenWatch {
         stream: answer.body,
@@ -54,8 +54,8 @@ pub(super) async fn serve_stream(
         Format::Ndjson => NDJSON,
     };
     let mut reply = reply_with_stream(answer.header, Body::from_stream(lines.into_stream()), content_type);
-    if let Some(params) = resume_params {
-        reply.response.extensions_mut().insert(params);
+    if let Some(point) = resume_point {
+        reply.response.extensions_mut().insert(point);
     }
     Ok(reply)
 }
@@ -72,7 +72,7 @@ struct OpenWatch {
 
 /// What is needed to continue the stream after its namespace has moved.
 struct Resumption {
-    params: ResumeParams,
+    point: ResumePoint,
     clock: Arc<dyn Clock>,
     opened_at: Duration,
 }
@@ -99,18 +99,18 @@ impl OpenWatch {
             },
         };
         if step.is_none() {
-            self.record_resume_params();
+            self.record_resume_point();
         }
         Some(self.encode_step(step?))
     }
 
-    fn record_resume_params(&self) {
-        let Some(Resumption { params, clock, opened_at }) = &self.resumption else { return };
+    fn record_resume_point(&self) {
+        let Some(Resumption { point, clock, opened_at }) = &self.resumption else { return };
         let Some(revision) = self.stream.find_resume_revision() else { return };
         let passed = clock.monotonic().saturating_sub(*opened_at);
         let left = self.options.timeout.map(|timeout| timeout.saturating_sub(passed));
         let timeout = left.map(|left| format!("&timeout={}ms", left.as_millis().max(1))).unwrap_or_default();
-        params.0.get_or_init(|| format!("after={revision}{timeout}"));
+        point.set_params(format!("after={revision}{timeout}"));
     }
 
     fn encode_step(&self, step: WatchStep) -> Bytes {

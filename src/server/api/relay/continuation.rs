@@ -1,0 +1,78 @@
+//! What a request takes along when it follows its namespace to another group: the time it has used, and how far it got.
+//!
+//! Invariants: the header passes only between members, so it is removed from clients' requests and from their
+//! responses. Progress needs feature level 5, because an older member would start the request again from the beginning.
+
+use crate::service::Service;
+use crate::service::claims::ClaimPlace;
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+const HEADER: HeaderName = HeaderName::from_static("tenure-continuation");
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(in crate::api) struct Continuation {
+    pub(in crate::api) elapsed_ms: u64,
+    pub(in crate::api) progress: Option<Progress>,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(in crate::api) enum Progress {
+    /// The stream needs only its request to go on.
+    Stream,
+    Claim(ClaimPlace),
+    Import(ImportProgress),
+}
+
+/// The part of an import that is committed.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(in crate::api) struct ImportProgress {
+    pub(in crate::api) body_bytes: u64,
+    pub(in crate::api) lines: u64,
+    pub(in crate::api) imported: u64,
+    pub(in crate::api) skipped: u64,
+}
+
+impl Continuation {
+    pub(super) fn new(elapsed: Duration, progress: Option<Progress>) -> Self {
+        Self { elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX), progress }
+    }
+
+    /// Reads what a request has brought along. An older member would relay a header that a client has made up.
+    pub(in crate::api) fn from_request(headers: &HeaderMap, service: &Service) -> Self {
+        headers.get(HEADER).filter(|_| service.can_hand_over()).and_then(Self::parse).unwrap_or_default()
+    }
+
+    pub(in crate::api) fn remove_from(headers: &mut HeaderMap) -> Option<Self> {
+        Self::parse(&headers.remove(HEADER)?)
+    }
+
+    fn parse(value: &HeaderValue) -> Option<Self> {
+        serde_json::from_slice(value.as_bytes()).ok()
+    }
+
+    pub(super) fn to_headers(self) -> HeaderMap {
+        let value = serde_json::to_vec(&self).ok().and_then(|json| HeaderValue::try_from(json).ok());
+        value.into_iter().map(|value| (HEADER, value)).collect()
+    }
+
+    pub(in crate::api) fn remaining_wait(self, wait: Duration) -> Duration {
+        wait.saturating_sub(Duration::from_millis(self.elapsed_ms))
+    }
+
+    pub(in crate::api) fn claim_place(self) -> Option<ClaimPlace> {
+        if let Some(Progress::Claim(place)) = self.progress { Some(place) } else { None }
+    }
+}
+
+impl Progress {
+    pub(in crate::api) fn to_headers(self) -> HeaderMap {
+        Continuation::new(Duration::ZERO, Some(self)).to_headers()
+    }
+
+    /// How many bytes of the request's body the next attempt leaves out.
+    pub(super) fn body_offset(self) -> u64 {
+        if let Self::Import(import) = self { import.body_bytes } else { 0 }
+    }
+}
