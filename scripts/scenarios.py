@@ -24,6 +24,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().with_suffix("")))
 
 from cluster import Cluster, ProcessGroup, ScenarioError
+from moving import choose_cluster
 from steps import Programs, Steps
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -33,14 +34,17 @@ BINARY = Path(os.environ.get("TENURE_BIN", ROOT / "target/debug/tenure")).resolv
 STARTS_MAX = 2
 
 
-async def run_scenario(path: Path, programs: Programs, group: ProcessGroup, starts: asyncio.Semaphore) -> bool:
+async def run_scenario(
+    path: Path, programs: Programs, group: ProcessGroup, starts: asyncio.Semaphore, is_moving: bool
+) -> bool:
     """Prints the outcome, and returns whether the scenario has passed."""
     scenario = tomllib.loads(path.read_text())
     can_isolate = any("isolate" in step for step in scenario["steps"])
+    cluster_type = choose_cluster(scenario["steps"]) if is_moving else Cluster
     began, failure = time.monotonic(), ""
     directory = Path(tempfile.mkdtemp(prefix=f"tenure-{path.stem}-"))
     try:
-        with contextlib.closing(Cluster(BINARY, group, directory, can_isolate)) as cluster:
+        with contextlib.closing(cluster_type(BINARY, group, directory, can_isolate)) as cluster:
             async with starts:
                 await cluster.start(scenario.get("leader"))
             await Steps(cluster, programs).run(scenario["steps"])
@@ -53,13 +57,13 @@ async def run_scenario(path: Path, programs: Programs, group: ProcessGroup, star
     return not failure
 
 
-async def run_all(paths: list[Path], programs: Programs, jobs: int) -> int:
+async def run_all(paths: list[Path], programs: Programs, jobs: int, is_moving: bool) -> int:
     """Returns how many scenarios have failed."""
     slots, starts = asyncio.Semaphore(jobs), asyncio.Semaphore(STARTS_MAX)
 
     async def run_in_turn(path: Path, group: ProcessGroup) -> bool:
         async with slots:
-            return await run_scenario(path, programs, group, starts)
+            return await run_scenario(path, programs, group, starts, is_moving)
 
     with contextlib.closing(ProcessGroup()) as group:
         return (await asyncio.gather(*(run_in_turn(path, group) for path in paths))).count(False)
@@ -96,6 +100,7 @@ def main() -> int:
         help="an example's source, with {} for its name",
     )
     parser.add_argument("--jobs", type=int, default=6, help="how many scenarios run at once (default: 6)")
+    parser.add_argument("--moving", action="store_true", help="use a namespace that is relayed and keeps moving")
     options = parser.parse_args()
     paths: list[Path] = []
     for name in options.names or ["*"]:
@@ -108,7 +113,7 @@ def main() -> int:
     began = time.monotonic()
     programs = Programs(options.driver, options.example, options.example_source)
     try:
-        failures = asyncio.run(run_all(paths, programs, max(options.jobs, 1)))
+        failures = asyncio.run(run_all(paths, programs, max(options.jobs, 1), options.moving))
     except KeyboardInterrupt:
         return 130
     print(f"{len(paths) - failures} of {len(paths)} scenarios passed in {time.monotonic() - began:.0f} s")
