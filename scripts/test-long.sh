@@ -31,7 +31,8 @@ run() {
     TENURE_LONG=1 cargo test --locked --no-fail-fast "$@" || failed="$failed $suite"
 }
 
-# The tests skipped by name are not ignored for being slow. They measure, record, or are started by another test.
+# The tests skipped by name are not ignored for being slow. They measure, record, need Go, or are started by another
+# test.
 for suite in "$@"; do
     case $suite in
         unit) run --lib -- --include-ignored --skip machine::tests::cost::of_ --skip ::speed:: \
@@ -44,7 +45,7 @@ for suite in "$@"; do
             run --test it -- "${modules[@]}"
             ;;
         faults) run --test faults -- --include-ignored --skip decoders_in_this_process ;;
-        chaos) run --test chaos -- --include-ignored --skip upgrade:: ;;
+        chaos) run --test chaos -- --include-ignored --skip upgrade:: --skip go_client:: ;;
         sim) run --test sim -- --include-ignored ;;
         upgrade) run --test chaos -- --include-ignored upgrade:: ;;
     esac

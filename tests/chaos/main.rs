@@ -6,7 +6,9 @@
 //! `TENURE_FAULTS_REQUIRED=1` makes that a failure. `TENURE_SEED=…` repeats the random choices, but not the timing. The
 //! tests run one at a time, so each has the machine to itself.
 //!
-//! They need Linux, because they read the states of threads from `/proc`.
+//! `go_client` needs Go, so only `.ci/run go-chaos` runs it.
+//!
+//! The tests need Linux, because they read the states of threads from `/proc`.
 #![cfg(target_os = "linux")]
 #![allow(
     clippy::print_stderr,
@@ -19,6 +21,7 @@ mod campaign;
 mod etcd_issues;
 mod failover;
 mod fleet;
+mod go_client;
 mod load;
 mod lost_disk;
 mod moves;

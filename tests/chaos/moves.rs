@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 use tenure_test_support::http::Client;
 use tenure_test_support::op::State;
 
-const NAMESPACES: [&str; 2] = ["one", "two"];
-const FLAGS: [&str; 1] = ["--snapshot-bytes=256KiB"];
+pub(crate) const NAMESPACES: [&str; 2] = ["one", "two"];
+pub(crate) const FLAGS: [&str; 1] = ["--snapshot-bytes=256KiB"];
 const FAULTS: [Fault; 7] = [
     Fault::KillOne,
     Fault::KillLeader,
@@ -37,7 +37,7 @@ fn post(view: &View, slot: usize, target: &str, body: &Value) -> Option<(u16, Va
     response.ok().map(|response| (response.status, response.json()))
 }
 
-fn create_groups_and_namespaces(fleet: &Fleet) {
+pub(crate) fn create_groups_and_namespaces(fleet: &Fleet) {
     for (group, namespace) in [1, 2].into_iter().zip(NAMESPACES) {
         let members: Vec<String> = (0..3).map(|at| fleet.name(3 * (group - 1) + at)).collect();
         // An attempt with an unknown outcome may have added the group.
@@ -54,21 +54,31 @@ fn create_groups_and_namespaces(fleet: &Fleet) {
 }
 
 #[derive(Default)]
-struct Mover {
+pub(crate) struct Mover {
     is_stopping: AtomicBool,
-    finished: AtomicU64,
-    undone: AtomicU64,
+    pub(crate) finished: AtomicU64,
+    pub(crate) undone: AtomicU64,
 }
 
 impl Mover {
-    fn run(&self, view: &View, mut rng: StdRng) {
+    /// Keeps moving `namespaces`, which must be a prefix of `NAMESPACES`, until `work` returns or panics.
+    pub(crate) fn run_during<T>(&self, view: &View, namespaces: &[&str], rng: StdRng, work: impl FnOnce() -> T) -> T {
+        std::thread::scope(|scope| {
+            scope.spawn(|| self.run(view, namespaces, rng));
+            let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
+            self.is_stopping.store(true, Ordering::Relaxed);
+            result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
+    }
+
+    fn run(&self, view: &View, namespaces: &[&str], mut rng: StdRng) {
         let mut groups = [1, 2];
         while !self.is_stopping.load(Ordering::Relaxed) {
-            let at = rng.random_range(0..NAMESPACES.len());
+            let at = rng.random_range(0..namespaces.len());
             let to = (groups[at] + rng.random_range(1..3)) % 3;
             // The shortest pause is over before the image has arrived.
             let body = json!({"group": to, "max_pause": if rng.random_ratio(1, 5) { "20ms" } else { "5s" }});
-            match post(view, rng.random_range(0..view.len()), &format!("/v1/namespaces/{}/move", NAMESPACES[at]), &body)
+            match post(view, rng.random_range(0..view.len()), &format!("/v1/namespaces/{}/move", namespaces[at]), &body)
             {
                 Some((200, _)) => {
                     groups[at] = to;
@@ -148,14 +158,8 @@ fn run_moves(mut fleet: Fleet, wanted: u64) {
         let load = Load::start_in(Some(name), &view, 6, Duration::from_millis(40), rng.random::<u32>().into());
         (name, load, Observers::start_in(Some(name), &view))
     });
-    let faults = std::thread::scope(|scope| {
-        scope.spawn(|| mover.run(&view, mover_rng));
-        let faults = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            inject_faults(&mut fleet, &mut rng, &mover, wanted)
-        }));
-        mover.is_stopping.store(true, Ordering::Relaxed);
-        faults.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    });
+    let faults =
+        mover.run_during(&view, &NAMESPACES, mover_rng, || inject_faults(&mut fleet, &mut rng, &mover, wanted));
     eprintln!("moves (seed {seed}): {:?} finished, {:?} undone, faults: {faults:?}", mover.finished, mover.undone);
     let mut failures: Vec<String> = faults.err().into_iter().collect();
     for (name, load, observers) in clients {

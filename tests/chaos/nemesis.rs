@@ -276,7 +276,7 @@ impl Nemesis<'_> {
         std::thread::sleep(Duration::from_millis(self.rng.random_range(least_ms..=most_ms)));
     }
 
-    fn kill_and_restart(&mut self, slots: &[usize]) -> FaultOutcome {
+    pub(crate) fn kill_and_restart(&mut self, slots: &[usize]) -> FaultOutcome {
         let had_run: Vec<bool> = slots.iter().map(|slot| self.fleet.kill(*slot)).collect();
         self.sleep_randomly(0, 1_200);
         slots.iter().for_each(|slot| self.fleet.launch(*slot));
@@ -319,6 +319,11 @@ impl Nemesis<'_> {
         let mut slots = self.all_slots();
         slots.shuffle(self.rng);
         let (left, right) = slots[1..].split_at((slots.len() - 1) / 2);
+        self.partition_between(left, right)
+    }
+
+    /// Cuts the links between two sets of slots in both directions. All other links keep working.
+    pub(crate) fn partition_between(&mut self, left: &[usize], right: &[usize]) -> FaultOutcome {
         let number = |slot: &usize| self.fleet.member_number(*slot);
         let both = |one: &usize| {
             right.iter().flat_map(|two| [(number(one), number(two)), (number(two), number(one))]).collect::<Vec<_>>()
