@@ -139,7 +139,7 @@ expect 'etcdserver: mvcc: required revision has been compacted' get "${prefix}p"
 expect 'requested lease not found' lease revoke 77
 expect 'already expired' lease timetolive 77
 expect '' alarm disarm
-all=$(ctl member list | awk -F', ' '{ sub("http://", "", $5); print $5 }' | paste -sd, -)
+all=$(ctl member list | awk -F', ' '{ sub("http://", "", $5); print $5 }' | sort -u | paste -sd, -)
 if [[ $all == *,* ]]; then
     follower=$(timeout 20 etcdctl --endpoints "$all" endpoint status | awk -F', ' '$5 == "false" { print $2; exit }')
     grep -q "to $follower" <<<"$(timeout 20 etcdctl --endpoints "$all" move-leader "$follower")"

@@ -17,6 +17,7 @@ import sys
 import tempfile
 import time
 import tomllib
+from dataclasses import dataclass
 from pathlib import Path
 
 # The modules cannot be a package, because it would have the name of this file.
@@ -24,7 +25,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().with_suffix("")))
 
 from cluster import Cluster, ProcessGroup, ScenarioError
-from moving import choose_cluster
+from moving import MovingCluster, choose_cluster
 from steps import Programs, Steps
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -34,14 +35,20 @@ BINARY = Path(os.environ.get("TENURE_BIN", ROOT / "target/debug/tenure")).resolv
 STARTS_MAX = 2
 
 
+@dataclass
+class Outcome:
+    has_passed: bool
+    moves: int
+
+
 async def run_scenario(
     path: Path, programs: Programs, group: ProcessGroup, starts: asyncio.Semaphore, is_moving: bool
-) -> bool:
-    """Prints the outcome, and returns whether the scenario has passed."""
+) -> Outcome:
+    """Also prints the outcome."""
     scenario = tomllib.loads(path.read_text())
     can_isolate = any("isolate" in step for step in scenario["steps"])
     cluster_type = choose_cluster(scenario["steps"]) if is_moving else Cluster
-    began, failure = time.monotonic(), ""
+    began, failure, cluster = time.monotonic(), "", None
     directory = Path(tempfile.mkdtemp(prefix=f"tenure-{path.stem}-"))
     try:
         with contextlib.closing(cluster_type(BINARY, group, directory, can_isolate)) as cluster:
@@ -53,20 +60,21 @@ async def run_scenario(
     finally:
         for unneeded in list(directory.glob("*.data")) if failure else [directory]:
             await asyncio.to_thread(shutil.rmtree, unneeded)
-    print(f"{'FAILED' if failure else 'passed'} {time.monotonic() - began:3.0f} s  {path.stem}{failure}", flush=True)
-    return not failure
+    moves = cluster.moves if isinstance(cluster, MovingCluster) else 0
+    title = f"{path.stem} (moves: {moves})" if is_moving else path.stem
+    print(f"{'FAILED' if failure else 'passed'} {time.monotonic() - began:3.0f} s  {title}{failure}", flush=True)
+    return Outcome(not failure, moves)
 
 
-async def run_all(paths: list[Path], programs: Programs, jobs: int, is_moving: bool) -> int:
-    """Returns how many scenarios have failed."""
+async def run_all(paths: list[Path], programs: Programs, jobs: int, is_moving: bool) -> list[Outcome]:
     slots, starts = asyncio.Semaphore(jobs), asyncio.Semaphore(STARTS_MAX)
 
-    async def run_in_turn(path: Path, group: ProcessGroup) -> bool:
+    async def run_in_turn(path: Path, group: ProcessGroup) -> Outcome:
         async with slots:
             return await run_scenario(path, programs, group, starts, is_moving)
 
     with contextlib.closing(ProcessGroup()) as group:
-        return (await asyncio.gather(*(run_in_turn(path, group) for path in paths))).count(False)
+        return await asyncio.gather(*(run_in_turn(path, group) for path in paths))
 
 
 def parse_command(text: str) -> list[str]:
@@ -113,10 +121,15 @@ def main() -> int:
     began = time.monotonic()
     programs = Programs(options.driver, options.example, options.example_source)
     try:
-        failures = asyncio.run(run_all(paths, programs, max(options.jobs, 1), options.moving))
+        outcomes = asyncio.run(run_all(paths, programs, max(options.jobs, 1), options.moving))
     except KeyboardInterrupt:
         return 130
+    failures = sum(not outcome.has_passed for outcome in outcomes)
     print(f"{len(paths) - failures} of {len(paths)} scenarios passed in {time.monotonic() - began:.0f} s")
+    # A short scenario may end before its first move, so only the whole run needs one.
+    if options.moving and not any(outcome.moves for outcome in outcomes):
+        print("FAILED: the namespace never moved")
+        return 1
     return 1 if failures else 0
 
 

@@ -5,14 +5,15 @@
 #   python.sh --build   lints, checks types, builds the wheel and installs it into a fresh environment
 #   python.sh           builds if something has changed, then runs the tests and the scenarios against that environment
 #   python.sh --sync    the same, but the scenarios use the blocking API instead of tenure.aio
+#   python.sh --moving  runs only the scenarios, in a namespace that is relayed and keeps moving
 #
 # TENURE_BIN names the server. The exit status is 77 if Python is missing.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 case "${1:-}" in
-"" | --build | --sync) ;;
-*) echo "usage: $0 [--build | --sync]" >&2 && exit 2 ;;
+"" | --build | --sync | --moving) ;;
+*) echo "usage: $0 [--build | --sync | --moving]" >&2 && exit 2 ;;
 esac
 
 python=
@@ -68,6 +69,12 @@ if [ "${1:-}" = --build ] || [ "$(cat "$work/built" 2>/dev/null)" != "$sources" 
 fi
 [ "${1:-}" != --build ] || exit 0
 
-"$installed" -m pytest -q -p no:cacheprovider "$package/tests"
-scripts/scenarios.py --driver "'$installed' '$package/tests/scenario_driver.py' ${1:-}" \
+driver="'$installed' '$package/tests/scenario_driver.py'"
+if [ "${1:-}" = --moving ]; then
+  options=(--driver "$driver" --moving)
+else
+  "$installed" -m pytest -q -p no:cacheprovider "$package/tests"
+  options=(--driver "$driver ${1:-}")
+fi
+scripts/scenarios.py "${options[@]}" \
   --example "'$installed' '$package/examples/{}_example.py'" --example-source "$package/examples/{}_example.py"

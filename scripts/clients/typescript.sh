@@ -3,6 +3,7 @@
 #
 #   typescript.sh --build       lint, type-check, pack, and install the tarball; needs no server
 #   typescript.sh               build if something has changed, then test the installed package against TENURE_BIN
+#   typescript.sh --moving      run only the scenarios, in a namespace that is relayed and keeps moving
 #   typescript.sh --reference   write REFERENCE.md from the doc comments
 set -euo pipefail
 
@@ -68,14 +69,14 @@ case ${1-} in
     npm run --silent reference
     cp REFERENCE.md "$source/"
     ;;
-'')
+'' | --moving)
     [ "$(cat built 2>/dev/null)" = "$(fingerprint)" ] || build
-    node --test --test-reporter=spec installed/tests/client.test.js
-    "$root/scripts/scenarios.py" --driver "node '$home/installed/tests/driver.js'" \
+    [ "${1-}" = --moving ] || node --test --test-reporter=spec installed/tests/client.test.js
+    "$root/scripts/scenarios.py" ${1:+"$1"} --driver "node '$home/installed/tests/driver.js'" \
         --example "node '$home/installed/examples/{}.js'" --example-source "$source/examples/{}.ts"
     ;;
 *)
-    echo 'usage: typescript.sh [--build | --reference]' >&2
+    echo 'usage: typescript.sh [--build | --moving | --reference]' >&2
     exit 2
     ;;
 esac

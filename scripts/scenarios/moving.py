@@ -17,6 +17,7 @@ class MovingCluster(Cluster):
 
     holders = MEMBERS
     mover: asyncio.Task[None] | None = None
+    moves = 0
 
     async def start(self, leader: str | None) -> None:
         await super().start(leader)
@@ -29,8 +30,8 @@ class MovingCluster(Cluster):
             self.mover.cancel()
         super().close()
 
-    async def post(self, member: str, path: str, body: Json) -> None:
-        await super().send_to(member, f"POST {path}", json.dumps(body), "Content-Type: application/json\r\n")
+    async def post(self, member: str, path: str, body: Json) -> Answer:
+        return await super().send_to(member, f"POST {path}", json.dumps(body), "Content-Type: application/json\r\n")
 
     async def create(self, path: str, name: str, body: Json) -> None:
         async for _ in poll(interval=RETRY_DELAY):
@@ -40,10 +41,13 @@ class MovingCluster(Cluster):
         raise ScenarioError(f"{path}/{name} cannot be created")
 
     async def keep_moving(self) -> None:
-        for group, pause in zip(itertools.cycle([0, 1]), itertools.cycle(PAUSES)):
+        for pause in itertools.cycle(PAUSES):
             await asyncio.sleep(pause)
             for member in self.healthy_members()[:1]:
-                await self.post(member, f"/v1/namespaces/{NAMESPACE}/move", {"group": group})
+                # The target changes only after a success, so a repeated request is not counted as another move.
+                answer = await self.post(member, f"/v1/namespaces/{NAMESPACE}/move", {"group": self.moves % 2})
+                if answer.status == 200:
+                    self.moves += 1
 
     async def start_program(self, name: str, command: list[str], output: Path, **variables: str) -> None:
         await super().start_program(name, command, output, TENURE_NAMESPACE=NAMESPACE, **variables)
