@@ -8567,7 +8567,7 @@ components:
     MoveConflict:
       description: |
         The namespace is still in its group. `code` is `change-in-progress` if another move is under way, or
-        `move-undone` if the other group did not take the namespace in time.
+        `move-undone` if the other group did not take the namespace in time, or could not have.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -10044,7 +10044,7 @@ components:
       description: |
         The store has reached its quota, the namespace has reached a limit, or free disk space is down to the reserve.
         Reads, deletes and compaction still work.
-        `code` is `storage-full` or `limit-reached`.
+        `code` is `storage-full` or `limit-reached`, or `memory-full` if a member cannot hold a namespace that you move.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -10058,7 +10058,7 @@ components:
           x-tenure-refinements:
             - properties:
                 status: { const: 507 }
-                code: { enum: [storage-full, limit-reached] }
+                code: { enum: [storage-full, limit-reached, memory-full] }
           examples:
             storage-full:
               value:
@@ -11642,6 +11642,14 @@ components:
           description: The namespace still serves while the move is `preparing`. Its requests wait during `copying`.
           type: string
           enum: [preparing, copying]
+        sent_bytes:
+          description: How much of `total_bytes` has been sent to the new group.
+          type: integer
+          minimum: 0
+        total_bytes:
+          description: The size of the namespace's image. It is absent until the image has been written.
+          type: integer
+          minimum: 0
       additionalProperties: false
     MoveRequest:
       type: object
@@ -13062,7 +13070,7 @@ components:
             disk-stalled, timeout, revision-not-reached, outcome-unknown, storage-full, fenced, cost-over-burst, rate-limited, lock-held, leader-exists, not-leader, limit-mismatch, claim-not-found,
             member-not-found, member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter, bad-snapshot, user-not-found, role-not-found, token-not-found, user-exists, role-exists,
             namespace-not-found, namespace-exists, limit-reached, root-needed, auth-off, claim-lost, fence-required,
-            group-not-found, member-holds-replica, move-undone, schema-violation]
+            group-not-found, member-holds-replica, move-undone, schema-violation, memory-full]
         title: { type: string, minLength: 1 }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, minLength: 1 }

@@ -21,6 +21,9 @@ use std::time::Duration;
 use tenure_dial::{Wire, root_cause};
 use tokio::sync::Semaphore;
 
+/// The most state that a stream takes along to another group. It travels in a trailer.
+pub(crate) const CONTINUATION_BYTES_MAX: usize = 2 << 20;
+
 /// How many relayed requests one member may have open at another.
 pub(crate) const RELAYED_REQUESTS_MAX: u32 = 16_384;
 /// How much of a response waits here for a slow client.
@@ -96,6 +99,7 @@ impl RelayConnection {
             // Clients may cancel any number of requests, and that is no reason to close the connection.
             .max_concurrent_reset_streams(RELAYED_REQUESTS_MAX as usize)
             .max_local_error_reset_streams(None)
+            .max_header_list_size(u32::try_from(2 * CONTINUATION_BYTES_MAX).unwrap_or(u32::MAX))
             .keep_alive_interval(ping_interval)
             .keep_alive_timeout(ping_timeout)
             .keep_alive_while_idle(true);

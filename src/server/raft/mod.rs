@@ -29,8 +29,8 @@ pub(crate) use crate::storage::mutant::GroupMutant;
 #[doc(hidden)]
 pub use groups::Groups;
 pub(crate) use groups::{
-    GroupTransport, MembershipStep, TargetReplicas, build_replica_node, member_of_replica, plan_membership_step,
-    take_membership_step,
+    CopyProgress, GroupTransport, MembershipStep, TargetReplicas, build_replica_node, member_of_replica,
+    plan_membership_step, take_membership_step,
 };
 pub use handle::consensus::{Consensus, Parts, StartError};
 pub(crate) use handle::erase::{EraseError, Eraser};

@@ -329,6 +329,11 @@ impl Service {
         !self.core.is_default() && self.core.cluster_view().feature_level() >= crate::machine::FEATURE_LEVEL_0_4
     }
 
+    /// Whether a request has failed because its namespace has moved, and can continue in the new group.
+    pub(crate) fn should_hand_over(&self, failure: &Failure) -> bool {
+        matches!(failure, Failure::Unavailable { .. }) && self.has_moved() && self.can_hand_over()
+    }
+
     /// Waits until this member has applied everything that a linearizable read must see.
     pub async fn read_barrier(&self, context: &Context) -> Result<(), Failure> {
         self.core.read_barrier(context).await

@@ -69,6 +69,10 @@ pub(super) enum ReportRequest {
     BackupAlarm,
     /// The answer is a `Vec<GroupProgress>`, for the groups that the member leads.
     GroupProgress,
+    /// The answer is an `Option<Headroom>`.
+    Headroom,
+    /// The answer is an `Option<CopyProgress>`, for the moving namespace that the member is sending.
+    CopyProgress,
 }
 
 impl Question {

@@ -28,6 +28,7 @@ pub(crate) struct ReplicaSample {
     pub(crate) applied_index: u64,
     pub(crate) keys: u64,
     pub(crate) logical_bytes: u64,
+    pub(crate) watch_lag_revisions: u64,
     pub(crate) metrics: Metrics,
 }
 
@@ -79,6 +80,10 @@ fn encode_replicas(each: &mut ReplicaEncoder<'_, '_>) -> fmt::Result {
     each.encode("keys", "Keys in the group's namespaces", |of| to_const_gauge(of.keys))?;
     each.encode("logical_bytes", "Bytes in the group's namespaces", |of| to_const_gauge(of.logical_bytes))?;
     each.encode("watchers", "Open watches on this replica", |of| of.metrics.watchers.clone())?;
+    each.encode("watch_lag_revisions", "How far its slowest watch is behind", |of| {
+        to_const_gauge(of.watch_lag_revisions)
+    })?;
+    each.encode("admission_refused", "Requests refused with 429", |of| of.metrics.admission_refused.clone())?;
     each.encode("backup_lag_seconds", "Age of the oldest write that is in no backup", |of| {
         of.metrics.backup_lag.clone()
     })?;

@@ -10,6 +10,7 @@ pub mod http;
 pub(crate) mod limits;
 pub mod logs;
 pub mod member;
+pub(crate) mod memory;
 pub mod metrics;
 pub mod peers;
 pub mod process;

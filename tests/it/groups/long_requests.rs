@@ -19,7 +19,7 @@ async fn wait_for_keys(team: &Api, prefix: &str, count: u64) {
 }
 
 /// Starts two members without groups. Returns a client of the cluster, and one of `team`.
-async fn start_without_groups() -> (Cluster, Api, Api) {
+pub(super) async fn start_without_groups() -> (Cluster, Api, Api) {
     let mut cluster = Cluster::start(1, &[]).await;
     cluster.join_new_member().await;
     let api = Api::new(&cluster.client_address(RELAY));
@@ -29,7 +29,7 @@ async fn start_without_groups() -> (Cluster, Api, Api) {
     (cluster, api, team)
 }
 
-async fn add_groups_and_move_around(api: &Api) {
+pub(super) async fn add_groups_and_move_around(api: &Api) {
     add_group(api, &["n2"]).await;
     add_group(api, &["n1"]).await;
     for group in ROUND_TRIP {

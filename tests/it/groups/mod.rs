@@ -12,6 +12,7 @@
 mod auth;
 mod backups;
 mod erasure;
+mod etcd_streams;
 mod grpc;
 mod guests;
 mod holds;

@@ -3,11 +3,10 @@
 use super::{HOLDER, LineStream, RELAY, RelayPair, add_group, create_namespace, get_with_retries};
 use crate::coordination::guards::log_in;
 use crate::support::eventually;
-use crate::support::grpc::{EtcdClient, prefix_watch_request};
+use crate::support::grpc::{EtcdClient, prefix_range_request};
 use crate::support::rest_client::{Api, TIMEOUT, pick};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
-use tonic::Code;
 
 /// `team` starts in group 1 on the holder, and group 2 is on the relay. So a client of either member is served locally
 /// after some of these moves, and through a relay after others.
@@ -144,23 +143,31 @@ async fn waiting_candidate_keeps_its_place_and_observer_sees_it_lead() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn etcd_watch_resumes_and_its_term_rises() {
+async fn term_rises_with_each_move() {
     let pair = start_with_three_groups().await;
     pair.relay.expect_status(200, "PATCH /v1/namespaces/team", r#"{"hosts":["team.etcd.test"]}"#).await;
     let etcd = EtcdClient::connect_with_host(&pair.cluster.client_address(RELAY), "team.etcd.test:2379").await;
+    let read_term = async || etcd.range(prefix_range_request("k")).await.unwrap().header.unwrap().raft_term;
     for group in ROUND_TRIP {
-        let mut watch = etcd.open_watch().await;
-        watch.create(prefix_watch_request("k", 0)).await;
-        let seen = watch.next().await.unwrap().header.unwrap();
+        let before = read_term().await;
         move_team(&pair.relay, group).await;
-        let revision = etcd.put("k", "v").await;
-
-        assert_eq!(watch.next().await.unwrap_err().code(), Code::Unavailable);
-        let mut watch = etcd.open_watch().await;
-        watch.create(prefix_watch_request("k", seen.revision + 1)).await;
-        assert!(watch.next().await.unwrap().header.unwrap().raft_term > seen.raft_term);
-        assert_eq!(watch.next().await.unwrap().events[0].kv.as_ref().unwrap().mod_revision, revision);
+        assert!(read_term().await > before);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn move_that_cannot_finish_is_not_started() {
+    let mut pair = start_with_three_groups().await;
+    let refuse = async |body: &str, why: &str| {
+        let problem = pair.relay.expect_status(409, "POST /v1/namespaces/team/move", body).await;
+        assert!(problem["code"] == "move-undone" && problem["detail"].as_str().unwrap().contains(why), "{problem}");
+    };
+    pair.relay.expect_status(201, "PUT /v1/kv/k?ns=team", &"v".repeat(1 << 20)).await;
+    refuse(r#"{"group":2,"max_pause":"2ms"}"#, "takes at least 4ms").await;
+    pair.cluster.kill(HOLDER);
+    refuse(r#"{"group":2}"#, "no member of group 1 answers").await;
+    let status = pair.relay.with_header("tenure-user-namespace", "team").get("/v1/status").await;
+    assert_eq!(status["name"], "n1", "a request without credentials is not relayed to a user's namespace");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,10 +5,12 @@
 use super::member::MEMBER_CHANGE_TIMEOUT;
 use crate::args::{GroupCommand, GroupPlacement};
 use crate::client::{Method, Request, format_api_duration};
-use crate::commands::access::tokens::{json_request, send_and_print};
+use crate::commands::access::tokens::{fetch_or_null, json_request, send_and_print};
 use crate::commands::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
-use crate::session::Session;
+use crate::output::Mode;
+use crate::session::{Session, print_note};
+use indicatif::HumanBytes;
 use serde_json::{Value, json};
 
 const GROUPS: &str = "/v1/groups";
@@ -39,11 +41,33 @@ async fn list_groups(session: &mut Session) -> Result<(), CliError> {
     }
 }
 
+/// Adds to a table of members, which describes only group 0, what they are in the other groups.
+pub(super) async fn note_other_groups(session: &mut Session) -> Result<(), CliError> {
+    if session.mode != Mode::Human {
+        return Ok(());
+    }
+    session.out.flush()?;
+    let listed = fetch_or_null(session, &Request::new(Method::Get, GROUPS)).await;
+    let others = array_items(&listed["groups"]).iter().skip(1).map(|group| {
+        let leader = group["leader"].as_str().map_or_else(|| "no leader".to_owned(), |name| format!("led by {name}"));
+        format!("\n  group {} runs on {} ({leader})", group["id"], join_cells(&group["members"]))
+    });
+    let others = others.collect::<Vec<_>>().concat();
+    if !others.is_empty() {
+        print_note(&format!("this table is about group 0; `tenure ns ls` shows the data of all groups{others}"));
+    }
+    Ok(())
+}
+
 pub(super) fn format_move(current: &Value) -> String {
     let what =
         current["namespace"].as_str().map_or_else(|| "a namespace".to_owned(), |name| format!("namespace {name}"));
+    let sent = match (current["sent_bytes"].as_u64(), current["total_bytes"].as_u64()) {
+        (Some(sent), Some(total)) => format!(", {} of {} sent", HumanBytes(sent), HumanBytes(total)),
+        _ => String::new(),
+    };
     format!(
-        "{what} is moving from group {} to group {}: {}",
+        "{what} is moving from group {} to group {}: {}{sent}",
         current["from"],
         current["to"],
         format_cell(&current["stage"])

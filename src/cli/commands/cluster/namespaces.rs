@@ -1,17 +1,20 @@
 //! `namespace`: managing namespaces and their limits.
 
+use super::groups::format_move;
 use crate::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceSet};
-use crate::client::{Method, Request, format_api_duration};
+use crate::client::{Client, Method, Request, format_api_duration};
 use crate::commands::access::tokens::{json_request, resource_path, send_and_print, send_and_report};
 use crate::commands::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
 use crate::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
-use crate::session::Session;
+use crate::session::{Session, print_note};
 use serde_json::{Value, json};
+use std::convert::Infallible;
 use std::time::Duration;
 
 const NAMESPACES: &str = "/v1/namespaces";
 /// How long a move may take besides its pause.
 const MOVE_OVERHEAD: Duration = Duration::from_secs(30);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Formats a usage as `USED of LIMIT`, or as `USED` if there is no limit.
 fn format_usage(namespace: &Value, name: &str) -> String {
@@ -132,7 +135,24 @@ async fn move_namespace(session: &mut Session, wanted: &NamespaceMove) -> Result
     let path = format!("{}/move", resource_path(NAMESPACES, &of.name));
     let request = json_request(Method::Post, path, &body).with_wait(*max_pause + MOVE_OVERHEAD);
     let said = format!("namespace {} is in group {group}", of.name);
-    send_and_print(session, &request, |_| vec![said]).await.map(drop).map_err(explain_failed_move)
+    let progress = print_move_progress(session.client.clone(), *group);
+    tokio::select! {
+        moved = send_and_print(session, &request, |_| vec![said]) => moved.map(drop).map_err(explain_failed_move),
+        never = progress => match never {},
+    }
+}
+
+/// Prints a line whenever the move into `group` has advanced. A quick move prints nothing.
+async fn print_move_progress(client: Client, group: u64) -> Infallible {
+    let (request, mut last_line) = (Request::new(Method::Get, format!("/v1/groups/{group}")), String::new());
+    loop {
+        tokio::time::sleep(PROGRESS_INTERVAL).await;
+        let found: Value = client.send(&request).await.and_then(|answer| answer.json()).unwrap_or_default();
+        if let Some(line) = found.get("move").map(format_move).filter(|line| *line != last_line) {
+            print_note(&line);
+            last_line = line;
+        }
+    }
 }
 
 fn explain_failed_move(error: CliError) -> CliError {

@@ -76,6 +76,9 @@ pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<
             Mode::Human => print_status_table(session, &answers)?,
             _ => print_replies_as_json(session, mode, &answers)?,
         }
+        if answers.iter().all(|reply| reply.answer.is_ok()) && args.watch.is_none() {
+            super::groups::note_other_groups(session).await?;
+        }
         match args.watch {
             None => return fail_on_first_error(answers),
             Some(every) => {

@@ -268,7 +268,7 @@ impl Problem {
         {
             headers.insert(header, all);
         }
-        headers.extend(self.0.progress.map(Progress::to_headers).unwrap_or_default());
+        headers.extend(self.0.progress.clone().map(Progress::into_headers).unwrap_or_default());
         if self.0.should_repeat {
             response.extensions_mut().insert(Reroute::Repeat);
         }

@@ -96,6 +96,7 @@ codes! {
     ClaimLost,
     FenceRequired,
     SchemaViolation,
+    MemoryFull,
 }
 
 /// Whether a failed write may have been applied.
@@ -265,6 +266,8 @@ impl Code {
                      guarded prefixes",
             ),
             Self::SchemaViolation => new_code_info(422, "schema-violation", "Schema violation"),
+            Self::MemoryFull => new_code_info(507, "memory-full", "Memory full")
+                .with_hint("give the member more memory, or delete keys and compact"),
             Self::RateLimited => new_code_info(429, "rate-limited", "Rate limited").mark_retryable(),
         }
     }
@@ -436,6 +439,7 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
             Some(RejectionKind::FenceRequired) => Code::FenceRequired,
             Some(RejectionKind::GroupNotFound) => Code::GroupNotFound,
             Some(RejectionKind::MemberHoldsReplica) => Code::MemberHoldsReplica,
+            Some(RejectionKind::MemoryFull) => Code::MemoryFull,
             Some(RejectionKind::MoveUndone) => Code::MoveUndone,
             Some(RejectionKind::NamespaceClosed | RejectionKind::SchemaUnchecked) => Code::ChangeInProgress,
             Some(RejectionKind::SchemaViolation) => {
@@ -564,6 +568,7 @@ mod tests {
 409 claim-lost
 428 fence-required
 422 schema-violation
+507 memory-full
 ";
 
     #[test]

@@ -5,7 +5,7 @@
 //! module does the same.
 
 use super::convert::{header_to_proto, key_value_into_proto};
-use super::errors::STOPPED;
+use super::errors::moved_status;
 use super::pb::etcdserverpb as pb;
 use super::pb::v3electionpb as election;
 use super::pb::v3electionpb::election_server::Election;
@@ -162,7 +162,7 @@ fn leader_key_to_queue_entry(leader: Option<election::LeaderKey>) -> Result<Queu
 impl GrpcHandler {
     fn failure_to_unknown_status(&self, failure: &Failure) -> Status {
         let status = self.audit_failure_to_status(failure);
-        // Only with its own code is the call repeated in the new group.
+        // After a move, keep the status, because it makes the call repeat in the new group.
         if Reroute::may_help_with(failure) && self.service().has_moved() {
             status
         } else {
@@ -172,9 +172,7 @@ impl GrpcHandler {
 
     /// Returns the status that continues a call in the namespace's new group, if a move has made it fail.
     fn to_moved_status(&self, failure: &Failure, progress: Progress) -> Option<Status> {
-        let has_moved = matches!(failure, Failure::Unavailable { .. }) && self.service().has_moved();
-        (has_moved && self.service().can_hand_over())
-            .then(|| Status::with_metadata(STOPPED.0, STOPPED.1, MetadataMap::from_headers(progress.to_headers())))
+        self.service().should_hand_over(failure).then(|| moved_status(progress))
     }
 
     /// Joins the queue and waits to reach its front. A cancelled call leaves the queue.

@@ -1,9 +1,11 @@
 //! The single mapping from failures to etcd's gRPC codes and messages. The messages must be exact, because clients
 //! identify errors by them. Every match is exhaustive, so a new rejection does not compile without a row.
 
+use crate::api::relay::Progress;
 use crate::model::{AuthRefusal, Failure, Outcome, Rejection, RejectionKind, Why};
 use crate::schema::Violations;
 use hyper::header::HeaderMap;
+use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 
 /// A code and a message that etcd clients recognize.
@@ -73,6 +75,12 @@ pub(super) fn etcd_error_to_status((code, text): EtcdError) -> Status {
     Status::new(code, text)
 }
 
+/// Returns the status that continues a call in its namespace's new group. If that fails, the client gets it as an
+/// ordinary shutdown.
+pub(super) fn moved_status(progress: Progress) -> Status {
+    Status::with_metadata(STOPPED.0, STOPPED.1, MetadataMap::from_headers(progress.into_headers()))
+}
+
 /// Returns the trailers that end a stream with this status, whose message must be a known constant.
 pub(super) fn status_to_trailers(status: &Status) -> HeaderMap {
     let mut trailers = HeaderMap::new();
@@ -87,6 +95,7 @@ pub(super) fn may_mean_moved(headers: &HeaderMap) -> bool {
         .is_some_and(|status| [UNHEALTHY, STOPPED].contains(&(status.code(), status.message())))
 }
 
+/// Whether the client wants its call to fail, or its stream to close, when there is no leader.
 pub(super) fn asks_for_leader(headers: &HeaderMap) -> bool {
     headers.get("hasleader").is_some_and(|wanted| wanted == "true")
 }

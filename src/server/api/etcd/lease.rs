@@ -1,11 +1,13 @@
 //! etcd's `Lease` service. TTLs are whole seconds here and milliseconds in `service`.
 
 use super::convert::header_to_proto;
-use super::errors::{LEASE_TTL_TOO_LARGE, NO_LEADER, STOPPED, etcd_error_to_status, translate_size_error};
+use super::errors::{LEASE_TTL_TOO_LARGE, asks_for_leader, etcd_error_to_status, moved_status, translate_size_error};
+use super::handled_requests::HandledRequests;
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::lease_server::Lease;
 use super::{GrpcHandler, ResponseStream};
-use crate::model::{Failure, Need, Rejection};
+use crate::api::relay::Progress;
+use crate::model::{Failure, Need, Rejection, Why};
 use crate::service::{Context, LeaseGrant, LeaseList, ReadOptions};
 use futures_util::{StreamExt, stream};
 use tonic::{Request, Response, Status, Streaming};
@@ -67,8 +69,7 @@ impl Lease for GrpcHandler {
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Result<Response<ResponseStream<pb::LeaseKeepAliveResponse>>, Status> {
         let context = self.stream_context(&request)?;
-        let needs_leader = self.needs_leader(request.metadata());
-        Ok(Response::new(stream_keep_alive_responses(self.clone(), context, request.into_inner(), needs_leader)))
+        Ok(Response::new(stream_keep_alive_responses(self.clone(), context, request)))
     }
 
     async fn lease_time_to_live(
@@ -127,9 +128,9 @@ impl GrpcHandler {
         context: &Context,
         id: i64,
         needs_leader: bool,
-    ) -> Result<pb::LeaseKeepAliveResponse, Status> {
+    ) -> Result<pb::LeaseKeepAliveResponse, Failure> {
         if needs_leader && !self.has_leader() {
-            return Err(etcd_error_to_status(NO_LEADER));
+            return Err(Failure::not_proposed(Why::NoLeader));
         }
         match self.service().lease().keep_alive(context, id).await {
             Ok(answer) => Ok(pb::LeaseKeepAliveResponse {
@@ -141,31 +142,44 @@ impl GrpcHandler {
             Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {
                 Ok(pb::LeaseKeepAliveResponse { header: Some(header_to_proto(&self.service().header())), id, ttl: 0 })
             }
-            Err(failure) => Err(self.audit_failure_to_status(&failure)),
+            Err(failure) => Err(failure),
         }
     }
 }
 
 fn stream_keep_alive_responses(
-    door: GrpcHandler,
+    handler: GrpcHandler,
     context: Context,
-    requests: Streaming<pb::LeaseKeepAliveRequest>,
-    needs_leader: bool,
+    request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
 ) -> ResponseStream<pb::LeaseKeepAliveResponse> {
-    let (stopping, stopped) = (door.service().stopping().clone(), door.service().stopping().clone());
-    let answers = requests.map(move |request| {
-        let (door, context) = (door.clone(), context.clone());
+    let needs_leader = asks_for_leader(request.metadata().as_ref());
+    let answered = request.extensions().get::<HandledRequests>().cloned();
+    let (renewer, stopping) = (handler.clone(), handler.service().stopping().clone());
+    // The outer error is that of the request stream, and the inner one that of a renewal.
+    let renewals = request.into_inner().map(move |request| {
+        let (handler, context) = (renewer.clone(), context.clone());
         let request = request.map_err(|status| translate_size_error(&status).unwrap_or(status));
-        async move { door.keep_alive(&context, request?.id, needs_leader).await }
+        async move { Ok::<_, Status>(handler.keep_alive(&context, request?.id, needs_leader).await) }
+    });
+    let renewals = renewals.buffered(CONCURRENT_KEEP_ALIVES_MAX).take_until(stopping.clone().cancelled_owned());
+    let stopped = stream::once(async { Ok(Err(Failure::not_proposed(Why::ShuttingDown))) });
+    let renewals = renewals.chain(stopped.filter(move |_| std::future::ready(stopping.is_cancelled())));
+    let answers = renewals.map(move |renewal| match (renewal?, &answered) {
+        (Ok(answer), answered) => {
+            answered.iter().for_each(HandledRequests::mark_next_handled);
+            Ok(answer)
+        }
+        (Err(failure), Some(answered)) if handler.service().should_hand_over(&failure) => {
+            Err(moved_status(Progress::Renewals { body_bytes: answered.bytes() }))
+        }
+        (Err(failure), _) => Err(handler.audit_failure_to_status(&failure)),
     });
     // The stream ends after the first error.
-    let answers = answers.buffered(CONCURRENT_KEEP_ALIVES_MAX).scan(false, |failed, answer| {
+    let answers = answers.scan(false, |failed, answer| {
         let over = std::mem::replace(failed, answer.is_err());
         std::future::ready((!over).then_some(answer))
     });
-    let answers = answers.take_until(async move { stopping.cancelled().await });
-    let last = stream::once(async { Err(etcd_error_to_status(STOPPED)) });
-    answers.chain(last.filter(move |_| std::future::ready(stopped.is_cancelled()))).boxed()
+    answers.boxed()
 }
 
 fn seconds_to_ms(seconds: i64) -> u64 {

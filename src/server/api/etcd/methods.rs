@@ -11,6 +11,7 @@ pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
 pub(super) const TXN: &str = "/etcdserverpb.KV/Txn";
 pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
+pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 pub(super) const LOCK: &str = "/v3lockpb.Lock/Lock";
 pub(super) const OBSERVE: &str = "/v3electionpb.Election/Observe";
 pub(super) const CAMPAIGN: &str = "/v3electionpb.Election/Campaign";
@@ -44,9 +45,7 @@ pub(super) static METHODS: &[MethodDef] = &[
     define_method(WATCH, Users).inherit_from_rest(Operation::WatchGet).with_bidi_streaming(),
     define_method("/etcdserverpb.Lease/LeaseGrant", Users).inherit_from_rest(Operation::LeaseGrant),
     define_method("/etcdserverpb.Lease/LeaseRevoke", Users).inherit_from_rest(Operation::LeaseRevoke),
-    define_method("/etcdserverpb.Lease/LeaseKeepAlive", Users)
-        .inherit_from_rest(Operation::LeaseKeepalive)
-        .with_bidi_streaming(),
+    define_method(KEEP_ALIVE, Users).inherit_from_rest(Operation::LeaseKeepalive).with_bidi_streaming(),
     define_method("/etcdserverpb.Lease/LeaseTimeToLive", Users).inherit_from_rest(Operation::LeaseGet),
     define_method("/etcdserverpb.Lease/LeaseLeases", Users).inherit_from_rest(Operation::LeaseList),
     define_method("/etcdserverpb.Cluster/MemberList", Users).inherit_from_rest(Operation::MemberList),

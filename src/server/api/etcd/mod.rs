@@ -17,6 +17,7 @@ mod convert;
 mod errors;
 mod fast_path;
 pub(super) mod gateway;
+mod handled_requests;
 mod health;
 mod kv;
 mod lease;
@@ -48,10 +49,11 @@ use errors::{
 };
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
+use handled_requests::HandledRequests;
 use hyper::body::{Body as _, Frame};
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
-use methods::{CAMPAIGN, HEALTH_CHECK, LOCK, OBSERVE, UNKNOWN_METHOD_ACCESS, WATCH, find_method};
+use methods::{CAMPAIGN, HEALTH_CHECK, KEEP_ALIVE, LOCK, OBSERVE, UNKNOWN_METHOD_ACCESS, WATCH, find_method};
 use pb::etcdserverpb as etcd;
 use std::convert::Infallible;
 use std::fmt;
@@ -134,7 +136,8 @@ impl Etcd {
         Continuation::remove_from(request.headers_mut());
         let path = request.uri().path();
         // A long call may outlast the time in which the cluster has only one group.
-        let may_move = matches!(path, LOCK | CAMPAIGN | OBSERVE) || self.handler.service.groups().has_others();
+        let may_move = matches!(path, LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE)
+            || self.handler.service.groups().has_others();
         match find_method(path).filter(|_| may_move) {
             Some(method) => Box::pin(self.call_and_follow_moves(request, method.required_access)).await,
             None => self.call_with_audit_and_metrics(request).await,
@@ -142,8 +145,17 @@ impl Etcd {
     }
 
     async fn call_and_follow_moves(self: &Arc<Self>, request: Request, access: RequiredAccess) -> Response {
-        let is_resumable = request.uri().path() == OBSERVE;
-        let mut request = RepeatableRequest::new(request, &self.handler.state);
+        let (parts, body) = request.into_parts();
+        let is_resumable = matches!(parts.uri.path(), OBSERVE | WATCH | KEEP_ALIVE);
+        if is_resumable && !relayed::build_route(access).is_for_movable_namespace(&parts, &self.handler.state).await {
+            return self.call_with_audit_and_metrics(Request::from_parts(parts, body)).await;
+        }
+        // A chunk from the gateway holds a part of the byte budget, which a copy does not.
+        let needs_copies = is_resumable || parts.extensions.get::<ByGateway>().is_some();
+        let mut request = RepeatableRequest::new(Request::from_parts(parts, body), &self.handler.state);
+        if needs_copies {
+            request.keep_recent_copies();
+        }
         let response = Arc::clone(self).call_with_repeats(&mut request, access).await;
         if !is_resumable || response.body().is_end_stream() {
             return response;
@@ -228,21 +240,18 @@ impl Etcd {
 
     async fn call_with_audit_and_metrics(&self, mut request: Request) -> Response {
         let metrics = &self.handler.state.grpc;
-        let Some(method) = find_method(request.uri().path()) else {
-            return self.dispatch_to_service(request, UNKNOWN_METHOD_ACCESS).await;
-        };
+        let method = find_method(request.uri().path());
+        let access = method.map_or(UNKNOWN_METHOD_ACCESS, |method| method.required_access);
         if let Some(relay) = self.relay.as_ref().filter(|_| self.handler.service.groups().has_others()) {
-            request =
-                match Box::pin(relayed::try_relay(&self.handler.state, relay, request, method.required_access)).await {
-                    ControlFlow::Break(response) => return response,
-                    ControlFlow::Continue(request) => request,
-                };
+            request = match Box::pin(relayed::try_relay(&self.handler.state, relay, request, access)).await {
+                ControlFlow::Break(response) => return response,
+                ControlFlow::Continue(request) => request,
+            };
         }
+        let Some(method) = method else { return self.dispatch_to_service(request, access).await };
         let counted = call_metrics::begin_call_metrics(metrics, method);
         let trail = audit::begin_audit_trail(self.handler.service(), method, &mut request);
-        let answer = self
-            .dispatch_to_service(call_metrics::count_received_bytes(request, metrics), method.required_access)
-            .await;
+        let answer = self.dispatch_to_service(call_metrics::count_received_bytes(request, metrics), access).await;
         if let Some(trail) = trail {
             audit::end_trail_from_headers(&trail, answer.headers());
         }
@@ -271,8 +280,11 @@ impl Etcd {
             .limit_stream(answer, &*self.handler.state.clock, |end| Ok(Frame::trailers(token_end_trailers(end))))
     }
 
-    async fn serve_with_tonic(&self, handler: GrpcHandler, request: Request) -> Response {
+    async fn serve_with_tonic(&self, handler: GrpcHandler, mut request: Request) -> Response {
         use tonic::codegen::Service as _;
+        if matches!(request.uri().path(), WATCH | KEEP_ALIVE) {
+            request = HandledRequests::track(request, handler.service());
+        }
         let path = request.uri().path();
         let (budget_policy, bytes, budget_service) =
             (BudgetPolicy::for_method(path), self.message_bytes_max, handler.service.clone());
@@ -416,11 +428,6 @@ impl GrpcHandler {
         self.service().membership().leader_id().is_some()
     }
 
-    /// Returns true if the client wants its call to fail, or its stream to close, when there is no leader.
-    fn needs_leader(&self, metadata: &MetadataMap) -> bool {
-        errors::asks_for_leader(metadata.as_ref())
-    }
-
     /// Builds the context of a unary call, with the client's deadline. Fails if the client requires a leader and there
     /// is none.
     fn unary_context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
@@ -432,7 +439,7 @@ impl GrpcHandler {
 
     /// Builds the context of a stream. The timeout applies to each step separately.
     fn stream_context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
-        if self.needs_leader(request.metadata()) && !self.has_leader() {
+        if errors::asks_for_leader(request.metadata().as_ref()) && !self.has_leader() {
             return Err(etcd_error_to_status(NO_LEADER));
         }
         let caller =

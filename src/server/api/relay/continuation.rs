@@ -2,6 +2,7 @@
 //!
 //! Invariants: the header passes only between members, so it is removed from clients' requests and from their
 //! responses. Progress needs feature level 5, because an older member would start the request again from the beginning.
+//! This module must not know how a handler uses its progress.
 
 use crate::service::Service;
 use crate::service::claims::ClaimPlace;
@@ -11,18 +12,32 @@ use std::time::Duration;
 
 const HEADER: HeaderName = HeaderName::from_static("tenure-continuation");
 
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(in crate::api) struct Continuation {
     pub(in crate::api) elapsed_ms: u64,
     pub(in crate::api) progress: Option<Progress>,
 }
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(in crate::api) enum Progress {
     /// The stream needs only its request to go on.
     Stream,
     Claim(ClaimPlace),
     Import(ImportProgress),
+    /// The renewals in this many bytes of a keep-alive stream have been answered.
+    Renewals {
+        body_bytes: u64,
+    },
+    Watches(WatchProgress),
+}
+
+/// The state of a watch stream of etcd's API.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(in crate::api) struct WatchProgress {
+    pub(in crate::api) body_bytes: u64,
+    pub(in crate::api) next_id: i64,
+    pub(in crate::api) is_progress_requested: bool,
+    pub(in crate::api) encoded_watches: String,
 }
 
 /// The part of an import that is committed.
@@ -52,27 +67,34 @@ impl Continuation {
         serde_json::from_slice(value.as_bytes()).ok()
     }
 
-    pub(super) fn to_headers(self) -> HeaderMap {
-        let value = serde_json::to_vec(&self).ok().and_then(|json| HeaderValue::try_from(json).ok());
+    pub(super) fn to_headers(&self) -> HeaderMap {
+        let value = serde_json::to_vec(self).ok().and_then(|json| HeaderValue::try_from(json).ok());
         value.into_iter().map(|value| (HEADER, value)).collect()
     }
 
-    pub(in crate::api) fn remaining_wait(self, wait: Duration) -> Duration {
+    pub(in crate::api) fn remaining_wait(&self, wait: Duration) -> Duration {
         wait.saturating_sub(Duration::from_millis(self.elapsed_ms))
     }
 
-    pub(in crate::api) fn claim_place(self) -> Option<ClaimPlace> {
+    pub(in crate::api) fn claim_place(&self) -> Option<ClaimPlace> {
         if let Some(Progress::Claim(place)) = self.progress { Some(place) } else { None }
+    }
+
+    /// How many bytes of the request's body this attempt leaves out.
+    pub(in crate::api) fn body_offset(&self) -> u64 {
+        match self.progress {
+            Some(
+                Progress::Import(ImportProgress { body_bytes, .. })
+                | Progress::Watches(WatchProgress { body_bytes, .. })
+                | Progress::Renewals { body_bytes },
+            ) => body_bytes,
+            Some(Progress::Stream | Progress::Claim(_)) | None => 0,
+        }
     }
 }
 
 impl Progress {
-    pub(in crate::api) fn to_headers(self) -> HeaderMap {
+    pub(in crate::api) fn into_headers(self) -> HeaderMap {
         Continuation::new(Duration::ZERO, Some(self)).to_headers()
-    }
-
-    /// How many bytes of the request's body the next attempt leaves out.
-    pub(super) fn body_offset(self) -> u64 {
-        if let Self::Import(import) = self { import.body_bytes } else { 0 }
     }
 }

@@ -21,8 +21,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 const LENGTH_BYTES: usize = size_of::<u32>();
-/// Far more than the client port accepts.
-const HEAD_BYTES_MAX: usize = 1 << 20;
+/// Far more than the client port accepts, and what a request takes along when it follows a move.
+const HEAD_BYTES_MAX: usize = (1 << 20) + crate::net::relay::CONTINUATION_BYTES_MAX;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct RequestHead {

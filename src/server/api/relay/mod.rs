@@ -14,7 +14,7 @@ mod resume;
 mod route;
 mod sender;
 
-pub(super) use continuation::{Continuation, ImportProgress, Progress};
+pub(super) use continuation::{Continuation, ImportProgress, Progress, WatchProgress};
 pub(super) use holder::{Relayed, serve_relayed};
 pub(super) use holds::HoldTtl;
 pub(super) use reroute::{RepeatableRequest, Reroute};

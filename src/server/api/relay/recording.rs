@@ -3,6 +3,7 @@
 //! Invariants: all recordings share one budget, and only the newest attempt can read. This module must not know why a
 //! request is repeated.
 
+use crate::env::Clock;
 use axum::body::Body;
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
@@ -11,9 +12,12 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 const KEPT_BYTES_MAX: u64 = 4 << 20;
+/// A request on a stream has been answered, or has timed out, long before this.
+const COPY_AGE_MAX: Duration = Duration::from_secs(30);
 static BUDGET: Semaphore = Semaphore::const_new(64 << 20);
 
 /// Dropping it stops the recording. The last attempt can still read to the end.
@@ -29,6 +33,8 @@ struct Shared {
     kept: VecDeque<KeptChunk>,
     /// Set if nobody will rewind, or if a repeat would take a body that broke off for a whole one.
     is_final: bool,
+    /// Set if only recent copies are kept.
+    clock: Option<Arc<dyn Clock>>,
     attempt: u32,
     attempt_offset: u64,
 }
@@ -37,12 +43,18 @@ struct Shared {
 struct KeptChunk {
     offset: u64,
     bytes: Bytes,
+    received_at: Duration,
     _budget: SemaphorePermit<'static>,
 }
 
 impl Recording {
     pub(super) fn new(body: Body) -> Self {
         Self(Arc::new(Mutex::new(Shared { length: body.size_hint().exact(), rest: body, ..Shared::default() })))
+    }
+
+    /// Copies each chunk, because a small one can hold on to a large buffer, and drops the old ones.
+    pub(super) fn keep_recent_copies(&self, clock: Arc<dyn Clock>) {
+        self.0.lock().clock = Some(clock);
     }
 
     /// Returns the body of the newest attempt.
@@ -71,14 +83,18 @@ impl Drop for Recording {
 
 impl Shared {
     fn keep(&mut self, bytes: &Bytes) {
-        let offset = self.received;
+        let (offset, now) = (self.received, self.clock.as_ref().map_or(Duration::ZERO, |clock| clock.monotonic()));
         self.received += bytes.len() as u64;
         let wanted = u32::try_from(bytes.len()).ok().filter(|_| !self.is_final);
         match wanted.and_then(|wanted| BUDGET.try_acquire_many(wanted).ok()) {
-            Some(budget) => self.kept.push_back(KeptChunk { offset, bytes: bytes.clone(), _budget: budget }),
+            Some(budget) => {
+                let bytes = if self.clock.is_some() { Bytes::copy_from_slice(bytes) } else { bytes.clone() };
+                self.kept.push_back(KeptChunk { offset, bytes, received_at: now, _budget: budget });
+            }
             None => self.kept.clear(),
         }
-        while self.kept.front().is_some_and(|chunk| self.received - chunk.offset > KEPT_BYTES_MAX) {
+        let is_old = |chunk: &KeptChunk| now.saturating_sub(chunk.received_at) > COPY_AGE_MAX;
+        while self.kept.front().is_some_and(|chunk| self.received - chunk.offset > KEPT_BYTES_MAX || is_old(chunk)) {
             self.kept.pop_front();
         }
     }
@@ -165,6 +181,18 @@ mod tests {
         assert_eq!(large.open().collect().await.unwrap().to_bytes().len() as u64, KEPT_BYTES_MAX + 1);
         assert!(!large.try_rewind(0) && large.try_rewind(KEPT_BYTES_MAX));
         assert_eq!(large.open().collect().await.unwrap().to_bytes(), "x");
+    }
+
+    #[tokio::test]
+    async fn stream_keeps_only_its_recent_requests() {
+        let recording = record(["a", "b", "c"].map(|chunk| Ok(chunk.into())).into());
+        let clock = Arc::new(crate::env::ManualClock::new(0));
+        recording.keep_recent_copies(clock.clone());
+        let mut body = recording.open();
+        while body.frame().await.is_some() {
+            clock.advance(COPY_AGE_MAX);
+        }
+        assert!(!recording.try_rewind(0) && recording.try_rewind(1));
     }
 
     #[tokio::test]

@@ -68,6 +68,11 @@ impl RepeatableRequest {
         Self { parts, body, received_at: clock.monotonic(), clock, progress: None, group: None, repeats: 0 }
     }
 
+    /// Keeps only copies of the body's most recent chunks. Use this for a stream of requests, which may last for days.
+    pub(in crate::api) fn keep_recent_copies(&self) {
+        self.body.iter().for_each(|body| body.keep_recent_copies(Arc::clone(&self.clock)));
+    }
+
     pub(in crate::api) fn next_attempt(&self) -> Request {
         Request::from_parts(self.parts.clone(), self.body.as_ref().map_or_else(Body::empty, Recording::open))
     }
@@ -82,7 +87,7 @@ impl RepeatableRequest {
     /// Whether another attempt is worthwhile. If so, this member's table of groups has been brought up to date.
     pub(in crate::api) async fn prepare_repeat(&mut self, route: impl Fn(&Parts) -> Route<'_>, state: &State) -> bool {
         if state.service.stopping().is_cancelled()
-            || route(&self.parts).find_group_of_movable_namespace(&self.parts, state).await.is_none()
+            || !route(&self.parts).is_for_movable_namespace(&self.parts, state).await
         {
             return false;
         }
@@ -107,7 +112,8 @@ impl RepeatableRequest {
 
     fn try_rewind(&mut self) -> bool {
         let elapsed = self.clock.monotonic().saturating_sub(self.received_at);
-        self.parts.headers.extend(Continuation::new(elapsed, self.progress).to_headers());
-        self.body.as_ref().is_none_or(|body| body.try_rewind(self.progress.map_or(0, Progress::body_offset)))
+        let continuation = Continuation::new(elapsed, self.progress.clone());
+        self.parts.headers.extend(continuation.to_headers());
+        self.body.as_ref().is_none_or(|body| body.try_rewind(continuation.body_offset()))
     }
 }

@@ -33,7 +33,7 @@ impl ResumePoint {
     }
 
     pub(in crate::api) fn set_progress(&self, progress: Progress) {
-        self.0.get_or_init(|| progress.to_headers());
+        self.0.get_or_init(|| progress.into_headers());
     }
 }
 

@@ -5,7 +5,7 @@
 
 use super::Relayed;
 use crate::api::State;
-use crate::api::access::credentials::Credentials;
+use crate::api::access::credentials::{Credentials, find_certified_name};
 use crate::api::access::guard::{Protocol, RequiredAccess, Scope};
 use crate::api::access::resolve_namespace;
 use crate::model::group::GroupId;
@@ -49,6 +49,10 @@ impl Route<'_> {
         Some(Destination { group, holders: state.service.groups().find_other_holders(group)?, namespace })
     }
 
+    pub(in crate::api) async fn is_for_movable_namespace(self, parts: &Parts, state: &State) -> bool {
+        self.find_group_of_movable_namespace(parts, state).await.is_some()
+    }
+
     /// Returns `None` unless the request goes to a namespace other than `default`.
     pub(super) async fn find_group_of_movable_namespace(self, parts: &Parts, state: &State) -> Option<GroupId> {
         let named = resolve_namespace::resolve_namespace(&parts.uri, &parts.headers, &parts.extensions, state).ok()?;
@@ -72,6 +76,9 @@ impl Route<'_> {
                 if let Some(group) = state.service.login().find_token_group(token).await {
                     return Some(group);
                 }
+                None
+            }
+            Credentials::Nothing if find_certified_name(&parts.extensions, state.options.client_naming).is_none() => {
                 None
             }
             _ if may_be_namespace_user && self.protocol == Protocol::Rest => parts.headers.get(USER_NAMESPACE_HEADER),

@@ -18,12 +18,14 @@ use crate::net::{AckTimeout, ClientProbe, Encrypted};
 use axum::BoxError;
 use axum::body::Body;
 use axum::response::Response;
+use http_body_util::BodyExt;
 use hyper::StatusCode;
 use hyper::header::EXPECT;
 use hyper::http::request::Parts;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 #[derive(Debug)]
 pub(in crate::api) struct Relay {
@@ -60,6 +62,12 @@ impl Relay {
             namespace: namespace.map(|name| name.to_string()),
             is_from_gateway: parts.extensions.get::<ByGateway>().is_some(),
         };
+        let has_client_failed = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&has_client_failed);
+        let body = Body::new(body.map_err(move |error| {
+            flag.store(true, Ordering::Relaxed);
+            error
+        }));
         let mut request = envelope::seal(head, body).map_err(|error| Failure::Fault(error.to_string()))?;
         // The first holder is chosen at random, so that members do not all relay to the same one.
         let first = *self.turns.lock().entry(group).or_insert_with(|| state.entropy.next_u64() >> 32);
@@ -76,7 +84,9 @@ impl Relay {
                 Err(RelayError::Lost(why)) => (why, Err(Outcome::Unknown)),
             };
             tracing::debug!(group, holder = format!("{holder:x}"), why, "failed to relay a request");
-            self.end_turn(group, turn);
+            if !has_client_failed.load(Ordering::Relaxed) {
+                self.end_turn(group, turn);
+            }
             request = unsent.map_err(|outcome| Failure::Unavailable { why: Why::NoLeader, outcome })?;
         }
         Err(Failure::not_proposed(Why::NoLeader))

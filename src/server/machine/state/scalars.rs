@@ -26,7 +26,7 @@ pub(crate) struct Numbers {
     pub(crate) quota_bytes: u64,
     /// Logical bytes of current keys.
     pub(crate) live_bytes: u64,
-    /// The version of the table of groups at which the namespace came to its group. It is not a part of the hash.
+    /// Rises whenever the namespace changes its group, so that its clients never see a lower term. It is not hashed.
     #[serde(with = "Since::<5>")]
     pub(crate) placement_version: u64,
 }

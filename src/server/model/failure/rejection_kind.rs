@@ -21,9 +21,10 @@ pub(crate) enum RejectionKind {
     SchemaUnchecked,
     /// The problem is read with `schema::Violations::from_rejection`.
     SchemaViolation,
+    MemoryFull,
 }
 
-const RESERVED_FIELDS: [(RejectionKind, &str); 8] = [
+const RESERVED_FIELDS: [(RejectionKind, &str); 9] = [
     (RejectionKind::FenceRequired, "Tenure-Fence"),
     (RejectionKind::GroupNotFound, "group_id"),
     (RejectionKind::NamespaceClosed, "moving_namespace"),
@@ -32,6 +33,7 @@ const RESERVED_FIELDS: [(RejectionKind, &str); 8] = [
     (RejectionKind::TooManyRequests, "too many requests"),
     (RejectionKind::SchemaUnchecked, "not checked"),
     (RejectionKind::SchemaViolation, "schema violation"),
+    (RejectionKind::MemoryFull, "not enough memory"),
 ];
 
 impl RejectionKind {

@@ -161,6 +161,20 @@ impl ClusterFacts {
         self.member_reports().find(|(_, own)| own.status.is_leader)
     }
 
+    /// Whether the members' metrics show groups that could not be listed.
+    pub(super) fn has_unknown_groups(&self) -> bool {
+        self.groups.is_empty()
+            && self.member_reports().any(|(_, own)| own.metrics_after.sum("tenure_group_members", &[]) > 0.0)
+    }
+
+    /// Returns the leaders of the groups other than 0 that responded.
+    pub(super) fn group_leaders(&self) -> impl Iterator<Item = (u64, &MemberReport)> {
+        self.groups.iter().filter(|group| group.id != 0).filter_map(|group| {
+            let (_, own) = self.member_reports().find(|(name, _)| group.leader.as_deref() == Some(name))?;
+            Some((group.id, own))
+        })
+    }
+
     pub fn voters(&self) -> impl Iterator<Item = &MemberFacts> {
         self.members.iter().filter(|member| member.info.role == "voter")
     }

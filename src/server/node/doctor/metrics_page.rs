@@ -35,20 +35,37 @@ impl Metrics {
         of_name.map(|labels| (labels, labels.split('"').skip(1).step_by(2).collect()))
     }
 
-    /// Returns the number of observations in a histogram.
+    /// Returns the value of `tenure_NAME` for group 0, and those of `tenure_group_NAME` for the other groups.
+    pub(super) fn values_in_all_groups(&self, name: &str) -> Vec<f64> {
+        let of_groups = format!("tenure_group_{name}");
+        let others = self.list_labels(&of_groups).map(|(labels, _)| self.value(&format!("{of_groups}{labels}")));
+        others.chain([self.value(&format!("tenure_{name}"))]).collect()
+    }
+
+    pub(super) fn value_in_group(&self, name: &str, group: u64) -> f64 {
+        self.value(&format!("tenure_group_{name}{{group=\"{group}\"}}"))
+    }
+
+    /// Returns the number of observations in a histogram, over all its labels.
     pub(super) fn histogram_count(&self, histogram: &str) -> f64 {
-        self.value(&format!("{histogram}_count"))
+        self.sum(&format!("{histogram}_count"), &[])
     }
 
     /// Returns the number of observations above `bound`, which must be one of the histogram's bucket bounds.
     pub(super) fn count_above(&self, histogram: &str, bound: &str) -> f64 {
-        self.histogram_count(histogram) - self.value(&format!("{histogram}_bucket{{le=\"{bound}\"}}"))
+        self.histogram_count(histogram) - self.sum(&format!("{histogram}_bucket"), &[&format!("le=\"{bound}\"")])
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_groups_count_with_group_0() {
+        let page = Metrics::parse("tenure_a 1\ntenure_group_a{group=\"2\"} 5\ntenure_group_ab{group=\"2\"} 9\n");
+        assert_eq!((page.values_in_all_groups("a"), page.value_in_group("a", 2)), (vec![5.0, 1.0], 5.0));
+    }
 
     #[test]
     fn samples_are_found_by_name_and_labels() {

@@ -4,8 +4,10 @@
 use crate::env::TaskSet;
 use crate::model::limits::DISK_RESERVE_BYTES_DEFAULT;
 use crate::node::config::Settings;
+use crate::service::cluster::disk_space::Headroom;
 use crate::service::{DiskSpace, Service};
 use crate::telemetry::Metrics;
+use crate::telemetry::memory;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -51,9 +53,8 @@ pub(in crate::node) async fn run(
         ticks.tick().await;
         let (dir, measure) = (root.clone(), look.is_multiple_of(POLLS_PER_SIZE_CHECK));
         look = look.wrapping_add(1);
-        let Some((space, size)) =
-            tasks.run_blocking(move || (read_disk_space(&dir), measure.then(|| measure_dir_bytes(&dir)))).await
-        else {
+        let read = move || (read_disk_space(&dir), measure.then(|| measure_dir_bytes(&dir)), memory::read_free_bytes());
+        let Some((space, size, memory_bytes)) = tasks.run_blocking(read).await else {
             continue;
         };
         used = size.unwrap_or(used);
@@ -68,6 +69,8 @@ pub(in crate::node) async fn run(
                 metrics.disk_reserve.set(i64::try_from(mark).unwrap_or(i64::MAX));
                 low = space.free < if low { mark.saturating_mul(2) } else { mark };
                 service.disk().note_usage(low, space, used);
+                let disk_bytes = if low { 0 } else { space.free - mark };
+                service.disk().note_headroom(Headroom { disk_bytes, memory_bytes });
             }
             Err(error) => tracing::warn!(%error, "cannot read the free space of the data directory"),
         }

@@ -9,7 +9,7 @@ use crate::model::group::moves::Move;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::{Failure, Why, codec};
 use crate::raft::handle::consensus::Consensus;
-use crate::raft::link::send_snapshot;
+use crate::raft::link::send_snapshot::announce_snapshot;
 use crate::raft::protocol::message::{Call, Meta, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError};
 use crate::raft::protocol::types::MemberId;
@@ -19,8 +19,11 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, FuturesUnordered};
 use openraft::Snapshot;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// How long the other replicas get once a majority has the image. A slower one fetches it from its own group.
@@ -35,10 +38,20 @@ pub(crate) struct TargetReplicas {
     pub(crate) voters: BTreeSet<u64>,
 }
 
-struct Delivery {
+/// How much of a moving namespace's image has been sent to most of the target's replicas.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct CopyProgress {
+    pub(crate) sent_bytes: u64,
+    pub(crate) total_bytes: u64,
+}
+
+pub(super) struct Delivery {
     current: Move,
     target: TargetReplicas,
     transport: Arc<dyn Transport>,
+    total_bytes: u64,
+    /// One counter for each replica that has accepted the offer.
+    sent_bytes: Mutex<Vec<Arc<AtomicU64>>>,
 }
 
 impl Groups {
@@ -55,12 +68,22 @@ impl Groups {
         let image = source.storage().export_frozen(current.id).await?;
         let not_frozen = || Failure::not_proposed(Why::NotReady);
         let image = image.ok_or_else(not_frozen)?;
-        let (digest, _) = image.digest_and_size().ok_or_else(not_frozen)?;
-        let delivery = Delivery { current, target, transport: self.build_transport_to(current.to) };
+        let (digest, total_bytes) = image.digest_and_size().ok_or_else(not_frozen)?;
+        let transport = self.build_transport_to(current.to);
+        let delivery = Arc::new(Delivery { current, target, transport, total_bytes, sent_bytes: Mutex::default() });
+        *self.0.delivery.write() = Arc::downgrade(&delivery);
         let staged = delivery.stage_on_majority(&image).await;
         source.storage().discard_export(image);
         staged?;
         delivery.adopt(digest).await
+    }
+
+    pub(crate) fn copy_progress(&self) -> Option<CopyProgress> {
+        let delivery = self.0.delivery.read().upgrade()?;
+        let mut sent: Vec<u64> = delivery.sent_bytes.lock().iter().map(|sent| sent.load(Ordering::Relaxed)).collect();
+        sent.sort_unstable();
+        let sent_bytes = sent.into_iter().nth_back(delivery.target.voters.len() / 2).unwrap_or(0);
+        Some(CopyProgress { sent_bytes, total_bytes: delivery.total_bytes })
     }
 
     /// Returns a transport that reaches the replicas of any group, whether or not this member has one.
@@ -91,8 +114,12 @@ impl Delivery {
         let snapshot = Snapshot { meta: Meta::default(), snapshot: image.clone() };
         let purpose = Purpose::Stage { namespace: self.current.namespace, is_move: true };
         let timeout = Duration::from_millis(self.current.max_pause_ms);
-        let sent = send_snapshot::send_snapshot(&*self.transport, peer.clone(), purpose, snapshot, timeout).await;
-        let error = match sent {
+        let sent = async {
+            let offer = announce_snapshot(&*self.transport, peer.clone(), purpose, snapshot, timeout).await?;
+            self.sent_bytes.lock().push(Arc::clone(&offer.sent_bytes));
+            offer.send_remaining().await
+        };
+        let error = match sent.await {
             Ok(Ok(())) => return Some(peer.id),
             Ok(Err::<(), Failure>(failure)) => failure.to_string(),
             Err(error) => error.to_string(),

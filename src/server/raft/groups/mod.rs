@@ -11,7 +11,7 @@ mod export;
 mod reconfigure;
 mod transport;
 
-pub(crate) use delivery::TargetReplicas;
+pub(crate) use delivery::{CopyProgress, TargetReplicas};
 pub(crate) use reconfigure::{MembershipStep, plan_membership_step, take_membership_step};
 pub(crate) use transport::{GroupTransport, build_replica_node, member_of_replica};
 
@@ -25,7 +25,7 @@ use futures_util::future::join_all;
 use futures_util::stream::{self, BoxStream};
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tokio_util::sync::CancellationToken;
 
 /// A handle that is cheap to clone.
@@ -36,12 +36,14 @@ pub struct Groups(Arc<Inner>);
 struct Inner {
     cluster: Consensus,
     replicas: RwLock<BTreeMap<Address, Consensus>>,
+    /// The delivery that this member is making.
+    delivery: RwLock<Weak<delivery::Delivery>>,
 }
 
 impl Groups {
     #[must_use]
     pub fn new(cluster: Consensus) -> Self {
-        Self(Arc::new(Inner { cluster, replicas: RwLock::default() }))
+        Self(Arc::new(Inner { cluster, replicas: RwLock::default(), delivery: RwLock::default() }))
     }
 
     /// Returns group 0.

@@ -12,6 +12,8 @@ use futures_util::stream;
 use openraft::Snapshot;
 use openraft::alias::SnapshotOf;
 use serde::de::DeserializeOwned;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -31,6 +33,8 @@ pub(crate) struct Offer {
     /// How many bytes of the file the receiver already has.
     pub(crate) offset: u64,
     bytes: u64,
+    /// How many bytes after `offset` have been passed to the transport.
+    pub(crate) sent_bytes: Arc<AtomicU64>,
     offset_sender: oneshot::Sender<u64>,
     responses: ResponseStream,
 }
@@ -59,16 +63,21 @@ pub(crate) async fn announce_snapshot(
         Ok(offset) => stored.clone().into_chunks(offset),
         Err(_) => stream::empty().boxed(),
     });
+    let sent_bytes = Arc::new(AtomicU64::new(0));
+    let counter = Arc::clone(&sent_bytes);
+    let pieces = pieces.inspect(move |piece| {
+        counter.fetch_add(piece.len() as u64, Ordering::Relaxed);
+    });
     let requests = stream::once(std::future::ready(Bytes::from(head))).chain(pieces).boxed();
     let mut answers = transport.stream(peer, Lane::Snapshot, requests, timeout).await?;
     let offset = read_response(&mut answers).await?;
-    Ok(Offer { offset, bytes, offset_sender: tell, responses: answers })
+    Ok(Offer { offset, bytes, sent_bytes, offset_sender: tell, responses: answers })
 }
 
 impl Offer {
     /// Sends the rest of the file and returns the receiver's response.
     pub(crate) async fn send_remaining<T: DeserializeOwned>(self) -> Result<T, TransportError> {
-        let Self { offset, bytes, offset_sender: tell, responses: mut answers } = self;
+        let Self { offset, bytes, offset_sender: tell, responses: mut answers, .. } = self;
         if offset > 0 {
             tracing::info!(offset, bytes, "resuming an interrupted snapshot transfer");
         }

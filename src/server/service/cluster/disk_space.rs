@@ -4,12 +4,13 @@
 //! Only members whose disk is low do anything. Each counts the voters with room and reports the result to all others,
 //! so that a write gets the same answer everywhere. It must not measure the disk, and apply never depends on it.
 
-use crate::model::group::{GROUP_0, GroupId};
+use crate::model::group::GROUP_0;
 use crate::model::{Rejection, codec};
 use crate::raft::member_of_replica;
 use crate::service::questions::{Question, Room};
 use crate::service::{Disk, DiskSpace, Service};
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,12 +20,21 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a report stays valid. This outlasts a round in which both calls time out.
 const REPORT_TTL: Duration = Duration::from_secs(4);
 
+/// How much more data a member can take.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Headroom {
+    /// The free space above the reserve.
+    pub(crate) disk_bytes: u64,
+    pub(crate) memory_bytes: Option<u64>,
+}
+
 #[derive(Debug, Default)]
 pub(in crate::service) struct DiskState {
     is_low: AtomicBool,
     /// The size of the data directory.
     used_bytes: AtomicU64,
     space: Mutex<Option<DiskSpace>>,
+    headroom: Mutex<Option<Headroom>>,
     /// The last report of each member whose disk is low, and when that report expires.
     reports: Mutex<BTreeMap<u64, (Room, Duration)>>,
 }
@@ -111,13 +121,12 @@ impl Disk<'_> {
         if with_room > voters.len() / 2 { Ok(()) } else { Err(Rejection::DiskFull) }
     }
 
-    /// Call this in group 0, before a namespace is moved to `target`.
-    pub(in crate::service) fn ensure_target_has_space(self, target: GroupId) -> Result<(), Rejection> {
-        let table = self.core.group_table();
-        let Some(group) = table.groups.get(&target) else { return self.ensure_cluster_has_space() };
-        let reports = self.state.reports.lock();
-        let low = group.members.iter().filter(|member| reports.contains_key(member)).count();
-        if low > group.members.len() / 2 { Err(Rejection::DiskFull) } else { Ok(()) }
+    pub(crate) fn note_headroom(self, headroom: Headroom) {
+        *self.state.headroom.lock() = Some(headroom);
+    }
+
+    pub(in crate::service) fn headroom(self) -> Option<Headroom> {
+        *self.state.headroom.lock()
     }
 
     /// Call this before writing a large file on this member.

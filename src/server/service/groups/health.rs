@@ -66,6 +66,7 @@ impl Groups<'_> {
                 applied_index: parts.consensus.state().applied.unwrap_or_default(),
                 keys: stats.iter().map(|stats| stats.keys).sum(),
                 logical_bytes: stats.iter().map(|stats| stats.used_bytes).sum(),
+                watch_lag_revisions: parts.hubs.lag().slowest_revisions,
                 metrics: parts.metrics.clone(),
             }
         });

@@ -2,13 +2,15 @@
 //! group follows that table by itself, so no step depends on the member that was asked for a change.
 //!
 //! `admin` changes the table, `status` and `health` describe the groups, `supervisor` runs this member's replicas,
-//! and `duties` is what a replica does to follow the table. `moves` begins a namespace's move, `mover` carries it out,
-//! and `gather` builds a snapshot of all groups. It must not know how a request reaches another member.
+//! and `duties` is what a replica does to follow the table. `moves` begins a namespace's move after `move_checks`,
+//! `mover` carries it out, and `gather` builds a snapshot of all groups. It must not know how a request reaches another
+//! member.
 
 mod admin;
 mod duties;
 mod gather;
 mod health;
+mod move_checks;
 mod mover;
 mod moves;
 mod replica;
@@ -16,6 +18,7 @@ mod status;
 mod supervisor;
 
 pub use crate::model::group::moves::MoveStage;
+pub(crate) use crate::raft::CopyProgress;
 pub use replica::{ReplicaBackups, ReplicaParts, ReplicaStore};
 pub use status::{GroupInfo, GroupState, MoveInfo, ReplicaInfo};
 pub use supervisor::Supervisor;

@@ -4,16 +4,20 @@
 //! request waits for the same move. It must not know the steps of a move.
 
 use super::mover::PREPARE_TIMEOUT;
+use super::{CopyProgress, MoveStage};
 use crate::model::group::{GroupCommand, GroupId};
 use crate::model::{Failure, NamespaceId, Rejection, RejectionKind};
+use crate::service::questions::{Question, ReportRequest};
 use crate::service::{Context, Groups, mark_outcome_unknown, to_millis};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use std::time::Duration;
 
 impl Groups<'_> {
     /// Returns once the group `to` serves the namespace.
     ///
     /// # Errors
-    /// `ChangeInProgress` while another move is under way, `DiskFull`, `MoveUndone`, or an unknown outcome.
+    /// `ChangeInProgress` while another move is under way, a failed check, `MoveUndone`, or an unknown outcome.
     pub(in crate::service) async fn move_namespace(
         self,
         context: &Context,
@@ -27,7 +31,10 @@ impl Groups<'_> {
             None if table.group_of_namespace(namespace) == to => return self.wait_until_applied(context, to).await,
             Some(current) if current.to == to => (current.id, Duration::from_millis(current.max_pause_ms)),
             _ => {
-                self.service.disk().ensure_target_has_space(to)?;
+                // While another move is under way, the proposal is refused anyway.
+                if table.current_move.is_none() {
+                    self.check_move(namespace, to, max_pause).await?;
+                }
                 let begin = GroupCommand::BeginMove { namespace, to, max_pause_ms: to_millis(max_pause) };
                 (self.propose(&begin, context.timeout).await?, max_pause)
             }
@@ -35,6 +42,19 @@ impl Groups<'_> {
         let patience = PREPARE_TIMEOUT + max_pause + context.timeout;
         self.wait_for_table(patience, |table| table.is_move_over(id)).await.map_err(mark_outcome_unknown)?;
         self.confirm_outcome(context, namespace, to).await
+    }
+
+    /// Returns how much of the moving namespace has been sent, or `None` while nothing is being sent.
+    pub(crate) async fn fetch_copy_progress(self) -> Option<CopyProgress> {
+        let current = self.core.group_table().current_move.filter(|current| current.stage == MoveStage::Copying)?;
+        let question = Question::Report(ReportRequest::CopyProgress);
+        let holders = self.list_holders(current.from).into_iter();
+        let answers: FuturesUnordered<_> = holders.map(|member| self.ask_member(member.id, &question)).collect();
+        answers.filter_map(std::future::ready).next().await
+    }
+
+    pub(in crate::service) fn own_copy_progress(self) -> Option<CopyProgress> {
+        self.state.raft.get()?.copy_progress()
     }
 
     async fn confirm_outcome(self, context: &Context, namespace: NamespaceId, to: GroupId) -> Result<(), Failure> {

@@ -12,6 +12,7 @@ use crate::service::namespaces::NamespaceReport;
 use crate::service::questions::Question;
 use crate::service::{Answer, Groups, KnownMember, MemberRole, MemberStanding};
 use futures_util::future::join_all;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -213,12 +214,16 @@ impl Groups<'_> {
         group: &Group,
         namespaces: Vec<NamespaceId>,
     ) -> BTreeMap<ReplicaId, ReplicaReport> {
-        let question = codec::encode(&Question::Replica { group: id, namespaces }).map(bytes::Bytes::from).ok();
-        let asked = group.replicas.keys().map(|member| async {
-            let answer = self.core.cluster().questions().ask_member(*member, question.clone()?, DESCRIBE_TIMEOUT).await;
-            codec::decode::<Option<ReplicaReport>>("a replica's report", &answer.ok()??).ok()?
-        });
+        let question = Question::Replica { group: id, namespaces };
+        let asked = group.replicas.keys().map(|member| self.ask_member::<ReplicaReport>(*member, &question));
         join_all(asked).await.into_iter().flatten().map(|report| (report.id, report)).collect()
+    }
+
+    /// Asks a question whose answer is an `Option<T>`. Also returns `None` if the member does not answer in time.
+    pub(super) async fn ask_member<T: DeserializeOwned>(self, member: u64, question: &Question) -> Option<T> {
+        let question = codec::encode(question).ok()?.into();
+        let answer = self.core.cluster().questions().ask_member(member, question, DESCRIBE_TIMEOUT).await;
+        codec::decode("a member's report", &answer.ok()??).ok()?
     }
 
     pub(in crate::service) fn build_report(self, group: GroupId, namespaces: &[NamespaceId]) -> Option<ReplicaReport> {

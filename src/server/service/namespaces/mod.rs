@@ -51,7 +51,7 @@ pub(crate) type LimitsAndHosts = (NamespaceLimits, Vec<String>);
 /// What only the members that hold a namespace know about it.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct NamespaceReport {
-    usage: NamespaceUsage,
+    pub(super) usage: NamespaceUsage,
     is_stopped: bool,
 }
 

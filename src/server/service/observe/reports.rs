@@ -198,6 +198,8 @@ impl Reports<'_> {
             ReportRequest::BackupPolicy => codec::encode(&self.service.continuous_backup().own_policy()),
             ReportRequest::BackupAlarm => codec::encode(&self.service.health().backup_alarm()),
             ReportRequest::GroupProgress => codec::encode(&self.service.continuous_backup().list_own_progress()),
+            ReportRequest::Headroom => codec::encode(&self.service.disk().headroom()),
+            ReportRequest::CopyProgress => codec::encode(&self.service.groups().own_copy_progress()),
             ReportRequest::Samples => codec::encode(&self.state.samples.lock().list()),
             ReportRequest::AuditLines { namespace, limit } => {
                 codec::encode(&self.service.audit().list_recent_lines(namespace, limit))

@@ -89,5 +89,6 @@ async fn list_members(session: &mut Session) -> Result<(), CliError> {
     let names = ["name", "id", "role", "state", "lag_entries", "peer_url", "client_url"];
     let row = |member: &Value| names.map(|name| format_cell(&member[name])).to_vec();
     fetch_and_print_list(session, MEMBERS, "members", &["NAME", "ID", "ROLE", "STATE", "LAG", "PEER", "CLIENT"], row)
-        .await
+        .await?;
+    super::groups::note_other_groups(session).await
 }

@@ -161,7 +161,7 @@ impl Gateway {
         if let Some(named) = named {
             call.extensions_mut().insert(ResolvedNamespace(named));
         }
-        let answer = etcd.call_with_audit_and_metrics(call).await;
+        let answer = etcd.serve_grpc(call).await;
         let service = etcd.handler.service().clone();
         match method.is_server_streaming() {
             true => stream_response_to_json(answer, method, service, fault).await,

@@ -8,47 +8,52 @@
 //! covers.
 
 mod codec;
+mod handover;
 mod progress;
 mod queue;
+mod running;
 
 use super::audit::end_trail_with_code;
 use super::convert::{header_to_proto, key_value_to_proto, to_watch_range};
 use super::errors::{
-    NO_LEADER, STOPPED, etcd_error_to_status, failure_to_status, to_resumable_status, translate_size_error,
+    NO_LEADER, STOPPED, asks_for_leader, etcd_error_to_status, failure_to_status, to_resumable_status,
+    translate_size_error,
 };
+use super::handled_requests::HandledRequests;
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::watch_create_request::FilterType;
 use super::pb::etcdserverpb::watch_request::RequestUnion;
 use super::pb::mvccpb;
 use super::{GrpcHandler, Identity, ResponseStream};
 use crate::api::access::credentials::client_ip;
+use crate::api::relay::{Continuation, Progress};
 use crate::model::limits::TIMEOUT_ETCD_MS;
 use crate::model::limits::WATCHES_PER_STREAM_MAX;
 use crate::model::{Caller, EventKind, Failure, Rejection, Revision};
 use crate::service::audit::Trail;
-use crate::service::{
-    Change, Context, Kinds, OnCompacted, WatchGroup, WatchRequest, WatchStart, WatchStep, WatchStream,
-};
+use crate::service::{Change, Context, Kinds, OnCompacted, WatchGroup, WatchRequest, WatchStart};
 use codec::{SharedResponse, WatchCodec};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use progress::{ReportOutcome, WatchRegistry, WatchSignal};
-use prost::Message;
+use parking_lot::Mutex;
+use progress::{WatchRegistry, WatchSignal};
 use queue::{ResponseSender, new_response_queue};
+use running::RunningWatch;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
 use tonic::codec::CompressionEncoding;
 use tonic::server::Grpc;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 /// How often to check for a leader, for a client that requires one.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The delay before asking a watch again that has not yet reached the revision of a progress request.
-const PROGRESS_RETRY_DELAY: Duration = Duration::from_millis(2);
+/// How long a slow client gets to read its pending responses after a move.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// etcd's id for "no particular watch".
 const NO_WATCH: i64 = -1;
 const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
@@ -75,7 +80,7 @@ impl GrpcHandler {
         &self,
         request: Request<Streaming<pb::WatchRequest>>,
     ) -> Result<Response<ResponseStream<SharedResponse>>, Status> {
-        let needs_leader = self.needs_leader(request.metadata());
+        let needs_leader = asks_for_leader(request.metadata().as_ref());
         if needs_leader && !self.has_leader() {
             return Err(etcd_error_to_status(NO_LEADER));
         }
@@ -84,7 +89,7 @@ impl GrpcHandler {
         if let Some(trail) = &trail {
             trail.suppress_line();
         }
-        let (out, answers) = new_response_queue(self.service().stopping().clone());
+        let (out, answers) = new_response_queue();
         let (follow, followed) = mpsc::channel(1);
         // A caller that was refused gets an anonymous group, but never opens a watch in it.
         let group = self.service().watches().open_group(caller.clone().unwrap_or(Caller::Anonymous));
@@ -95,10 +100,12 @@ impl GrpcHandler {
             watches: WatchRegistry::default(),
             out,
             needs_leader,
+            handled: request.extensions().get().cloned(),
+            moved_watches: Mutex::default(),
         });
         let session =
             Session { shared: side, caller, address: client_ip(request.extensions()), trail, new_watches: follow };
-        self.state.tasks.spawn("etcd watch stream", serve_watch_stream(session, request.into_inner(), followed));
+        self.state.tasks.spawn("etcd watch stream", serve_watch_stream(session, request, followed));
         Ok(Response::new(answers))
     }
 }
@@ -106,20 +113,43 @@ impl GrpcHandler {
 /// Runs a watch stream. It observes shutdown itself, so that it can notify the client.
 fn serve_watch_stream(
     session: Session,
-    requests: Streaming<pb::WatchRequest>,
+    request: Request<Streaming<pb::WatchRequest>>,
     followed: mpsc::Receiver<RunningWatch>,
 ) -> BoxFuture<'static, ()> {
-    let following = drive_watches(followed, Arc::clone(&session.shared));
+    let shared = Arc::clone(&session.shared);
+    let progress = Continuation::from_request(request.metadata().as_ref(), shared.handler.service()).progress;
+    let requests = request.into_inner();
     Box::pin(async move {
+        let service = shared.handler.service();
+        let can_continue = || service.has_moved() && service.can_hand_over();
+        let serve = async {
+            let mut following = std::pin::pin!(drive_watches(followed, Arc::clone(&shared)));
+            let end = tokio::select! {
+                end = session.run(requests, progress) => end,
+                () = &mut following => StreamEnd::Closed,
+            };
+            if matches!(end, StreamEnd::Stopping) {
+                following.await;
+                let handover = shared.build_handover().filter(|_| can_continue());
+                shared.out.send_error(handover.unwrap_or_else(|| etcd_error_to_status(STOPPED))).await;
+            }
+        };
+        let give_up = async {
+            service.stopping().cancelled().await;
+            if can_continue() {
+                let shutdown = shared.handler.state.service.stopping().cancelled();
+                Box::pin(tokio::time::timeout(HANDOVER_TIMEOUT, shutdown)).await.ok();
+            }
+        };
         tokio::select! {
-            () = session.run(requests) => {}
-            () = following => {}
+            () = serve => {}
+            () = give_up => shared.out.send_final_error(etcd_error_to_status(STOPPED)),
         }
     })
 }
 
 /// Drives a stream's watches. Each runs on its own, but changes for those that have caught up with the store are read
-/// together.
+/// together. Returns once the session and all watches have ended.
 async fn drive_watches(mut new: mpsc::Receiver<RunningWatch>, side: Arc<SharedStreamState>) {
     let mut watches = FuturesUnordered::new();
     loop {
@@ -127,7 +157,7 @@ async fn drive_watches(mut new: mpsc::Receiver<RunningWatch>, side: Arc<SharedSt
             biased;
             followed = new.recv() => match followed {
                 Some(followed) => watches.push(followed.run()),
-                None => return,
+                None => return watches.collect().await,
             },
             Some(()) = watches.next() => {}
             () = side.group.wait_for_changes() => if side.send_group_changes() {
@@ -144,9 +174,17 @@ struct SharedStreamState {
     watches: WatchRegistry,
     out: ResponseSender,
     needs_leader: bool,
+    /// `None` in `default`, which never moves.
+    handled: Option<HandledRequests>,
+    /// For each watch that a move has stopped, the request that continues it.
+    moved_watches: Mutex<BTreeMap<i64, pb::WatchCreateRequest>>,
 }
 
 impl SharedStreamState {
+    fn record_moved_watch(&self, continued: pb::WatchCreateRequest) {
+        self.moved_watches.lock().insert(continued.watch_id, continued);
+    }
+
     /// Sends changes for the watches that have caught up with the store, and returns true if there are more. If the
     /// queue is full, the watch keeps its changes and waits for room itself.
     fn send_group_changes(&self) -> bool {
@@ -173,6 +211,10 @@ impl SharedStreamState {
 
     /// Sends the progress notification once every watch has reported. Returns false if the client is gone.
     async fn send_progress_if_ready(&self) -> bool {
+        // A watch that waits for the handover may not be registered, so leave the answer to the new group.
+        if !self.moved_watches.lock().is_empty() {
+            return true;
+        }
         while let Some(revision) = self.watches.try_finish_round(|| self.group.progress_and_watch_ids()) {
             if !self.out.send(progress_response(&self.handler, NO_WATCH, revision)).await {
                 return false;
@@ -194,40 +236,55 @@ struct Session {
     new_watches: mpsc::Sender<RunningWatch>,
 }
 
-/// The client has disconnected.
-struct ClientDisconnected;
+/// Why a session stops reading requests.
+#[derive(Debug)]
+enum StreamEnd {
+    /// The client is gone, or has been sent an error.
+    Closed,
+    /// The member is shutting down, or the namespace has left it. The current request has had no effect.
+    Stopping,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Opening {
+    New,
+    /// The client already knows the watch and its id.
+    AfterMove,
+}
 
 impl Session {
-    async fn run(self, mut requests: Streaming<pb::WatchRequest>) {
+    async fn run(self, mut requests: Streaming<pb::WatchRequest>, progress: Option<Progress>) -> StreamEnd {
+        if let Some(Progress::Watches(progress)) = progress
+            && let Err(end) = Box::pin(self.take_over(progress)).await
+        {
+            return end;
+        }
         let stopping = self.shared.handler.service().stopping().clone();
         let leaderless = self.wait_for_leader_loss(self.shared.needs_leader);
         tokio::pin!(leaderless);
         let mut listening = true;
-        loop {
+        let error = loop {
             let request = tokio::select! {
                 request = requests.message(), if listening => request,
-                () = self.shared.out.closed() => return,
-                () = &mut leaderless => return self.shared.out.send_final_error(etcd_error_to_status(NO_LEADER)),
-                () = stopping.cancelled() => return self.shared.out.send_final_error(etcd_error_to_status(STOPPED)),
+                () = self.shared.out.closed() => break None,
+                () = &mut leaderless => break Some(etcd_error_to_status(NO_LEADER)),
+                () = stopping.cancelled() => return StreamEnd::Stopping,
             };
-            let done = match request {
+            match request {
                 // The client has stopped sending but is still receiving.
-                Ok(None) => {
-                    listening = false;
-                    Ok(())
-                }
-                Ok(Some(request)) => self.handle_request(request).await,
-                Err(status) => {
-                    if let Some(status) = translate_size_error(&status) {
-                        self.shared.out.send_final_error(status);
-                    }
-                    return;
-                }
-            };
-            if done.is_err() {
-                return;
+                Ok(None) => listening = false,
+                Ok(Some(_)) if !self.shared.moved_watches.lock().is_empty() => return StreamEnd::Stopping,
+                Ok(Some(request)) => match self.handle_request(request).await {
+                    Ok(()) => self.shared.handled.iter().for_each(HandledRequests::mark_next_handled),
+                    Err(end) => return end,
+                },
+                Err(status) => break translate_size_error(&status),
             }
+        };
+        if let Some(status) = error {
+            self.shared.out.send_final_error(status);
         }
+        StreamEnd::Closed
     }
 
     /// Completes once there has been no leader for three election timeouts. Never completes unless `needed`.
@@ -246,13 +303,16 @@ impl Session {
         }
     }
 
-    async fn handle_request(&self, request: pb::WatchRequest) -> Result<(), ClientDisconnected> {
+    async fn handle_request(&self, request: pb::WatchRequest) -> Result<(), StreamEnd> {
         match request.request_union {
-            Some(RequestUnion::CreateRequest(create)) => self.create_watch(create).await,
+            Some(RequestUnion::CreateRequest(create)) => self.open_watch(create, Opening::New).await,
             Some(RequestUnion::CancelRequest(cancel)) => {
                 // An unknown watch has already ended, so it gets no response.
                 if let Some(ended) = self.shared.watches.cancel(cancel.watch_id) {
                     ended.cancelled().await;
+                    if self.shared.moved_watches.lock().contains_key(&cancel.watch_id) {
+                        return Err(StreamEnd::Stopping);
+                    }
                     self.shared.watches.remove(cancel.watch_id);
                     self.send_progress_if_ready().await?;
                 }
@@ -266,19 +326,26 @@ impl Session {
         }
     }
 
-    async fn send(&self, answer: pb::WatchResponse) -> Result<(), ClientDisconnected> {
-        if self.shared.out.send(answer).await { Ok(()) } else { Err(ClientDisconnected) }
+    async fn send(&self, answer: pb::WatchResponse) -> Result<(), StreamEnd> {
+        if self.shared.out.send(answer).await { Ok(()) } else { Err(StreamEnd::Closed) }
     }
 
-    async fn send_progress_if_ready(&self) -> Result<(), ClientDisconnected> {
-        if self.shared.send_progress_if_ready().await { Ok(()) } else { Err(ClientDisconnected) }
+    async fn send_progress_if_ready(&self) -> Result<(), StreamEnd> {
+        if self.shared.send_progress_if_ready().await { Ok(()) } else { Err(StreamEnd::Closed) }
     }
 
-    async fn reject_watch(&self, watch_id: i64, reason: &str) -> Result<(), ClientDisconnected> {
+    async fn confirm_watch(&self, watch_id: i64, opening: Opening, at: pb::ResponseHeader) -> Result<(), StreamEnd> {
+        if opening == Opening::AfterMove {
+            return Ok(());
+        }
+        self.send(pb::WatchResponse { header: Some(at), watch_id, created: true, ..Default::default() }).await
+    }
+
+    async fn reject_watch(&self, watch_id: i64, opening: Opening, reason: &str) -> Result<(), StreamEnd> {
         let answer = pb::WatchResponse {
             header: Some(header_to_proto(&self.shared.handler.service().header())),
-            watch_id,
-            created: true,
+            watch_id: if opening == Opening::New { NO_WATCH } else { watch_id },
+            created: opening == Opening::New,
             canceled: true,
             cancel_reason: reason.to_owned(),
             ..pb::WatchResponse::default()
@@ -286,7 +353,7 @@ impl Session {
         self.send(answer).await
     }
 
-    async fn create_watch(&self, create: pb::WatchCreateRequest) -> Result<(), ClientDisconnected> {
+    async fn open_watch(&self, create: pb::WatchCreateRequest, opening: Opening) -> Result<(), StreamEnd> {
         let trail = self.trail.as_ref().map(|trail| Arc::new(trail.fork_for_stream_request()));
         let told = |code| {
             if let Some(trail) = &trail {
@@ -300,22 +367,25 @@ impl Session {
                     trail.record_access_denial(failure);
                 }
                 told(failure_to_status(failure).code());
-                return self.reject_watch(NO_WATCH, &format_cancel_reason(failure)).await;
+                return self.reject_watch(create.watch_id, opening, &format_cancel_reason(failure)).await;
             }
         };
         let context = Context { trail: trail.clone(), ..Context::new(caller, Duration::from_millis(TIMEOUT_ETCD_MS)) };
         let invalid = |why| {
             told(Code::InvalidArgument);
-            self.reject_watch(NO_WATCH, why)
+            self.reject_watch(create.watch_id, opening, why)
         };
-        let asked = create.watch_id;
-        let Some(range) = to_watch_range(create.key, create.range_end) else {
+        let Some(range) = to_watch_range(create.key.clone(), create.range_end.clone()) else {
             return invalid(EMPTY_RANGE).await;
         };
         if self.shared.watches.len() >= WATCHES_PER_STREAM_MAX {
             return invalid(TOO_MANY_WATCHES).await;
         }
-        let Some(id) = self.shared.watches.choose_watch_id(asked) else {
+        let id = match opening {
+            Opening::New => self.shared.watches.choose_watch_id(create.watch_id),
+            Opening::AfterMove => Some(create.watch_id),
+        };
+        let Some(id) = id else {
             return invalid(DUPLICATE_ID).await;
         };
         let filtered = |kind: FilterType| create.filters.contains(&i32::from(kind));
@@ -331,7 +401,7 @@ impl Session {
             min_revision: None,
         };
         let at = header_to_proto(&self.shared.handler.service().header());
-        let created = |watch_id| pb::WatchResponse { header: Some(at), watch_id, created: true, ..Default::default() };
+
         let opened = self.shared.handler.service().watches().open(&context, request).await;
         if let (Some(trail), Err(failure)) = (&trail, &opened) {
             trail.record_access_denial(failure);
@@ -349,7 +419,7 @@ impl Session {
                 let (bell, ended) = (Arc::new(WatchSignal::default()), CancellationToken::new());
                 self.shared.watches.add(id, Arc::clone(&bell), ended.clone());
                 let begins = if create.start_revision > 0 { at } else { header_to_proto(&answer.header) };
-                self.send(pb::WatchResponse { header: Some(begins), ..created(id) }).await?;
+                self.confirm_watch(id, opening, begins).await?;
                 let followed = RunningWatch {
                     shared: Arc::clone(&self.shared),
                     id,
@@ -358,18 +428,18 @@ impl Session {
                     compacted: self.shared.handler.service().past().compacted_revision(),
                     progress_notify: create.progress_notify,
                     signal: bell,
+                    request: self.shared.handled.as_ref().map(|_| Box::new(create.clone())),
                     _ended: ended.drop_guard(),
                 };
-                self.new_watches.send(followed).await.map_err(|_| ClientDisconnected)
+                self.new_watches.send(followed).await.map_err(|_| StreamEnd::Closed)
             }
             Err(Failure::Rejected(Rejection::Compacted { compacted, .. })) => {
-                self.send(created(id)).await?;
+                self.confirm_watch(id, opening, at).await?;
                 self.send(compacted_cancel_response(&self.shared.handler, id, compacted)).await
             }
-            // The stream is about to end, and the client then creates this watch again.
-            Err(_) if self.shared.handler.service().has_moved() => Ok(()),
-            Err(failure) if self.shared.end_if_temporary(&failure).await => Ok(()),
-            Err(failure) => self.reject_watch(NO_WATCH, &format_cancel_reason(&failure)).await,
+            Err(_) if self.shared.handler.service().has_moved() => Err(StreamEnd::Stopping),
+            Err(failure) if self.shared.end_if_temporary(&failure).await => Err(StreamEnd::Closed),
+            Err(failure) => self.reject_watch(create.watch_id, opening, &format_cancel_reason(&failure)).await,
         }
     }
 }
@@ -401,114 +471,6 @@ fn compacted_cancel_response(door: &GrpcHandler, watch_id: i64, compact_revision
     }
 }
 
-/// A running watch.
-struct RunningWatch {
-    shared: Arc<SharedStreamState>,
-    id: i64,
-    stream: WatchStream,
-    fragment: bool,
-    /// The compacted revision when the watch began. Changes up to this revision are sent without previous values.
-    compacted: Revision,
-    progress_notify: bool,
-    signal: Arc<WatchSignal>,
-    /// Signals when dropped, so that a cancel request can wait for the watch's last response.
-    _ended: DropGuard,
-}
-
-impl RunningWatch {
-    async fn run(mut self) {
-        loop {
-            let step = tokio::select! {
-                biased;
-                () = self.signal.wait() => {
-                    if !self.signal.should_end() {
-                        self.stream.request_progress();
-                        continue;
-                    }
-                    let canceled = pb::WatchResponse {
-                        header: Some(header_to_proto(&self.shared.handler.service().header())),
-                        watch_id: self.id,
-                        canceled: true,
-                        ..pb::WatchResponse::default()
-                    };
-                    self.shared.out.send(canceled).await;
-                    return;
-                }
-                step = self.stream.next() => step,
-            };
-            let going_on = match step {
-                Some(WatchStep::Changes(changes)) => self.send_changes(changes).await,
-                Some(WatchStep::Progress(revision)) => self.handle_progress(revision).await,
-                Some(WatchStep::Failed(failure)) => {
-                    if self.send_failure(failure).await {
-                        self.shared.watches.remove(self.id);
-                        self.shared.send_progress_if_ready().await;
-                    }
-                    false
-                }
-                // These steps occur only with an initial listing, which etcd watches never request.
-                Some(WatchStep::Listed(_) | WatchStep::Synced(_) | WatchStep::Reset(_)) => true,
-                None => false,
-            };
-            // If the client was not told that the watch ended, it stays registered, so that no progress notification
-            // covers it.
-            if !going_on {
-                return;
-            }
-        }
-    }
-
-    async fn send_changes(&mut self, mut changes: Vec<Change>) -> bool {
-        let compacted = changes.iter_mut().take_while(|change| change.events.revision <= self.compacted);
-        compacted.for_each(|change| change.previous.clear());
-        let Some(revision) = changes.last().map(|change| change.events.revision) else { return true };
-        self.shared.watches.record_sent_revision(revision);
-        let whole = events_response(header_at_revision(&self.shared.handler, revision), self.id, &changes);
-        let most = self.shared.handler.state.options.request_bytes_max;
-        if !self.fragment || whole.encoded_len() <= most {
-            return self.shared.out.send(whole).await;
-        }
-        for part in split_into_fragments(whole, most) {
-            if !self.shared.out.send(part).await {
-                return false;
-            }
-        }
-        true
-    }
-
-    async fn handle_progress(&mut self, revision: Revision) -> bool {
-        match self.shared.watches.record_progress(self.id, revision) {
-            ReportOutcome::NotRequested if self.progress_notify => {
-                self.shared.out.send(progress_response(&self.shared.handler, self.id, revision)).await
-            }
-            ReportOutcome::NotRequested => true,
-            ReportOutcome::Behind => {
-                tokio::time::sleep(PROGRESS_RETRY_DELAY).await;
-                self.stream.request_progress();
-                true
-            }
-            ReportOutcome::Recorded => self.shared.send_progress_if_ready().await,
-        }
-    }
-
-    async fn send_failure(&mut self, failure: Failure) -> bool {
-        let answer = match failure {
-            Failure::Rejected(Rejection::Compacted { compacted, .. }) => {
-                compacted_cancel_response(&self.shared.handler, self.id, compacted)
-            }
-            failure if self.shared.end_if_temporary(&failure).await => return false,
-            failure => pb::WatchResponse {
-                header: Some(header_to_proto(&self.shared.handler.service().header())),
-                watch_id: self.id,
-                canceled: true,
-                cancel_reason: format_cancel_reason(&failure),
-                ..pb::WatchResponse::default()
-            },
-        };
-        self.shared.out.send(answer).await
-    }
-}
-
 /// Whether two watches of one delivery get the same response. Both read previous values from the same view, so
 /// comparing their number is enough.
 fn are_same_changes(a: &[Change], b: &[Change]) -> bool {
@@ -535,43 +497,4 @@ fn push_events(events: &mut Vec<mvccpb::Event>, change: &Change) {
         kv: Some(key_value_to_proto(&event.kv)),
         prev_kv: previous.next().and_then(Option::as_ref).map(key_value_to_proto),
     }));
-}
-
-/// Splits a response into fragments of roughly `bytes_max` at most, each with at least one event. All but the last have
-/// `fragment` set.
-fn split_into_fragments(whole: pb::WatchResponse, bytes_max: usize) -> Vec<pb::WatchResponse> {
-    let empty = pb::WatchResponse { events: Vec::new(), ..whole.clone() };
-    let mut parts = Vec::new();
-    let (mut part, mut bytes) = (empty.clone(), empty.encoded_len());
-    for event in whole.events {
-        let size = event.encoded_len() + 8;
-        if !part.events.is_empty() && bytes + size > bytes_max {
-            parts.push(pb::WatchResponse { fragment: true, ..std::mem::replace(&mut part, empty.clone()) });
-            bytes = empty.encoded_len();
-        }
-        bytes += size;
-        part.events.push(event);
-    }
-    parts.push(part);
-    parts
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn fragments_keep_every_event_and_flag_all_but_the_last() {
-        let event = |size: usize| {
-            let kv = mvccpb::KeyValue { value: vec![b'x'; size].into(), ..Default::default() };
-            mvccpb::Event { kv: Some(kv), ..Default::default() }
-        };
-        let events: Vec<_> = [10, 900, 50, 50, 2000, 1].map(event).into();
-        let whole = pb::WatchResponse { watch_id: 7, events: events.clone(), ..Default::default() };
-        let parts = split_into_fragments(whole, 1000);
-        let flags: Vec<bool> = parts.iter().map(|part| part.fragment).collect();
-        assert_eq!(flags, [true, true, true, false]);
-        assert!(parts.iter().all(|part| part.watch_id == 7 && !part.events.is_empty()));
-        assert_eq!(parts.into_iter().flat_map(|part| part.events).collect::<Vec<_>>(), events);
-    }
 }

@@ -93,6 +93,22 @@ impl WatchRegistry {
         self.inner.lock().watches.len()
     }
 
+    pub(super) fn list_ids(&self) -> Vec<i64> {
+        self.inner.lock().watches.keys().copied().collect()
+    }
+
+    pub(super) fn next_id(&self) -> i64 {
+        self.inner.lock().next_id
+    }
+
+    pub(super) fn set_next_id(&self, id: i64) {
+        self.inner.lock().next_id = id;
+    }
+
+    pub(super) fn is_round_running(&self) -> bool {
+        self.inner.lock().round.is_some()
+    }
+
     /// Picks a new watch's id: the client's if it gives one, or else the next free one. Returns `None` if the client's
     /// id is taken.
     pub(super) fn choose_watch_id(&self, asked: i64) -> Option<i64> {

@@ -12,7 +12,6 @@ use futures_util::{StreamExt, stream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 /// The bytes per semaphore permit, because permits are counted in `u32`.
@@ -28,7 +27,6 @@ pub(super) struct ResponseSender {
     permits: Arc<Semaphore>,
     /// The number of senders waiting for room. No other sender may overtake them.
     waiting: Arc<AtomicUsize>,
-    stopping: CancellationToken,
 }
 
 /// Counts one waiting sender until it is dropped.
@@ -47,8 +45,8 @@ impl Drop for WaiterGuard<'_> {
     }
 }
 
-/// Creates a queue and its output stream. Senders stop waiting for room when the member shuts down.
-pub(super) fn new_response_queue(stopping: CancellationToken) -> (ResponseSender, ResponseStream<SharedResponse>) {
+/// Creates a queue and its output stream.
+pub(super) fn new_response_queue() -> (ResponseSender, ResponseStream<SharedResponse>) {
     let (said, taken) = mpsc::channel(WATCH_RESPONSES_QUEUED_MAX);
     let gathered = stream::unfold(taken, |mut taken: mpsc::Receiver<QueuedResponse>| async move {
         let first = taken.recv().await?;
@@ -60,17 +58,13 @@ pub(super) fn new_response_queue(stopping: CancellationToken) -> (ResponseSender
         }
         Some((stream::iter(answers).map(|(answer, _share)| answer), taken))
     });
-    let out = ResponseSender {
-        sender: said,
-        permits: Arc::new(Semaphore::new(TOTAL_PERMITS)),
-        waiting: Arc::default(),
-        stopping,
-    };
+    let out =
+        ResponseSender { sender: said, permits: Arc::new(Semaphore::new(TOTAL_PERMITS)), waiting: Arc::default() };
     (out, gathered.flatten().boxed())
 }
 
 impl ResponseSender {
-    /// Enqueues a response, waiting for room. Returns false if the client is gone or the member is shutting down.
+    /// Enqueues a response, waiting for room. Returns false if the client is gone.
     pub(super) async fn send(&self, answer: pb::WatchResponse) -> bool {
         // Usually there is room.
         let Some(answer) = self.try_send(answer.into()) else { return true };
@@ -80,7 +74,7 @@ impl ResponseSender {
             let share = Arc::clone(&self.permits).acquire_many_owned(permits_needed(&answer)).await.ok()?;
             self.sender.send((Ok(answer), Some(share))).await.ok()
         };
-        self.stopping.run_until_cancelled(waiting).await.flatten().is_some()
+        waiting.await.is_some()
     }
 
     /// Enqueues a response without waiting. Returns it if there is no room or other senders are waiting.
@@ -101,7 +95,7 @@ impl ResponseSender {
 
     /// Enqueues a final error, waiting for room.
     pub(super) async fn send_error(&self, status: Status) {
-        self.stopping.run_until_cancelled(self.sender.send((Err(status), None))).await;
+        self.sender.send((Err(status), None)).await.ok();
     }
 
     /// Completes when the client has disconnected.
@@ -135,7 +129,7 @@ mod tests {
 
     #[tokio::test]
     async fn responses_keep_their_order_and_wait_for_capacity() {
-        let (out, mut answers) = new_response_queue(CancellationToken::new());
+        let (out, mut answers) = new_response_queue();
         for id in 0..4 {
             assert!(out.send(sample_response(id, WATCH_RESPONSES_QUEUED_BYTES_MAX / 4 - 2 * BYTES_PER_PERMIT)).await);
         }
@@ -162,7 +156,7 @@ mod tests {
 
     #[tokio::test]
     async fn waiting_sender_is_not_overtaken() {
-        let (out, mut answers) = new_response_queue(CancellationToken::new());
+        let (out, mut answers) = new_response_queue();
         assert!(out.send(sample_response(0, WATCH_RESPONSES_QUEUED_BYTES_MAX - 4 * BYTES_PER_PERMIT)).await);
         let large = out.send(sample_response(1, 8 * BYTES_PER_PERMIT));
         let small = out.send(sample_response(2, 1));
@@ -180,7 +174,7 @@ mod tests {
 
     #[tokio::test]
     async fn full_queue_blocks_and_send_fails_after_disconnect() {
-        let (out, answers) = new_response_queue(CancellationToken::new());
+        let (out, answers) = new_response_queue();
         for id in 0..WATCH_RESPONSES_QUEUED_MAX {
             assert!(out.send(sample_response(id.try_into().unwrap(), 1)).await);
         }
@@ -196,7 +190,7 @@ mod tests {
     /// Responses that are sent at the same moment come out in one batch.
     #[tokio::test]
     async fn simultaneous_responses_come_out_in_one_batch() {
-        let (out, mut answers) = new_response_queue(CancellationToken::new());
+        let (out, mut answers) = new_response_queue();
         let listening = async {
             let mut at_once = 0;
             assert!(answers.next().await.is_some());

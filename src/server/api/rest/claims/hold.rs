@@ -13,8 +13,8 @@ use crate::api::receive;
 use crate::api::relay::{HoldTtl, Progress, ResumePoint};
 use crate::api::rest::codec::idempotency;
 use crate::api::rest::codec::streaming::{NDJSON, reply_with_stream};
+use crate::model::ClaimKind;
 use crate::model::limits::HOLD_TIMEOUT_S;
-use crate::model::{ClaimKind, Failure};
 use crate::net::AckTimeout;
 use crate::service::Service;
 use crate::service::claims::{Acquired, ClaimPlace, Hold, HoldStep};
@@ -41,6 +41,7 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     let admission = call.reserve_response_budget(0)?;
     let continuation = call.continuation();
     let mut place = continuation.claim_place();
+    let wait_ms = wait.map_or(0, |wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
     // A stream that has begun reports the end of its wait in a line, which a wait of zero would not do.
     let least = if place.is_some() { Duration::from_millis(1) } else { Duration::ZERO };
     let wait = wait.map(|wait| continuation.remaining_wait(wait).max(least.min(wait)));
@@ -62,6 +63,7 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
         request_id: call.request_id.clone(),
         service: call.service.clone(),
         place,
+        wait_ms,
         resume_point: resume_point.clone(),
     };
     let lines = unfold(stream, |mut stream| async move {
@@ -88,6 +90,7 @@ struct ClaimHoldStream {
     request_id: String,
     service: Service,
     place: Option<ClaimPlace>,
+    wait_ms: u64,
     resume_point: ResumePoint,
 }
 
@@ -98,9 +101,10 @@ impl ClaimHoldStream {
         match step {
             HoldStep::Stands(claim) => encode::write_claim(&mut json, &claim),
             HoldStep::Refused { holder, waiting } => {
-                self.end_with_problem(&mut json, &encode::not_acquired_error(self.kind, holder.as_ref(), waiting, 0));
+                let refused = encode::not_acquired_error(self.kind, holder.as_ref(), waiting, self.wait_ms);
+                self.end_with_problem(&mut json, &refused);
             }
-            HoldStep::Lost(Failure::Unavailable { .. }) if self.service.has_moved() && self.service.can_hand_over() => {
+            HoldStep::Lost(failure) if self.service.should_hand_over(&failure) => {
                 self.resume_point.set_progress(Progress::Claim(self.place?));
                 return None;
             }

@@ -20,8 +20,8 @@ use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::api::receive;
 use crate::api::relay::Progress;
+use crate::model::ClaimKind;
 use crate::model::limits::{LIST_PAGE_DEFAULT, LIST_PAGE_MAX, WAIT_MAX_MS};
-use crate::model::{ClaimKind, Failure};
 use crate::service::claims::{Acquired, ClaimList, ClaimPlace};
 use hyper::StatusCode;
 use request::{
@@ -108,7 +108,7 @@ pub(crate) async fn acquire(call: &mut Call, kind: ClaimKind) -> Outcome {
 /// Lets a request that has a claim continue with it, if it has failed because its namespace has moved.
 fn add_claim_place(call: &Call, problem: Problem, place: Option<ClaimPlace>) -> Problem {
     let Some(place) = place.filter(|_| call.service.can_hand_over()) else { return problem };
-    let has_moved = matches!(problem.cause(), Some(Failure::Unavailable { .. })) && call.service.has_moved();
+    let has_moved = problem.cause().is_some_and(|failure| call.service.should_hand_over(failure));
     let problem = problem.with_progress(Progress::Claim(place));
     if has_moved { problem.with_repeat() } else { problem }
 }

@@ -14,7 +14,7 @@ use crate::api::rest::access::accounts::{
 };
 use crate::model::Need;
 use crate::model::group::{GROUP_0, GroupId};
-use crate::service::groups::{GroupInfo, MoveInfo, MoveStage, ReplicaInfo};
+use crate::service::groups::{CopyProgress, GroupInfo, MoveInfo, MoveStage, ReplicaInfo};
 use crate::service::{Answer, Context};
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -37,20 +37,21 @@ pub(crate) async fn list(call: &mut Call) -> Outcome {
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.groups().list().await;
     let shows_names = may_see_namespaces(call);
-    respond_with_list(call, "groups", &answer, |json, group| write_group(json, group, shows_names))
+    let copy = call.service.groups().fetch_copy_progress().await;
+    respond_with_list(call, "groups", &answer, |json, group| write_group(json, group, copy, shows_names))
 }
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.groups().describe(group_id_from_path(call)?).await?;
-    respond_with_group(call, StatusCode::OK, &answer)
+    respond_with_group(call, StatusCode::OK, &answer).await
 }
 
 pub(crate) async fn add(call: &mut Call) -> Outcome {
     let MembersRequest { context, members, wait } = read_members_request(call).await?;
     let answer = call.service.groups().add(&context, &members, wait).await?;
-    let reply = respond_with_group(call, StatusCode::CREATED, &answer)?;
+    let reply = respond_with_group(call, StatusCode::CREATED, &answer).await?;
     Ok(with_location_header(call, reply, "groups", &answer.body.id.to_string()))
 }
 
@@ -58,7 +59,7 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let id = group_id_from_path(call)?;
     let MembersRequest { context, members, wait } = read_members_request(call).await?;
     let answer = call.service.groups().set_members(&context, id, &members, wait).await?;
-    respond_with_group(call, StatusCode::OK, &answer)
+    respond_with_group(call, StatusCode::OK, &answer).await
 }
 
 pub(crate) async fn delete(call: &mut Call) -> Outcome {
@@ -116,12 +117,13 @@ fn may_see_namespaces(call: &Call) -> bool {
     call.service.auth().authorize(&call.caller, &Need::Administer).is_ok()
 }
 
-fn respond_with_group(call: &mut Call, status: StatusCode, answer: &Answer<GroupInfo>) -> Outcome {
+async fn respond_with_group(call: &mut Call, status: StatusCode, answer: &Answer<GroupInfo>) -> Outcome {
     let shows_names = may_see_namespaces(call);
-    respond_with_json(call, status, answer.header.clone(), |json| write_group(json, &answer.body, shows_names))
+    let copy = call.service.groups().fetch_copy_progress().await;
+    respond_with_json(call, status, answer.header.clone(), |json| write_group(json, &answer.body, copy, shows_names))
 }
 
-fn write_group(json: &mut Writer, group: &GroupInfo, shows_names: bool) {
+fn write_group(json: &mut Writer, group: &GroupInfo, copy: Option<CopyProgress>, shows_names: bool) {
     let GroupInfo { id, state, leader, namespaces, members, replicas, current_move } = group;
     json.begin_object();
     json.write_u64("id", *id);
@@ -144,6 +146,10 @@ fn write_group(json: &mut Writer, group: &GroupInfo, shows_names: bool) {
             MoveStage::Copying => "copying",
         };
         json.write_string("stage", stage);
+        if let Some(CopyProgress { sent_bytes, total_bytes }) = copy {
+            json.write_u64("sent_bytes", sent_bytes);
+            json.write_u64("total_bytes", total_bytes);
+        }
         json.end_object();
     }
     json.end_object();

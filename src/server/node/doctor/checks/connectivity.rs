@@ -1,6 +1,7 @@
 //! Checks which members are reachable, which vote, and whether they agree on state, time and release.
 
-use super::groups::{describe_outage, name_groups_on};
+use super::LAG_ENTRIES_MAX;
+use super::groups::{describe_outage, name_group_0, name_groups_on};
 use super::maintenance::advice_for_tls_failure;
 use crate::model::quote;
 use crate::node::doctor::facts::{ClockOffset, ClusterFacts, MemberFacts, MemberReport};
@@ -9,9 +10,6 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Maximum lag of a member that counts as caught up, since some entries are always in flight. A learner within it may
-/// be promoted.
-const LAG_ENTRIES_MAX: u64 = 1_000;
 /// Tolerated clock skew. A clock kept by NTP is only a few milliseconds off.
 const CLOCK_SKEW_MS_MAX: i64 = 500;
 /// An upgrade does not explain leader changes that come more often than this and exceed `ELECTIONS_AT_START`.
@@ -103,8 +101,9 @@ pub(super) fn check_quorum(examined: &ClusterFacts) -> Vec<Finding> {
         if let Some(examiner) = &examined.examiner {
             // A member that is cut off sees the same as one that has outlived the others. Recovering from it would split
             // the cluster.
+            let place = name_group_0(examined);
             let problem =
-                format!("{examiner} reaches {answering} of {all} voters, which is no quorum: it cannot write");
+                format!("{examiner} reaches {answering} of {all} voters, which is no quorum: it cannot write{place}");
             let advice = format!(
                 "bring back {}. If they are running, {examiner} is cut off from them; `tenure doctor` asks each member directly",
                 join_with_and(member_names(down.iter().copied()))
@@ -161,8 +160,9 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
         if !has_leader || knows_leader(own) {
             return None;
         }
+        let place = name_group_0(examined);
         let problem =
-            format!("{name} answers clients, but does not hear the leader: what it can still read may be old");
+            format!("{name} answers clients, but does not hear the leader{place}: what it can still read may be old");
         let advice = if own.has_alarm("slow-disk") {
             "it follows the leader again once its disk answers"
         } else {
@@ -189,6 +189,7 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
     if member.info.role != "voter" {
         let advice = match name_groups_on(examined, name) {
             Some(groups) => format!("start it again; it is a member of {groups}"),
+            None if examined.has_unknown_groups() => "start it again".to_owned(),
             None => "start it again; it is a learner, so nothing else depends on it".to_owned(),
         };
         return Some(Finding::new(Level::Soon, "unreachable", problem).with_members([name]).with_advice(advice));
@@ -199,7 +200,7 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
         return Some(Finding::new(Level::Now, "unreachable", problem).with_members([name]).with_advice(advice));
     }
     let spare = count_running_voters(examined).saturating_sub(quorum_size(examined));
-    let place = if examined.groups.len() > 1 { " in group 0" } else { "" };
+    let place = name_group_0(examined);
     let rest = match spare {
         0 => format!("; if another voter fails, nothing can be written{place}"),
         spare => format!("; {spare} more may fail before nothing can be written{place}"),
@@ -304,17 +305,26 @@ pub(super) fn check_clock_skew(examined: &ClusterFacts) -> Vec<Finding> {
 
 /// Reports frequent leader changes.
 pub(super) fn check_leader_changes(examined: &ClusterFacts) -> Vec<Finding> {
-    let Some((name, own)) = examined.leader() else { return Vec::new() };
-    let changes = own.metrics_after.value("tenure_raft_leader_changes_total");
-    let minutes = own.status.uptime_ms / 60_000;
+    let first = examined.leader().and_then(|(_, own)| {
+        check_election_rate(own, own.metrics_after.value("tenure_raft_leader_changes_total"), "the leader")
+    });
+    let others = examined.group_leaders().filter_map(|(group, own)| {
+        let changes = own.metrics_after.value_in_group("leader_changes_total", group);
+        check_election_rate(own, changes, &format!("the leader of group {group}"))
+    });
+    first.into_iter().chain(others).collect()
+}
+
+fn check_election_rate(own: &MemberReport, changes: f64, leader: &str) -> Option<Finding> {
+    let (name, minutes) = (&own.status.name, own.status.uptime_ms / 60_000);
     let expected = f64::from(u32::try_from(minutes / MINUTES_PER_ELECTION_MIN).unwrap_or(u32::MAX));
     if changes <= expected.max(ELECTIONS_AT_START) {
-        return Vec::new();
+        return None;
     }
-    let problem = format!("the leader has changed {changes} times in the {minutes} minutes since {name} was started");
+    let problem = format!("{leader} has changed {changes} times in the {minutes} minutes since {name} was started");
     let advice = "the log of each member says why. Slow disks, busy hosts and a network that loses packets do that; where \
                   they cannot be helped, raise election-timeout on all members";
-    vec![Finding::new(Level::Soon, "elections", problem).with_advice(advice)]
+    Some(Finding::new(Level::Soon, "elections", problem).with_advice(advice))
 }
 
 /// Reports mixed releases, and a feature level that is held back.
@@ -376,10 +386,16 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
         }
         _ => {}
     }
-    findings.extend(check_voters_sharing_host(examined, &voters));
+    findings.extend(check_voters_sharing_host(&voters, name_group_0(examined)));
+    for group in examined.groups.iter().filter(|group| group.id != 0) {
+        let voters: Vec<_> =
+            examined.members.iter().filter(|member| group.members.contains(&member.info.name)).collect();
+        findings.extend(check_voters_sharing_host(&voters, &format!(" in group {}", group.id)));
+    }
     let is_ready = |member: &&MemberFacts| {
         member.info.role == "learner"
             && name_groups_on(examined, &member.info.name).is_none()
+            && !examined.has_unknown_groups()
             && member.report.is_some()
             && member.info.lag_entries.is_some_and(|lag| lag <= LAG_ENTRIES_MAX)
     };
@@ -398,7 +414,7 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
 }
 
 /// Reports a host with so many voters that there is no quorum without it.
-fn check_voters_sharing_host(examined: &ClusterFacts, voters: &[&MemberFacts]) -> Option<Finding> {
+fn check_voters_sharing_host(voters: &[&MemberFacts], place: &str) -> Option<Finding> {
     let mut hosts: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for member in voters {
         let authority = member.info.peer_url.rsplit("//").next().unwrap_or_default();
@@ -408,10 +424,10 @@ fn check_voters_sharing_host(examined: &ClusterFacts, voters: &[&MemberFacts]) -
     let (host, here) = hosts.into_iter().max_by_key(|(_, here)| here.len())?;
     // A cluster on loopback addresses is on one machine on purpose.
     let is_local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
-    if is_local || here.len() < 2 || voters.len() - here.len() >= quorum_size(examined) {
+    if is_local || here.len() < 2 || voters.len() - here.len() > voters.len() / 2 {
         return None;
     }
-    let problem = format!("{} are all on {host}: without that host there is no quorum", join_with_and(&here));
+    let problem = format!("{} are all on {host}: without that host there is no quorum{place}", join_with_and(&here));
     let advice = "let them run on hosts that do not fail together";
     Some(Finding::new(Level::Soon, "one-host", problem).with_members(here).with_advice(advice))
 }

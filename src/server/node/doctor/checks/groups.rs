@@ -1,12 +1,20 @@
 //! Checks the Raft groups other than 0.
 
+use super::LAG_ENTRIES_MAX;
 use crate::node::doctor::facts::{ClusterFacts, GroupFacts};
 use crate::node::doctor::finding::{Finding, Level, join_with_and};
 
 pub(super) fn check_groups(examined: &ClusterFacts) -> Vec<Finding> {
+    if examined.has_unknown_groups() {
+        let finding =
+            Finding::new(Level::Soon, "not-examined", "the groups could not be listed, so their state is unknown");
+        return vec![finding.with_advice("try again").with_command("tenure group ls")];
+    }
     let others = examined.groups.iter().filter(|group| group.id != 0);
     let can_change_members = examined.view.leader.is_some();
-    others.filter_map(|group| check_group(group, can_change_members)).chain(find_move(examined)).collect()
+    let findings =
+        others.filter_map(|group| check_group(group, can_change_members).or_else(|| check_lag(examined, group)));
+    findings.chain(find_move(examined)).collect()
 }
 
 fn check_group(group: &GroupFacts, can_change_members: bool) -> Option<Finding> {
@@ -31,20 +39,43 @@ fn check_group(group: &GroupFacts, can_change_members: bool) -> Option<Finding> 
                 join_with_and(down)
             ),
         };
-        let problem = format!("group {id} has no leader: its namespaces are unavailable");
+        let effect = if *namespaces > 0 { "its namespaces are unavailable" } else { "it holds no namespaces" };
+        let problem = format!("group {id} has no leader: {effect}");
         Finding::new(level, "group-no-leader", problem).with_advice(advice)
     } else if !down.is_empty() {
-        let problem = format!("group {id} has no running replica on {}", join_with_and(&down));
-        let advice = "start those members, replace them, or choose others with `tenure group set`";
-        Finding::new(Level::Soon, "group-replica-down", problem).with_advice(advice)
+        let is_at_risk = state == "ready" && down.len() >= group.members.len() / 2;
+        let risk = if is_at_risk { "; if another one fails, the group is unavailable" } else { "" };
+        let problem = format!("group {id} has no running replica on {}{risk}", join_with_and(&down));
+        let advice = "start those members, or choose others with `tenure group set`";
+        Finding::new(if is_at_risk { level } else { Level::Soon }, "group-replica-down", problem).with_advice(advice)
     } else if state != "ready" {
         Finding::new(Level::Note, "group-changing", format!("group {id} is {state}"))
             .with_advice("it continues by itself")
             .with_command("tenure group ls")
+    } else if group.members.len() == 1 && *namespaces > 0 {
+        Finding::new(Level::Note, "single", format!("group {id} has one member, and no other copy of its namespaces"))
+            .with_advice("with three members, it keeps serving when one fails")
+            .with_command(format!("tenure group set {id} --on NAME,NAME,NAME"))
     } else {
         return None;
     };
     Some(finding.with_members(down))
+}
+
+/// Reports a replica that, even after the pause, is far behind where another was before it.
+fn check_lag(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
+    let index = format!("tenure_group_applied_index{{group=\"{}\"}}", group.id);
+    let replicas = || examined.member_reports().filter(|(name, _)| group.members.iter().any(|member| member == name));
+    let newest = replicas().map(|(_, own)| own.metrics_before.whole_value(&index)).max()?;
+    let (oldest, name) = replicas().map(|(name, own)| (own.metrics_after.whole_value(&index), name)).min()?;
+    let lag = newest.checked_sub(oldest).filter(|lag| *lag > LAG_ENTRIES_MAX)?;
+    let finding = Finding::new(Level::Soon, "lag", format!("{name} is {lag} log entries behind in group {}", group.id));
+    Some(finding.with_members([name]).with_advice("if that lasts, its disk or network is slower than the others'"))
+}
+
+/// Returns " in group 0" if the cluster has other groups, or may have.
+pub(super) fn name_group_0(examined: &ClusterFacts) -> &'static str {
+    if examined.groups.len() > 1 || examined.has_unknown_groups() { " in group 0" } else { "" }
 }
 
 fn name_groups(examined: &ClusterFacts, is_wanted: impl Fn(&GroupFacts) -> bool) -> Option<String> {
@@ -65,6 +96,7 @@ pub(super) fn describe_outage(examined: &ClusterFacts) -> String {
             "the namespaces of group 0 are unavailable, and the cluster's users cannot log in. The namespaces of \
              {groups} still serve"
         ),
+        None if examined.has_unknown_groups() => "nothing can be written in group 0".to_owned(),
         None => "nothing can be written".to_owned(),
     }
 }
@@ -79,6 +111,8 @@ fn find_move(examined: &ClusterFacts) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::node::doctor::Metrics;
+    use crate::node::doctor::facts::{Known, MemberFacts, MemberReport};
     use serde_json::{Value, json};
 
     fn judge(changes: &Value, down: &[&str]) -> Vec<(Level, &'static str, Vec<String>)> {
@@ -92,11 +126,28 @@ mod tests {
     }
 
     #[test]
+    fn metrics_show_a_lagging_replica_and_groups_that_were_not_listed() {
+        let member = |(name, index): (&str, u64)| {
+            let page =
+                format!("tenure_group_members{{group=\"1\"}} 2\ntenure_group_applied_index{{group=\"1\"}} {index}");
+            let (metrics_before, metrics_after) = (Metrics::parse(&page), Metrics::parse(&page));
+            let report = Some(MemberReport { metrics_before, metrics_after, ..MemberReport::default() });
+            MemberFacts { info: Known { name: name.into(), ..Known::default() }, report, ..MemberFacts::default() }
+        };
+        let facts =
+            ClusterFacts { members: [("n4", 5_000), ("n5", 3_999)].map(member).into(), ..ClusterFacts::default() };
+        assert_eq!(check_groups(&facts)[0].check, "not-examined");
+        let group = json!({"id": 1, "state": "ready", "namespaces": 1, "members": ["n4", "n5"], "replicas": []});
+        assert_eq!(check_lag(&facts, &serde_json::from_value(group).unwrap()).unwrap().members, ["n5"]);
+    }
+
+    #[test]
     fn each_state_of_a_group_has_one_finding() {
         let names = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
         assert_eq!(judge(&json!({}), &[]), []);
         assert_eq!(judge(&json!({"id": 0, "leader": null}), &["n5"]), []);
-        assert_eq!(judge(&json!({}), &["n5"]), [(Level::Soon, "group-replica-down", names(&["n5"]))]);
+        assert_eq!(judge(&json!({}), &["n5"]), [(Level::Now, "group-replica-down", names(&["n5"]))]);
+        assert_eq!(judge(&json!({"members": ["n4"]}), &[]), [(Level::Note, "single", vec![])]);
         let down = ["n5", "n6"];
         assert_eq!(judge(&json!({"leader": null}), &down), [(Level::Now, "group-no-leader", names(&down))]);
         assert_eq!(judge(&json!({"leader": null, "state": "lost"}), &down), [(Level::Now, "group-lost", names(&down))]);

@@ -212,12 +212,19 @@ pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
 }
 
 pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
-    let Some((_, leader)) = examined.leader() else { return Vec::new() };
     // Each group's leader writes that group's backups.
     let alarmed = examined.member_reports().filter(|(_, own)| own.has_alarm("backup-behind"));
     let mut findings: Vec<Finding> = alarmed.map(|(name, own)| describe_backup_alarm(name, own)).collect();
+    for (group, leader) in examined.group_leaders().filter(|(_, leader)| !leader.setting("backup-to").is_empty()) {
+        // A group may be much younger than its leader, so a missing first image is left to the alarm.
+        let taken =
+            Some(leader.metrics_after.value_in_group("backup_image_time_seconds", group)).filter(|at| *at > 0.0);
+        findings.extend(taken.and_then(|taken| check_backup_image_age(leader, taken, &format!(" of group {group}"))));
+    }
+    let Some((_, leader)) = examined.leader() else { return findings };
     if !leader.setting("backup-to").is_empty() {
-        findings.extend(check_backup_image_age(leader));
+        let taken = leader.metrics_after.value("tenure_backup_image_time_seconds");
+        findings.extend(check_backup_image_age(leader, taken, ""));
     } else if findings.is_empty() {
         findings.extend(check_missing_backups(examined));
     }
@@ -239,10 +246,9 @@ fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
 }
 
 /// Reports an overdue full image. A restore needs the newest image and the log since then.
-fn check_backup_image_age(leader: &MemberReport) -> Option<Finding> {
+fn check_backup_image_age(leader: &MemberReport, taken: f64, of_group: &str) -> Option<Finding> {
     let every = parse::duration(leader.setting("backup-every")).ok()?;
     let (now, uptime) = (leader.status.time.as_deref().and_then(parse_timestamp)?, leader.status.uptime_ms);
-    let taken = leader.metrics_after.value("tenure_backup_image_time_seconds");
     let problem = if taken == 0.0 {
         if uptime < to_millis(IMAGE_TIME_ALLOWED) {
             return None;
@@ -254,7 +260,7 @@ fn check_backup_image_age(leader: &MemberReport) -> Option<Finding> {
         if age < to_millis(every * 2 + IMAGE_TIME_ALLOWED) {
             return None;
         }
-        format!("the newest whole image in the backup is {} old", format_rough_duration(age))
+        format!("the newest whole image{of_group} in the backup is {} old", format_rough_duration(age))
     };
     let advice = "the leader's log says why no newer one could be taken and read back";
     let finding = Finding::new(Level::Soon, "backup-image", problem).with_advice(advice);

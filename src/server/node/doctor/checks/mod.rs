@@ -10,6 +10,10 @@ mod tests;
 use super::facts::ClusterFacts;
 use super::finding::Finding;
 
+/// Maximum lag of a member that counts as caught up, since some entries are always in flight. A learner within it may
+/// be promoted.
+const LAG_ENTRIES_MAX: u64 = 1_000;
+
 type Check = fn(&ClusterFacts) -> Vec<Finding>;
 
 /// Equally urgent findings keep this order, which puts causes before their consequences.

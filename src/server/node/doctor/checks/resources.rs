@@ -98,7 +98,10 @@ fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {
     let (level, outcome) = if own.has_alarm("storage-full") && free < reserve.saturating_mul(2) {
         (Level::Now, "growth is refused until there is room")
     } else if free < reserve || own.has_alarm("disk-low") {
-        (Level::Now, "writes go on while a majority has room, but this member ends if it uses up its reserve")
+        (
+            Level::Now,
+            "writes go on where a majority of the voters has room, but this member ends if it uses up its reserve",
+        )
     } else {
         (Level::Soon, "it is close to its reserve")
     };
@@ -125,10 +128,11 @@ pub(super) fn check_disk_stalls(examined: &ClusterFacts) -> Vec<Finding> {
 
 /// Reports members with too many slow WAL fsyncs since they started.
 pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
-    const NAME: &str = "tenure_wal_fsync_duration_seconds";
+    const LOGS: [&str; 2] = ["tenure_wal_fsync_duration_seconds", "tenure_group_wal_fsync_duration_seconds"];
     let (bound, told) = SLOW_FSYNC_THRESHOLD;
     let slow = |(name, own): (&str, &MemberReport)| {
-        let (all, above) = (own.metrics_after.histogram_count(NAME), own.metrics_after.count_above(NAME, bound));
+        let all: f64 = LOGS.iter().map(|log| own.metrics_after.histogram_count(log)).sum();
+        let above: f64 = LOGS.iter().map(|log| own.metrics_after.count_above(log, bound)).sum();
         if all < FSYNC_SAMPLES_MIN || above < all * SLOW_FSYNC_SHARE {
             return None;
         }
@@ -164,8 +168,8 @@ pub(super) fn check_snapshot_failures(examined: &ClusterFacts) -> Vec<Finding> {
 /// Reports watches that lag in both samples.
 pub(super) fn check_watch_lag(examined: &ClusterFacts) -> Vec<Finding> {
     let behind = |(name, own): (&str, &MemberReport)| {
-        let [before, after] =
-            [&own.metrics_before, &own.metrics_after].map(|page| page.value("tenure_watch_lag_revisions"));
+        let [before, after] = [&own.metrics_before, &own.metrics_after]
+            .map(|page| page.values_in_all_groups("watch_lag_revisions").into_iter().fold(0.0, f64::max));
         if before.min(after) < WATCH_LAG {
             return None;
         }
@@ -207,8 +211,8 @@ pub(super) fn check_open_file_limit(examined: &ClusterFacts) -> Vec<Finding> {
 /// Reports members that rejected requests between the two samples.
 pub(super) fn check_rejected_requests(examined: &ClusterFacts) -> Vec<Finding> {
     let refusing = |(name, own): (&str, &MemberReport)| {
-        let [before, after] =
-            [&own.metrics_before, &own.metrics_after].map(|page| page.value("tenure_admission_refused_total"));
+        let [before, after] = [&own.metrics_before, &own.metrics_after]
+            .map(|page| page.values_in_all_groups("admission_refused_total").iter().sum::<f64>());
         if after <= before {
             return None;
         }

@@ -184,7 +184,7 @@ fn scarce_resources_are_reported() {
             |all| report_mut(all, 2).status.disk_free_bytes = Some(100 << 20),
             Level::Now,
             "disk",
-            "writes go on while a majority has room",
+            "writes go on where a majority of the voters has room",
         ),
         (|all| report_mut(all, 2).status.alarms = vec!["slow-disk".to_owned()], Level::Now, "disk-stall", "n2"),
         (

@@ -1,0 +1,87 @@
+//! Tracks how many bytes of a request stream have been handled. If the namespace moves, its new group gets the rest.
+//!
+//! The decoder reads ahead, so the end of each message is noted as it passes. This module must not know what the
+//! messages contain.
+
+use super::chunked_response::FRAME_HEADER_BYTES;
+use crate::api::relay::Continuation;
+use crate::service::Service;
+use axum::body::Body;
+use axum::extract::Request;
+use http_body_util::BodyExt;
+use parking_lot::Mutex;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// A request extension. Offsets count from the start of the client's stream.
+#[derive(Debug, Clone)]
+pub(super) struct HandledRequests(Arc<Mutex<Offsets>>);
+
+#[derive(Debug, Default)]
+struct Offsets {
+    handled: u64,
+    /// The ends of the messages that have begun to arrive, and are not handled yet.
+    pending_ends: VecDeque<u64>,
+    partial_header: Vec<u8>,
+    payload_bytes_left: usize,
+}
+
+impl HandledRequests {
+    /// Adds the extension, unless the request is for `default`, which never moves.
+    pub(super) fn track(mut request: Request, service: &Service) -> Request {
+        if service.namespace().is_none() {
+            return request;
+        }
+        let handled = Continuation::from_request(request.headers(), service).body_offset();
+        let offsets = Arc::new(Mutex::new(Offsets { handled, ..Offsets::default() }));
+        request.extensions_mut().insert(Self(Arc::clone(&offsets)));
+        request.map(|body| {
+            Body::new(body.map_frame(move |frame| {
+                frame.data_ref().into_iter().for_each(|chunk| offsets.lock().find_message_ends(chunk));
+                frame
+            }))
+        })
+    }
+
+    pub(super) fn mark_next_handled(&self) {
+        let mut offsets = self.0.lock();
+        offsets.handled = offsets.pending_ends.pop_front().unwrap_or(offsets.handled);
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.0.lock().handled
+    }
+}
+
+impl Offsets {
+    fn find_message_ends(&mut self, mut chunk: &[u8]) {
+        loop {
+            let skipped = self.payload_bytes_left.min(chunk.len());
+            self.payload_bytes_left -= skipped;
+            let Some((byte, rest)) = chunk[skipped..].split_first() else { return };
+            chunk = rest;
+            self.partial_header.push(*byte);
+            if let Some([_, length @ ..]) = self.partial_header.first_chunk::<FRAME_HEADER_BYTES>() {
+                self.payload_bytes_left = u32::from_be_bytes(*length) as usize;
+                let start = self.pending_ends.back().copied().unwrap_or(self.handled);
+                self.pending_ends.push_back(start + (FRAME_HEADER_BYTES + self.payload_bytes_left) as u64);
+                self.partial_header.clear();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ends_are_found_however_the_stream_is_split() {
+        let stream = b"\0\0\0\0\x03abc\0\0\0\0\0\x01\0\0\0\x06\0\0\0\0\0\0\0\0";
+        for size in 1..=stream.len() {
+            let mut offsets = Offsets { handled: 100, ..Offsets::default() };
+            stream.chunks(size).for_each(|chunk| offsets.find_message_ends(chunk));
+            assert_eq!(offsets.pending_ends, [108, 113, 124], "chunks of {size}");
+        }
+    }
+}
