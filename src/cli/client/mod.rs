@@ -7,6 +7,7 @@
 
 mod compat;
 mod curl;
+pub(crate) mod direct;
 pub mod etcd;
 pub mod oidc;
 
@@ -20,4 +21,6 @@ pub use tenure_client::internal::http::{
     ReconnectingWatch, Request, Stream, TextOrBase64, Upload, WatchEvent, WatchUpdate, bytes_to_json_field,
     encode_component, encode_key_path,
 };
-pub(crate) use tenure_client::internal::http::{attach_message, format_api_duration, is_redirect};
+pub(crate) use tenure_client::internal::http::{
+    attach_message, follow_tls_files, format_api_duration, is_redirect, without_namespace,
+};

@@ -9,7 +9,9 @@ pub(crate) mod logins;
 use super::args::{Global, ReadFrom, Retry};
 use super::exit::{CliError, DENIED};
 use super::output::{Mode, Printer, escape_multiline};
-use crate::client::{Answer, Client, Credentials, Endpoint, Options, Request, Stream, attach_message, curl_line};
+use crate::client::{
+    Answer, Client, Credentials, Endpoint, Options, Request, Stream, attach_message, curl_line, follow_tls_files,
+};
 use crate::net::tls::ClientFiles;
 use crate::node::config::parse;
 use destination::{Destination, make_absolute, qualify_commands};
@@ -81,7 +83,7 @@ impl Session {
             namespace,
         };
         Ok(Self {
-            client: attach_message(Client::new(options)?, global.message.as_deref()),
+            client: attach_message(follow_tls_files(Client::new(options)?, &files), global.message.as_deref()),
             out: Printer::new(global.color),
             mode: global.output.or(context.output).unwrap_or_default(),
             curl: global.curl,

@@ -46,10 +46,14 @@ impl Clock for SystemClock {
     }
 }
 
-/// Returns the monotonic time that all processes on this host share.
+/// Returns the monotonic time that all processes on this host share. It keeps running during a suspension.
 #[must_use]
 pub fn host_time() -> Duration {
-    clock_gettime(ClockId::Monotonic).try_into().unwrap_or_default()
+    #[cfg(target_os = "linux")]
+    let clock = ClockId::Boottime;
+    #[cfg(not(target_os = "linux"))]
+    let clock = ClockId::Monotonic;
+    clock_gettime(clock).try_into().unwrap_or_default()
 }
 
 /// A clock that only moves when it is advanced explicitly.

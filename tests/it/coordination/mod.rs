@@ -7,3 +7,4 @@ pub(crate) mod guards;
 mod holds;
 mod leases;
 mod locks;
+mod rust_client;

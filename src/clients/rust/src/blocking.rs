@@ -27,14 +27,15 @@
 //! # Ok::<(), tenure_client::Error>(())
 //! ```
 
+use crate::live::no_longer_updated;
 use crate::scope::runtime_gone;
 use crate::{
-    ConfigBuilder, ElectBuilder, Entry, Error, Instance, LockBuilder, RegisterBuilder, Result, Revision, WatchBuilder,
+    ConfigBuilder, ElectBuilder, Entry, Error, Instance, LockBuilder, RegisterBuilder, Result, Revision, Status,
+    WatchBuilder,
 };
 use serde::de::DeserializeOwned;
 use std::ops::Deref;
 use std::sync::{Arc, mpsc};
-use tokio::sync::watch;
 
 /// The background thread. It ends when the last value that uses it is dropped.
 #[derive(Debug)]
@@ -157,7 +158,7 @@ impl Tenure {
     /// Returns the instances of a service, and keeps the list up to date.
     pub fn services(&self, name: &str) -> Result<Live<Vec<Instance>>> {
         let name = name.to_owned();
-        let receiver = self.call(|t| async move { t.services(&name).await })?;
+        let receiver = self.call(|t| async move { t.live_services(&name).await })?;
         Ok(Live { receiver, worker: Arc::clone(&self.worker) })
     }
 
@@ -167,7 +168,7 @@ impl Tenure {
         prefix: &str,
         options: impl FnOnce(ConfigBuilder<T>) -> ConfigBuilder<T>,
     ) -> Result<Live<T>> {
-        Ok(Live { receiver: self.call(|t| options(t.config(prefix)))?, worker: Arc::clone(&self.worker) })
+        Ok(Live { receiver: self.call(|t| options(t.config(prefix)).live())?, worker: Arc::clone(&self.worker) })
     }
 
     fn wrap_lock(&self, inner: crate::Lock) -> Lock {
@@ -289,7 +290,7 @@ impl Iterator for Watch {
 /// A list of instances or a configuration that is kept up to date.
 #[derive(Debug, Clone)]
 pub struct Live<T> {
-    receiver: watch::Receiver<T>,
+    receiver: crate::Live<T>,
     worker: Arc<Worker>,
 }
 
@@ -300,14 +301,27 @@ impl<T: Clone + Send + Sync + 'static> Live<T> {
         self.receiver.borrow().clone()
     }
 
+    /// Returns whether the value is current.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        self.receiver.status()
+    }
+
+    /// Blocks until [`Status::connected`] has changed since the last call.
+    pub fn wait_for_status_change(&mut self) -> Result<Status> {
+        let mut receiver = self.receiver.clone();
+        self.worker.wait_for(async move { receiver.status_changed().await })?;
+        self.receiver.contact.mark_unchanged();
+        Ok(self.status())
+    }
+
     /// Blocks until there is a value that this method has not returned yet, and returns it.
     ///
     /// # Errors
     /// The value is no longer updated, for example because the permission to read it was taken away.
     pub fn wait_for_change(&mut self) -> Result<T> {
         let mut receiver = self.receiver.clone();
-        let changed =
-            async move { receiver.changed().await.map_err(|_| Error::other("the value is no longer updated")) };
+        let changed = async move { receiver.changed().await.map_err(no_longer_updated) };
         self.worker.wait_for(changed)?;
         Ok(self.receiver.borrow_and_update().clone())
     }

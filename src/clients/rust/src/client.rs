@@ -3,9 +3,11 @@
 use crate::internal::http::{self, Answer, Credentials, Endpoint, Options, Patience, Request};
 use crate::scope::Deadline;
 use crate::{Error, Result};
+use futures_util::TryFutureExt as _;
+use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::time::Duration;
-use tenure_dial::ClientFiles;
+use tenure_dial::{ClientFiles, ClientTls};
 
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -52,8 +54,15 @@ impl Tenure {
             credentials: Ok(Credentials::default()),
             namespace: None,
             files: ClientFiles::default(),
+            tls: None,
             timeout: DEFAULT_TIMEOUT,
         }
+    }
+
+    /// Returns a client whose writes carry this message. `tenure log` and the audit log show it.
+    #[must_use]
+    pub fn with_message(&self, message: &str) -> Self {
+        Self { http: http::attach_message(self.http.clone(), Some(message)), ..self.clone() }
     }
 
     /// Returns a client whose writes also depend on this claim.
@@ -107,6 +116,8 @@ pub struct Builder {
     credentials: Result<Credentials, http::Error>,
     namespace: Option<String>,
     files: ClientFiles,
+    /// The wrapper keeps this released type `UnwindSafe`.
+    tls: Option<AssertUnwindSafe<ClientTls>>,
     timeout: Duration,
 }
 
@@ -166,6 +177,18 @@ impl Builder {
         Self { credentials: Credentials::from_token(token), ..self }
     }
 
+    /// Logs in with tokens that expire. `fetch` is called for every request, so it should cache its token. While it
+    /// fails, the cluster counts as unavailable.
+    pub fn token_fn<F, E>(self, fetch: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<String, E>> + Send + 'static,
+        E: std::fmt::Display + 'static,
+    {
+        let credentials =
+            Credentials::from_token_source(Box::new(move || Box::pin(fetch().map_err(|error| error.to_string()))));
+        Self { credentials: Ok(credentials), ..self }
+    }
+
     /// Works in this namespace.
     pub fn namespace(self, name: impl Into<String>) -> Self {
         Self { namespace: Some(name.into()), ..self }
@@ -177,10 +200,16 @@ impl Builder {
         self
     }
 
-    /// Presents this client certificate. Endpoints without a scheme then use TLS.
+    /// Presents this client certificate, and reloads it when it is renewed. Endpoints without a scheme then use TLS.
     pub fn certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         (self.files.certificate, self.files.key) = (Some(certificate.into()), Some(key.into()));
         self
+    }
+
+    /// Uses these TLS settings instead of any files. [`ClientTls::from_config`] takes a configuration of rustls.
+    /// Endpoints without a scheme then use TLS.
+    pub fn tls(self, tls: ClientTls) -> Self {
+        Self { tls: Some(AssertUnwindSafe(tls)), ..self }
     }
 
     /// Sets how long a call keeps trying, on all members together. The default is 10 seconds, the limit 5 minutes.
@@ -200,14 +229,18 @@ impl Builder {
             return Err(Error::invalid("an endpoint cannot contain a user name: use `Builder::user` or TENURE_USER"));
         }
         let texts = self.endpoints.split(',').map(str::trim).filter(|text| !text.is_empty());
+        let (endpoints, files) = match &self.tls {
+            Some(tls) => (texts.map(|text| Endpoint::parse_with_tls(text, tls)).collect(), ClientFiles::default()),
+            None => (Endpoint::parse_all(texts, &self.files), self.files),
+        };
         let http = http::Client::new(Options {
-            endpoints: Endpoint::parse_all(texts, &self.files)?,
+            endpoints: endpoints?,
             timeout: self.timeout,
             send_timeout: false,
             credentials: self.credentials?,
             namespace: self.namespace,
         })?;
-        Ok(Tenure { http, timeout: self.timeout, fences: Vec::new() })
+        Ok(Tenure { http: http::follow_tls_files(http, &files), timeout: self.timeout, fences: Vec::new() })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads and writes single keys and prefixes.
 
 use crate::internal::http::{self, Body, Method, Request, format_api_duration};
-use crate::{Result, Tenure};
+use crate::{Lease, Result, Tenure};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
@@ -82,8 +82,12 @@ impl Tenure {
     /// # Ok(()) });
     /// ```
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>> {
-        match self.read(&Request::for_key(Method::Get, KV, key.as_ref()).with("format", "json")).await {
-            Ok(answer) => Ok(Some(Entry::from_json(&answer.json()?))),
+        Ok(self.fetch_entry(key.as_ref()).await?.as_ref().map(Entry::from_json))
+    }
+
+    pub(crate) async fn fetch_entry(&self, key: &[u8]) -> Result<Option<http::Entry>> {
+        match self.read(&Request::for_key(Method::Get, KV, key).with("format", "json")).await {
+            Ok(answer) => Ok(Some(answer.json()?)),
             Err(error) if error.has_code("key-not-found") => Ok(None),
             Err(error) => Err(error.into()),
         }
@@ -158,7 +162,17 @@ impl Tenure {
     /// # Ok(()) });
     /// ```
     pub async fn add(&self, key: impl AsRef<[u8]>, amount: i64) -> Result<i64> {
-        let request = Request::for_key(Method::Post, "/v1/counters/", key.as_ref()).with("add", amount.to_string());
+        self.add_to_counter(key.as_ref(), amount, None).await
+    }
+
+    /// Like [`Tenure::add`], and deletes the counter `ttl` after its last addition.
+    pub async fn add_with_ttl(&self, key: impl AsRef<[u8]>, amount: i64, ttl: Duration) -> Result<i64> {
+        self.add_to_counter(key.as_ref(), amount, Some(ttl)).await
+    }
+
+    async fn add_to_counter(&self, key: &[u8], amount: i64, ttl: Option<Duration>) -> Result<i64> {
+        let request = Request::for_key(Method::Post, "/v1/counters/", key).with("add", amount.to_string());
+        let request = request.with_optional_param("ttl", ttl.map(format_api_duration));
         Ok(self.write(request).await?.json::<Counter>()?.value)
     }
 }
@@ -185,6 +199,21 @@ impl PutBuilder {
     /// Deletes the key after this time, unless it is written again. The least is one second.
     pub fn ttl(self, ttl: Duration) -> Self {
         Self { request: self.request.with("ttl", format_api_duration(ttl)), ..self }
+    }
+
+    /// Keeps the key's TTL or lease. Without this, a write removes it.
+    pub fn keep_ttl(self) -> Self {
+        Self { request: self.request.flag("keep_ttl", true), ..self }
+    }
+
+    /// Deletes the key when this lease ends.
+    pub fn lease(self, lease: &Lease) -> Self {
+        Self { request: self.request.with("lease", lease.id()), ..self }
+    }
+
+    pub(crate) fn content_type(self, content_type: Option<String>) -> Self {
+        let Some(content_type) = content_type else { return self };
+        Self { request: self.request.header("Content-Type", content_type), ..self }
     }
 }
 

@@ -31,6 +31,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr, clippy::unwrap_used, clippy::dbg_macro, clippy::large_futures)]
 #![deny(clippy::await_holding_lock, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
 
+mod apply;
 pub mod blocking;
 mod client;
 mod config;
@@ -38,19 +39,29 @@ mod error;
 #[doc(hidden)]
 pub mod internal;
 mod keys;
+mod lease;
+mod live;
 mod lock;
+mod rate_limit;
 mod scope;
 mod services;
+pub mod testing;
 mod txn;
+mod update;
 mod watch;
 
+pub use apply::{ApplyBuilder, ApplyResult};
 pub use client::{Builder, Tenure};
 pub use config::ConfigBuilder;
 pub use error::{Cause, Error, Holder, Result};
 #[doc(inline)]
 pub use internal::instance::Instance;
 pub use keys::{DeleteBuilder, Entry, PutBuilder};
+pub use lease::Lease;
+pub use live::{Live, Status};
 pub use lock::{ElectBuilder, Leadership, Lock, LockBuilder};
+pub use rate_limit::{RateLimit, RateLimitBuilder};
 pub use services::{RegisterBuilder, Registration};
+pub use tenure_dial::ClientTls;
 pub use txn::{Compare, Op, TxnBuilder, TxnResult};
 pub use watch::{Change, Revision, Watch, WatchBuilder};

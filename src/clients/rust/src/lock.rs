@@ -336,7 +336,8 @@ impl ElectBuilder {
     /// Runs `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result.
     ///
     /// If the leadership is lost, the future is dropped as by [`Lock::run`], and the candidate stands again. It also
-    /// stands again if `lead` returns [`Error::Fenced`] or [`Error::Unavailable`], and it waits out every outage.
+    /// stands again if `lead` returns [`Error::Fenced`], [`Error::Unavailable`] or [`Error::OutcomeUnknown`], and it
+    /// waits out every outage. So `lead` must read what it needs, and not assume that its last write has failed.
     ///
     /// **To finish, return from `lead`.** Calling [`Leadership::resign`] inside it counts as a loss: the future is
     /// dropped at that call, the candidate stands again, and `lead` runs again from its start.
@@ -371,7 +372,7 @@ impl ElectBuilder {
                 Err(error) => Err(error),
             };
             match outcome {
-                Err(error @ (Error::Fenced | Error::Unavailable(_))) => {
+                Err(error @ (Error::Fenced | Error::Unavailable(_) | Error::OutcomeUnknown(_))) => {
                     tracing::warn!(election = self.0.plan.name, %error, "standing again");
                     tokio::time::sleep(CAMPAIGN_PAUSE).await;
                 }

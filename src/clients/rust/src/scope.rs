@@ -3,13 +3,13 @@
 //! Invariant: a deadline that has passed stays passed. It is read from the clock each time, so it passes even if the
 //! background task does not get to run. It must not know what is held.
 
+use crate::internal::time::{Instant, timeout_at};
 use crate::{Error, Result};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 /// The moment until which something counts as held. `None` once it has ended.
 #[derive(Debug, Clone)]
@@ -51,7 +51,7 @@ impl Deadline {
             if self.has_passed() {
                 return;
             }
-            tokio::time::timeout_at(at, changes.changed()).await.ok();
+            timeout_at(at, changes.changed()).await.ok();
         }
     }
 
@@ -99,6 +99,17 @@ mod tests {
         assert!(matches!(deadline.run(work).await, Err(Error::Fenced)));
         assert_eq!(began.elapsed().as_secs(), 5);
         assert!(!deadline.extend(began + 9 * SECOND) && deadline.has_passed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn time_in_suspension_counts() {
+        let deadline = Deadline::new(Instant::now() + 60 * SECOND);
+        let work = async {
+            crate::internal::time::SIMULATED_SUSPENSION.set(60 * SECOND);
+            assert!(deadline.has_passed());
+            std::future::pending::<()>().await;
+        };
+        assert!(matches!(tokio::time::timeout(SECOND, deadline.run(work)).await, Ok(Err(Error::Fenced))));
     }
 
     #[tokio::test(start_paused = true)]

@@ -2,14 +2,15 @@
 //! `tenure discover` use.
 
 use crate::internal::discover::{InstanceList, Notice, ServiceQuery};
+use crate::internal::freshness::Freshness;
 use crate::internal::instance::InstanceName;
 use crate::internal::register::{Event, Health, RegisterError, RegisterPlan, RegisteredKey, Registrar};
+use crate::internal::time::Instant;
 use crate::scope::{Deadline, before_expiry, runtime_gone, spawn};
-use crate::{Compare, Error, Holder, Instance, Op, Result, Tenure};
+use crate::{Compare, Error, Holder, Instance, Live, Op, Result, Tenure};
 use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
-use tokio::time::Instant;
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -40,17 +41,25 @@ impl Tenure {
     /// While no member can be reached, the list stays as it was. After an error that a retry cannot fix, such as a lost
     /// permission, the error is logged and the channel closes.
     pub async fn services(&self, name: &str) -> Result<watch::Receiver<Vec<Instance>>> {
+        Ok(self.live_services(name).await?.receiver)
+    }
+
+    /// Like [`Tenure::services`], and also tells whether the list is current.
+    pub async fn live_services(&self, name: &str) -> Result<Live<Vec<Instance>>> {
         let name =
             InstanceName::parse_service(name).map_err(|why| Error::invalid(format!("service {name:?}: {why}")))?;
         let (instances, mut receiver) = watch::channel(Vec::new());
         let (failed, failure) = oneshot::channel();
-        let client = self.http.clone();
+        let (client, freshness) = (self.http.clone(), Freshness::default());
+        // The caller sees this only once the first list has arrived.
+        freshness.confirm(Instant::now());
+        let reporter = freshness.clone();
         spawn(async move {
             let query = ServiceQuery { client: &client, names: &[name], on_notice: log_notice };
             let publish =
                 |list: &InstanceList| drop(instances.send_replace(list.instances.values().cloned().collect()));
             tokio::select! {
-                Err(error) = Box::pin(query.watch(publish)) => {
+                Err(error) = Box::pin(query.watch_with_freshness(reporter, publish)) => {
                     if let Err(error) = failed.send(error) {
                         tracing::error!(%error, "the list of instances is no longer updated");
                     }
@@ -59,7 +68,7 @@ impl Tenure {
             }
         });
         match tokio::time::timeout(self.timeout, receiver.changed()).await {
-            Ok(Ok(())) => Ok(receiver),
+            Ok(Ok(())) => Ok(Live { receiver, contact: freshness.subscribe() }),
             Ok(Err(_)) => Err(failure.await.map_err(runtime_gone)?.into()),
             Err(_) => Err(Error::unavailable(format!("no member has listed the instances within {:?}", self.timeout))),
         }
@@ -67,10 +76,9 @@ impl Tenure {
 }
 
 fn log_notice(notice: Notice<'_>) {
-    match notice {
-        Notice::Invalid { key, why } => tracing::warn!(key = %key.escape_ascii(), why, "ignoring an invalid instance"),
-        Notice::Unreachable(error) => tracing::warn!(%error, "no member responds; keeping the known instances"),
-        Notice::Reachable => tracing::info!("the members are responding again"),
+    // `Freshness` logs the outages.
+    if let Notice::Invalid { key, why } = notice {
+        tracing::warn!(key = %key.escape_ascii(), why, "ignoring an invalid instance");
     }
 }
 

@@ -1,13 +1,14 @@
 //! Transactions: compares and writes of several keys at one revision.
 
-use crate::internal::http::{Method, Request, bytes_to_json_field};
-use crate::{Result, Tenure};
+use crate::internal::http::{Method, Request, bytes_to_json_field, format_api_duration};
+use crate::{Lease, Result, Tenure};
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use std::time::Duration;
 
 /// Returns the fields as a JSON object. Bytes that are not UTF-8 are sent as base64.
-fn to_json_object(fields: &[(&str, &[u8])]) -> Map<String, Value> {
+pub(crate) fn to_json_object(fields: &[(&str, &[u8])]) -> Map<String, Value> {
     let encoded = fields.iter().map(|(name, bytes)| bytes_to_json_field(name, bytes));
     encoded.map(|(name, text)| (name, text.into())).collect()
 }
@@ -75,6 +76,31 @@ impl Op {
         fields.insert("by".to_owned(), amount.into());
         Self(json!({ "add": fields }))
     }
+
+    /// Deletes the key of a put or an add after this time.
+    #[must_use]
+    pub fn ttl(self, ttl: Duration) -> Self {
+        self.with_field("ttl", format_api_duration(ttl))
+    }
+
+    /// Deletes the key of a put or an add when this lease ends.
+    #[must_use]
+    pub fn lease(self, lease: &Lease) -> Self {
+        self.with_field("lease", lease.id())
+    }
+
+    /// Makes a put keep the key's TTL or lease.
+    #[must_use]
+    pub fn keep_ttl(self) -> Self {
+        self.with_field("keep_ttl", true)
+    }
+
+    fn with_field(mut self, name: &str, value: impl Into<Value>) -> Self {
+        if let Some(fields) = self.0.as_object_mut().and_then(|op| op.values_mut().next()) {
+            fields[name] = value.into();
+        }
+        self
+    }
 }
 
 /// The result of a transaction.
@@ -88,7 +114,7 @@ pub struct TxnResult {
 }
 
 impl Tenure {
-    /// Starts a transaction. It has at most 128 conditions, and 128 writes in each branch.
+    /// Starts a transaction. By default it has at most 128 conditions, and 128 writes in each branch.
     ///
     /// ```
     /// # use tenure_client::{Compare, Op};

@@ -1,6 +1,7 @@
 //! Watches as streams of whole revisions.
 
 use crate::internal::follow::{FollowPlan, Follower, Step};
+use crate::internal::freshness::Freshness;
 use crate::internal::http::WatchEvent;
 use crate::{Error, Result, Tenure};
 use futures_util::future::BoxFuture;
@@ -89,8 +90,19 @@ pub struct WatchBuilder {
 
 impl WatchBuilder {
     fn new(tenure: &Tenure, parameter: &'static str, target: &[u8]) -> Self {
-        let plan = FollowPlan { parameter, targets: vec![target.to_vec()], initial: false, after: None };
+        let plan = FollowPlan {
+            parameter,
+            targets: vec![target.to_vec()],
+            initial: false,
+            after: None,
+            freshness: Freshness::default(),
+        };
         Self { tenure: tenure.clone(), plan }
+    }
+
+    pub(crate) fn with_freshness(mut self, freshness: &Freshness) -> Self {
+        self.plan.freshness = freshness.clone();
+        self
     }
 
     /// Starts with a snapshot of the watched keys. If the watch later misses changes because they were compacted, it

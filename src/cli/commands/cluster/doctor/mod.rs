@@ -7,6 +7,7 @@ mod collect;
 pub(super) mod members;
 
 use crate::args::Doctor;
+use crate::client::without_namespace;
 use crate::exit::{self, CliError};
 use crate::node::doctor::facts::ClusterFacts;
 use crate::node::doctor::{Finding, Level, build_json_report, run_checks};
@@ -21,6 +22,7 @@ const PERMISSION_HINT: &str = "with authentication on, reading the members' sett
 pub(crate) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     session.reject_curl("checking all members")?;
+    session.client = without_namespace(&session.client);
     let examined = Box::pin(examine_cluster(session))
         .await
         .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;

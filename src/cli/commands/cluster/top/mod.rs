@@ -5,7 +5,7 @@ mod sum;
 
 use super::doctor::members::{self, DiscoveredCluster, MemberEndpoint, describe_unless_denied};
 use crate::args::Top;
-use crate::client::{Endpoint, Kind, Method, Request, format_api_duration};
+use crate::client::{Endpoint, Kind, Method, Request, format_api_duration, without_namespace};
 use crate::commands::access::tokens::fetch_or_null;
 use crate::commands::listing::array_items;
 use crate::exit::{self, CliError};
@@ -27,6 +27,7 @@ const PERMISSION_HINT: &str =
 
 pub(crate) async fn top(session: &mut Session, args: &Top) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
+    session.client = without_namespace(&session.client);
     if session.print_if_curl(&build_top_request(args).flag("sizes", true))? {
         return Ok(());
     }

@@ -5,9 +5,11 @@
 
 mod tree;
 
+use crate::internal::freshness::Freshness;
 use crate::internal::http::random;
+use crate::internal::time::Instant;
 use crate::scope::spawn;
-use crate::{Error, Result, Revision, Tenure, Watch};
+use crate::{Error, Live, Result, Revision, Tenure, Watch};
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -27,6 +29,9 @@ impl Tenure {
     ///
     /// The key `app/db/host` below `app/` is the field `db.host`. A string field takes the value as it is, and other
     /// fields read it as JSON. A change that does not fit the type is logged, and the last good value stays.
+    ///
+    /// Types that accept anything, such as untagged enums and most decimal types, get `1.10` as a float. To keep its
+    /// digits, read the field as a string, for example with `#[serde(try_from = "String")]`.
     ///
     /// ```
     /// # tenure_test_node::run(async |t| {
@@ -51,7 +56,7 @@ impl Tenure {
     /// ```
     pub fn config<T>(&self, prefix: impl Into<String>) -> ConfigBuilder<T> {
         ConfigBuilder {
-            source: Source { tenure: self.clone(), prefix: prefix.into(), file: None },
+            source: Source { tenure: self.clone(), prefix: prefix.into(), file: None, freshness: Freshness::default() },
             target: PhantomData,
         }
     }
@@ -72,6 +77,14 @@ impl<T> ConfigBuilder<T> {
         self.source.file = Some(path.into());
         self
     }
+
+    /// Like awaiting the builder, and the result also tells whether the configuration is current.
+    pub async fn live(self) -> Result<Live<T>>
+    where
+        T: DeserializeOwned + Send + Sync + 'static,
+    {
+        Box::pin(self.source.start()).await
+    }
 }
 
 impl<T: DeserializeOwned + Send + Sync + 'static> IntoFuture for ConfigBuilder<T> {
@@ -79,7 +92,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> IntoFuture for ConfigBuilder<T
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.source.start())
+        Box::pin(async move { Ok(self.live().await?.receiver) })
     }
 }
 
@@ -88,6 +101,7 @@ struct Source {
     tenure: Tenure,
     prefix: String,
     file: Option<PathBuf>,
+    freshness: Freshness,
 }
 
 /// An open watch, and the values up to what it has delivered.
@@ -97,8 +111,8 @@ struct Mirror {
 }
 
 impl Source {
-    async fn start<T: DeserializeOwned + Send + Sync + 'static>(self) -> Result<watch::Receiver<T>> {
-        let mut mirror = None;
+    async fn start<T: DeserializeOwned + Send + Sync + 'static>(self) -> Result<Live<T>> {
+        let (mut mirror, began) = (None, Instant::now());
         // An open watch waits out every outage, even one that begins before its snapshot is complete.
         let timeout = self.tenure.timeout;
         let timed_out = || Error::unavailable(format!("no member has sent the configuration within {timeout:?}"));
@@ -109,9 +123,10 @@ impl Source {
                 tracing::warn!(prefix = self.prefix, %error, "starting from the last known good configuration");
                 saved
             }
-            first => first?,
+            first => first.inspect(|_| self.freshness.confirm(began))?,
         };
         let (sender, receiver) = watch::channel(first);
+        let contact = self.freshness.subscribe();
         spawn(async move {
             tokio::select! {
                 () = sender.closed() => {}
@@ -120,7 +135,7 @@ impl Source {
                 }
             }
         });
-        Ok(receiver)
+        Ok(Live { receiver, contact })
     }
 
     async fn follow<T: DeserializeOwned>(&self, mut mirror: Option<Mirror>, sender: &watch::Sender<T>) -> Error {
@@ -128,6 +143,8 @@ impl Source {
             match self.next_value(&mut mirror).await {
                 Ok(value) => drop(sender.send_replace(value)),
                 Err(error @ Error::Denied(_)) => return error,
+                // `Freshness` logs an outage, and only once.
+                Err(Error::Unavailable(_)) => {}
                 Err(error) => tracing::warn!(prefix = self.prefix, %error, "keeping the last good configuration"),
             }
             if mirror.is_none() {
@@ -138,12 +155,17 @@ impl Source {
 
     /// Waits for the next revision, and returns the configuration after it. Opens a watch if `mirror` has none.
     async fn next_value<T: DeserializeOwned>(&self, mirror: &mut Option<Mirror>) -> Result<T> {
-        let open = || Mirror { watch: self.tenure.watch(&self.prefix).initial().stream(), values: Values::new() };
+        let open = || Mirror {
+            watch: self.tenure.watch(&self.prefix).initial().with_freshness(&self.freshness).stream(),
+            values: Values::new(),
+        };
         let mut current = mirror.take().unwrap_or_else(open);
         let revision = current.watch.next().await.unwrap_or_else(|| Err(Error::unavailable("the watch has ended")))?;
         self.apply(&mut current.values, &revision);
         let values = &mirror.insert(current).values;
-        let value = tree::deserialize(values).map_err(|why| Error::invalid(format!("{}{why}", self.prefix)))?;
+        let value = tree::deserialize(values);
+        self.freshness.set_rejecting(value.is_err());
+        let value = value.map_err(|why| Error::invalid(format!("{}{why}", self.prefix)))?;
         if let Some(file) = &self.file
             && let Err(error) = save(file, values)
         {

@@ -8,9 +8,9 @@
 
 use super::host_name;
 use super::http::{Client, Error, Kind, Method, Patience, Request, encode_component, format_api_duration, random};
+use crate::internal::time::{Instant, sleep_until};
 use serde::Deserialize;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
 
 /// How long the last request of a wait may be late.
 const WAIT_GRACE: Duration = Duration::from_secs(1);

@@ -4,6 +4,7 @@
 //! outage never looks as if the services had disappeared.
 
 use super::follow::{FollowPlan, Follower, Step};
+use super::freshness::Freshness;
 use super::http::{Client, Entry, Error, Lines, Method, Request};
 use super::instance::{Instance, SERVICES_PREFIX};
 use serde::Serialize;
@@ -90,9 +91,17 @@ impl ServiceQuery<'_> {
     }
 
     /// Publishes the current list and every later one that differs. Returns only on a permanent error.
-    pub async fn watch(&self, mut publish: impl FnMut(&InstanceList)) -> Result<Infallible, Error> {
+    pub async fn watch(&self, publish: impl FnMut(&InstanceList)) -> Result<Infallible, Error> {
+        self.watch_with_freshness(Freshness::default(), publish).await
+    }
+
+    pub(crate) async fn watch_with_freshness(
+        &self,
+        freshness: Freshness,
+        mut publish: impl FnMut(&InstanceList),
+    ) -> Result<Infallible, Error> {
         let targets = service_key_prefixes(self.names).into_iter().map(String::into_bytes).collect();
-        let plan = FollowPlan { parameter: "prefix", targets, initial: true, after: None };
+        let plan = FollowPlan { parameter: "prefix", targets, initial: true, after: None, freshness };
         let (mut follower, mut roster) = (None, None::<InstanceList>);
         let mut is_away = false;
         loop {

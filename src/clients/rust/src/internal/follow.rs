@@ -6,7 +6,9 @@
 //! Invariants: a watch starts no earlier than the cluster's revision when it was opened. A listing is delivered whole,
 //! or not at all.
 
+use super::freshness::Freshness;
 use super::http::{Client, Error, Method, Patience, ReconnectingWatch, Request, WatchEvent, WatchUpdate};
+use super::time::Instant;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use std::borrow::Cow;
@@ -24,6 +26,14 @@ pub(crate) struct FollowPlan {
     pub(crate) targets: Vec<Vec<u8>>,
     pub(crate) initial: bool,
     pub(crate) after: Option<i64>,
+    pub(crate) freshness: Freshness,
+}
+
+/// The cluster's revision. It covers every write that was acknowledged before `sent`.
+#[derive(Debug, Clone, Copy)]
+struct Probe {
+    revision: i64,
+    sent: Instant,
 }
 
 #[derive(Debug)]
@@ -42,7 +52,10 @@ pub(crate) struct Follower {
     listing: Vec<WatchEvent>,
     listing_connection: u64,
     probe_request: Request,
-    probe: BoxFuture<'static, Result<i64, Error>>,
+    probe: BoxFuture<'static, Result<Probe, Error>>,
+    /// The oldest probe whose revision the watch has not reached.
+    unreached: Option<Probe>,
+    freshness: Freshness,
     /// Where the watch stood at the last probe, if that was behind the cluster.
     lagged_at: Option<i64>,
 }
@@ -50,13 +63,21 @@ pub(crate) struct Follower {
 impl Follower {
     /// Opens the watch. It keeps trying for `timeout`, or tries each endpoint once if there is none.
     pub(crate) async fn open(client: Client, plan: FollowPlan, timeout: Option<Duration>) -> Result<Self, Error> {
+        let opened = Self::connect(client, &plan, timeout).await;
+        if opened.as_ref().err().is_none_or(Error::is_transient) {
+            plan.freshness.record_attempt(opened.as_ref().err());
+        }
+        opened
+    }
+
+    async fn connect(client: Client, plan: &FollowPlan, timeout: Option<Duration>) -> Result<Self, Error> {
         let patience = timeout.map_or(Patience::ONE_ROUND, Patience::for_timeout);
         let probe_request = revision_request(plan.targets.first().map_or(&[], Vec::as_slice));
         loop {
-            let revision = fetch_revision(&client, &probe_request, patience).await?;
+            let first = fetch_revision(&client, &probe_request, patience).await?;
             let request = Request::new(Method::Get, "/v1/watch").with("bookmarks", "1s").flag("initial", plan.initial);
             let request = plan.targets.iter().fold(request, |request, key| request.append_param(plan.parameter, key));
-            let request = request.with("min_revision", revision.to_string());
+            let request = request.with("min_revision", first.revision.to_string());
             let mut watch = ReconnectingWatch::with_client(Cow::Owned(client.clone()), request, plan.after);
             match watch.connect().await {
                 Ok(()) if watch.connection_count() > 0 => {
@@ -70,10 +91,12 @@ impl Follower {
                         probe_request,
                         probe,
                         lagged_at: None,
+                        unreached: Some(first),
+                        freshness: plan.freshness.clone(),
                     });
                 }
                 Err(error) if !error.is_transient() => return Err(error),
-                Err(error) if patience.until.is_none_or(|until| until <= tokio::time::Instant::now()) => {
+                Err(error) if patience.until.is_none_or(|until| until <= Instant::now()) => {
                     return Err(error);
                 }
                 _ => tokio::time::sleep(RETRY_DELAY).await,
@@ -84,13 +107,20 @@ impl Follower {
     /// Returns the next step. It retries forever, except after an error that a retry cannot fix. Cancel safe.
     pub(crate) async fn next(&mut self) -> Result<Step, Error> {
         loop {
+            // The caller has handled all earlier steps by now.
+            if let Some(reached) = self.unreached.take_if(|probe| self.watch.resume_revision() >= Some(probe.revision))
+            {
+                self.freshness.confirm(reached.sent);
+            }
             let update = tokio::select! {
                 // What has arrived comes first. Otherwise a slow reader would look like a lagging member.
                 biased;
                 update = self.watch.next() => update?,
                 probed = &mut self.probe => {
                     self.probe = probe_later(self.client.clone(), self.probe_request.clone()).boxed();
-                    return Ok(Step::Probed(probed.map(|revision| self.leave_if_stuck(revision))));
+                    self.freshness.record_attempt(probed.as_ref().err());
+                    self.unreached = self.unreached.or(probed.as_ref().ok().copied());
+                    return Ok(Step::Probed(probed.map(|probe| self.leave_if_stuck(probe.revision))));
                 }
             };
             if self.listing_connection != self.watch.connection_count() {
@@ -128,15 +158,16 @@ fn revision_request(target: &[u8]) -> Request {
         .flag("count_only", true)
 }
 
-async fn fetch_revision(client: &Client, request: &Request, patience: Patience) -> Result<i64, Error> {
+async fn fetch_revision(client: &Client, request: &Request, patience: Patience) -> Result<Probe, Error> {
     #[derive(serde::Deserialize)]
     struct Counted {
         revision: i64,
     }
-    Ok(client.send_repeatedly(request, patience).await?.answer.json::<Counted>()?.revision)
+    let timed = client.send_repeatedly(request, patience).await?;
+    Ok(Probe { revision: timed.answer.json::<Counted>()?.revision, sent: timed.sent })
 }
 
-async fn probe_later(client: Client, request: Request) -> Result<i64, Error> {
+async fn probe_later(client: Client, request: Request) -> Result<Probe, Error> {
     tokio::time::sleep(PROBE_INTERVAL).await;
     fetch_revision(&client, &request, Patience::ONE_ROUND).await
 }

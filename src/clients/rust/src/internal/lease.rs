@@ -4,12 +4,12 @@
 //! Invariant: renewals move to another member early enough to keep the lease.
 
 use super::http::{Client, Entry, Error, Kind, Lines, Method, Patience, Request, format_api_duration};
+use crate::internal::time::{Instant, timeout_at};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tokio::time::Instant;
 
 pub const LEASES: &str = "/v1/leases";
 /// How long to wait for a revoke on exit. The closed connection or the TTL ends the lease anyway.
@@ -194,7 +194,7 @@ pub async fn hold_until_lost(
     let patience = if held.renews { ttl } else { patience };
     let mut renewed = Instant::now();
     loop {
-        let line = match tokio::time::timeout_at(renewed + patience, held.next_line()).await {
+        let line = match timeout_at(renewed + patience, held.next_line()).await {
             Ok(Ok(Some(line))) => serde_json::from_slice::<Line>(&line),
             Ok(_) => return HoldEnd::RenewalStopped,
             Err(_) => {

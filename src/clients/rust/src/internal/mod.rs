@@ -7,10 +7,12 @@
 pub mod claim;
 pub mod discover;
 pub(crate) mod follow;
+pub(crate) mod freshness;
 pub mod http;
 pub mod instance;
 pub mod lease;
 mod process;
 pub mod register;
+pub mod time;
 
 pub use process::host_name;

@@ -9,12 +9,12 @@ use super::http::{Answer, Body, Client, Entry, Error, Kind, Method, Patience, Re
 use super::instance::{Address, Instance, InstanceName};
 use super::lease::{HoldEnd, HoldPlan, grant_request, hold_until_lost, revoke_best_effort};
 use super::process::Process;
+use crate::internal::time::Instant;
 use serde::Deserialize;
 use serde_json::Value;
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 /// A member that renews a lease notices within this time that the holder's host has vanished.
 const DEAD_HOST_TIMEOUT: Duration = Duration::from_secs(15);

@@ -5,9 +5,12 @@
 use super::Error;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use futures_util::future::BoxFuture;
 use reqwest::header::HeaderValue;
 use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 #[derive(Clone, Default)]
 pub struct Credentials {
@@ -15,7 +18,11 @@ pub struct Credentials {
     header: Option<HeaderValue>,
     namespace: Option<String>,
     fallback: Option<Arc<Fallback>>,
+    /// The wrapper keeps this released type `UnwindSafe`.
+    token_source: Option<Arc<AssertUnwindSafe<TokenSource>>>,
 }
+
+type TokenSource = Box<dyn Fn() -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
 
 /// A second password, which is used if a member refuses the first.
 pub(super) struct Fallback {
@@ -26,8 +33,8 @@ pub(super) struct Fallback {
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match (&self.user, &self.header) {
-            (None, None) => "Nobody",
-            (None, Some(_)) => "Token(…)",
+            (None, None) if self.token_source.is_none() => "Nobody",
+            (None, _) => "Token(…)",
             (Some(_), _) => "Password(…)",
         })
     }
@@ -86,10 +93,21 @@ impl Credentials {
 
     #[must_use]
     pub fn is_anonymous(&self) -> bool {
-        self.user.is_none() && self.header.is_none()
+        self.user.is_none() && self.header.is_none() && self.token_source.is_none()
     }
 
-    pub(super) fn authorization_header(&self) -> Option<&HeaderValue> {
+    pub(crate) fn from_token_source(source: TokenSource) -> Self {
+        Self { token_source: Some(Arc::new(AssertUnwindSafe(source))), ..Self::default() }
+    }
+
+    pub(super) async fn fetch_authorization(&self, timeout: Duration) -> Result<Option<HeaderValue>, String> {
+        let Some(source) = &self.token_source else { return Ok(self.authorization_header().cloned()) };
+        let token = tokio::time::timeout(timeout, (source.0)()).await.unwrap_or_else(|_| Err("timed out".to_owned()));
+        let fresh = token.and_then(|token| Self::from_token(token.trim()).map_err(|error| error.to_string()));
+        Ok(fresh.map_err(|why| format!("the token function failed: {why}"))?.header)
+    }
+
+    fn authorization_header(&self) -> Option<&HeaderValue> {
         let fallback = self.fallback.as_ref().filter(|fallback| fallback.is_needed.get() == Some(&true));
         fallback.map(|fallback| &fallback.header).or(self.header.as_ref())
     }

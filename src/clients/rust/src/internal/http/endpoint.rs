@@ -40,6 +40,11 @@ impl Endpoint {
         Ok(endpoints)
     }
 
+    pub(crate) fn parse_with_tls(text: &str, tls: &ClientTls) -> Result<Self, Error> {
+        let parsed = Self::parse_with_default_scheme(text, "https")?;
+        Ok(Self { tls: parsed.base.starts_with("https://").then(|| tls.clone()), ..parsed })
+    }
+
     fn parse_with_default_scheme(text: &str, scheme: &str) -> Result<Self, Error> {
         // The text before an @ may be a password, so keep it out of error messages.
         let shown = text.rsplit_once('@').map_or_else(|| text.to_owned(), |(_, host)| format!("…@{host}"));

@@ -27,7 +27,10 @@ pub use key::{encode_component, encode_key_path};
 pub use lines::Lines;
 pub use request::{Body, Method, Request};
 pub(crate) use transport::Patience;
-pub use transport::{Answer, Attempt, Client, Options, Stream, Upload, attach_message, format_api_duration};
+pub use transport::{
+    Answer, Attempt, Client, Options, Stream, Upload, attach_message, follow_tls_files, format_api_duration,
+    without_namespace,
+};
 pub use watch::{ReconnectingWatch, WatchEvent, WatchUpdate};
 
 /// Returns a number from the system's random source, which forked processes do not share.

@@ -1,10 +1,12 @@
 //! Sends requests, and decides when to fail over to another endpoint.
 
+mod pool;
 mod repeat;
 
 use super::{Applied, Body, Credentials, Endpoint, Error, Kind, Method, Problem, Request};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use pool::Pool;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde::de::DeserializeOwned;
 use std::collections::VecDeque;
@@ -13,7 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tenure_dial::{ClientTls, find_rejection_reason, root_cause};
+use tenure_dial::{ClientFiles, ClientTls, find_rejection_reason, root_cause};
 use tokio::io::AsyncRead;
 use tokio_util::io::ReaderStream;
 
@@ -56,7 +58,7 @@ pub struct Attempt {
 /// Clones share their connections and their choice of endpoint.
 #[derive(Debug, Clone)]
 pub struct Client {
-    http: reqwest::Client,
+    pool: Arc<Mutex<Pool>>,
     options: Arc<Options>,
     /// The index of the endpoint to try first, normally the last one that responded.
     current: Arc<AtomicUsize>,
@@ -71,6 +73,19 @@ pub fn attach_message(client: Client, message: Option<&str>) -> Client {
     Client { message_header: message.map(|text| super::encode_component(text.as_bytes()).into()), ..client }
 }
 
+/// Returns a client for requests about a member itself. With a namespace, they may be relayed to another member.
+#[must_use]
+pub fn without_namespace(client: &Client) -> Client {
+    Client { options: Arc::new(Options { namespace: None, ..Options::clone(&client.options) }), ..client.clone() }
+}
+
+/// Makes the client load its TLS files again when they change.
+#[must_use]
+pub fn follow_tls_files(client: Client, files: &ClientFiles) -> Client {
+    client.pool.lock().follow_files(files.clone());
+    client
+}
+
 impl Client {
     pub fn new(options: Options) -> Result<Self, Error> {
         if options.endpoints.is_empty() {
@@ -80,16 +95,9 @@ impl Client {
             Some(tls) => tls.clone(),
             None => ClientTls::with_no_roots().map_err(|error| Error::from_local_error("TLS", &error))?,
         };
-        let http = reqwest::Client::builder()
-            .user_agent(concat!("tenure/", env!("CARGO_PKG_VERSION")))
-            .connect_timeout(options.timeout.min(CONNECT_TIMEOUT_MAX))
-            .redirect(reqwest::redirect::Policy::none())
-            .no_proxy()
-            .tls_backend_preconfigured(tls.to_http1().config())
-            .build()
-            .map_err(|error| Error::from_local_error("HTTP client", &error))?;
+        let pool = Pool::new(&tls, options.timeout.min(CONNECT_TIMEOUT_MAX))?;
         Ok(Self {
-            http,
+            pool: Arc::new(Mutex::new(pool)),
             options: Arc::new(options),
             current: Arc::default(),
             attempts: Arc::default(),
@@ -267,11 +275,16 @@ impl Client {
             Method::Patch => reqwest::Method::PATCH,
             Method::Delete => reqwest::Method::DELETE,
         };
-        let mut builder = self.http.request(method, format!("{}{}", endpoint.base_url(), request.path_and_query()));
+        let authorization = Box::pin(self.options.credentials.fetch_authorization(self.options.timeout)).await;
+        // Nothing has been sent, and the token function may work again in a moment.
+        let authorization =
+            authorization.map_err(|message| Error::Unreachable { endpoint: endpoint.to_string(), message })?;
+        let http = self.pool.lock().current();
+        let mut builder = http.request(method, format!("{}{}", endpoint.base_url(), request.path_and_query()));
         for (name, value) in &request.headers {
             builder = builder.header(*name, value);
         }
-        if let Some(authorization) = self.options.credentials.authorization_header() {
+        if let Some(authorization) = authorization {
             builder = builder.header(AUTHORIZATION, authorization);
         }
         if let Some(body) = body {

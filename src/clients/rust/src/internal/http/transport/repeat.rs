@@ -6,11 +6,11 @@
 //! Invariant: a write is reported as not applied only if no attempt may have applied it.
 
 use super::{Answer, Client, Error, Kind, Request, load_body};
+use crate::internal::time::{Instant, sleep_until};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
 
 const HEDGE_DELAY: Duration = Duration::from_secs(1);
 /// The pause after every endpoint has failed once. It doubles up to the hedge delay.
@@ -74,7 +74,7 @@ impl Client {
                 biased;
                 Some(ended) = running.next() => ended,
                 () = sleep_until(patience.until.unwrap_or(next_start)), if patience.until.is_some() => break,
-                () = wait_until(next_start), if may_start => {
+                () = sleep_until(next_start), if may_start => {
                     running.push(attempt((first + started) % count));
                     started += 1;
                     next_start = Instant::now() + request.wait + patience.hedge_after;
@@ -111,12 +111,5 @@ impl Client {
         }
         let timed_out = || Error::NoAnswer { endpoint: endpoint(), message: "timed out".to_owned() };
         Err(uncertain.or(failure).unwrap_or_else(timed_out))
-    }
-}
-
-/// Like `sleep_until`, but a moment in the past does not cost a tick of the timer.
-async fn wait_until(moment: Instant) {
-    if moment > Instant::now() {
-        sleep_until(moment).await;
     }
 }
