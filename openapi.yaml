@@ -4143,7 +4143,7 @@ paths:
       description: |
         If every comparison in `if` holds, the operations in `then` run. Otherwise, those in `else` run. Everything
         happens atomically at one revision. Without `if`, `then` always runs. A transaction can have at most 128
-        comparisons, and 128 operations per branch. A branch can write each key only once.
+        comparisons, and 128 operations per branch, unless `max-txn-ops` is higher. A branch can write each key only once.
 
         Taking the `else` branch is not an error. `succeeded` says which branch ran, and `failed_if` lists the
         comparisons that failed. With `strict`, the response is 412 `txn-not-succeeded` with the same fields. An `add`
@@ -9712,7 +9712,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     KeyTooLong:
       description: |
-        The key is longer than 4096 bytes.
+        The key is longer than 4096 bytes. Only etcd's API and an import can create such a key.
         `code` is `key-too-long`. The problem always has `limit_bytes`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -10502,14 +10502,14 @@ components:
       minimum: 0
       maximum: 9007199254740991
     Duration:
-      description: '`500ms`, `30s`, `5m`, `24h`, `7d`, a sequence such as `1h30m`, or a number of seconds.'
+      description: '`500ms`, `30s`, `5m`, `24h`, `7d`, a sequence such as `1h30m`, or a number of seconds, such as `0.5`.'
       type: string
-      pattern: '^([0-9]{1,9}|([0-9]{1,9}(ms|s|m|h|d))+)$'
+      pattern: '^([0-9]{1,9}(\.[0-9]+)?|([0-9]{1,9}(\.[0-9]+)?(ms|s|m|h|d))+)$'
     DurationOrSeconds:
       description: The same as `Duration`, except that seconds can also be a JSON number.
       oneOf:
         - $ref: '#/components/schemas/Duration'
-        - { type: integer, minimum: 0, maximum: 999999999 }
+        - { type: number, minimum: 0, maximum: 999999999 }
     LeaseId:
       description: A lease's id, as it appears in responses.
       type: string
@@ -10682,7 +10682,7 @@ components:
         and version of an exported entry are ignored.
       type: object
       properties:
-        key: { type: string, minLength: 1, maxLength: 4096 }
+        key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
         value: { type: string }
         value_base64: { $ref: '#/components/schemas/Base64' }
@@ -11104,15 +11104,12 @@ components:
         if:
           description: All of these must hold.
           type: array
-          maxItems: 128
           items: { $ref: '#/components/schemas/Compare' }
         then:
           type: array
-          maxItems: 128
           items: { $ref: '#/components/schemas/Operation' }
         else:
           type: array
-          maxItems: 128
           items: { $ref: '#/components/schemas/Operation' }
       additionalProperties: false
     Compare:
@@ -11122,7 +11119,7 @@ components:
         range means that it is empty.
       type: object
       properties:
-        key: { type: string, minLength: 1, maxLength: 4096 }
+        key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
         prefix: { type: string, maxLength: 4096 }
         prefix_base64: { $ref: '#/components/schemas/Base64' }
@@ -11247,7 +11244,7 @@ components:
     DeleteOperation:
       type: object
       properties:
-        key: { type: string, minLength: 1, maxLength: 4096 }
+        key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
         prefix: { type: string, minLength: 1, maxLength: 4096 }
         prefix_base64: { $ref: '#/components/schemas/Base64' }
@@ -11267,7 +11264,7 @@ components:
     GetOperation:
       type: object
       properties:
-        key: { type: string, minLength: 1, maxLength: 4096 }
+        key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
       additionalProperties: false
       allOf:
@@ -11335,7 +11332,6 @@ components:
         results:
           description: One result for each operation in the branch that ran, in order.
           type: array
-          maxItems: 128
           items: { $ref: '#/components/schemas/OperationResult' }
         outcome_only:
           description: |

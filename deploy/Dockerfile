@@ -23,8 +23,8 @@ ENV TENURE_DATA_DIR=/var/lib/tenure \
     TENURE_LISTEN_PEER=0.0.0.0:2380
 VOLUME /var/lib/tenure
 EXPOSE 2379 2380
-# With TLS, set TENURE_ENDPOINTS=https://localhost:2379 and TENURE_CA=FILE so that the health check can connect.
-# If you require client certificates, set TENURE_LISTEN_METRICS and TENURE_ENDPOINTS to http://127.0.0.1:2381 instead.
+# The check reads the member's TLS settings from the environment and the settings file. It cannot see flags.
+# If you require client certificates, it uses TENURE_LISTEN_METRICS, or else presents the member's own certificate.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["/usr/local/bin/tenure", "health"]
 ENTRYPOINT ["/usr/local/bin/tenure"]
 CMD ["serve"]

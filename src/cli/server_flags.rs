@@ -21,6 +21,11 @@ pub(crate) struct ServerFlags {
 }
 
 impl ServerFlags {
+    /// Returns the flags of a member that is configured only by its environment and its file.
+    pub(crate) fn from_environment() -> Self {
+        Self { file: std::env::var_os(CONFIG_VARIABLE).map(PathBuf::from), ..Self::default() }
+    }
+
     pub(crate) fn parent_pid(&self) -> Option<u32> {
         self.parent_pid
     }
@@ -93,7 +98,7 @@ impl clap::Args for ServerFlags {
         // Accept etcd's flags, so that its start scripts work. They are hidden because new users do not need them.
         let command = etcd_flags().fold(command.arg(file).arg(end_with), |command, name| {
             let arg = Arg::new(name).long(name).hide(true).num_args(0..=1).default_missing_value("true");
-            command.arg(arg.overrides_with(name))
+            command.arg(arg.allow_negative_numbers(true).overrides_with(name))
         });
         KEYS.iter().fold(command, |command, key| {
             let default = if key.default.is_empty() { String::new() } else { format!(" [default: {}]", key.default) };

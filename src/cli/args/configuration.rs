@@ -2,12 +2,13 @@
 
 use super::shared::{RawBytes, Retry, Reveal, parse_signal_name, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::formats::Form;
+use crate::formats::{Form, parse_encoding};
 use crate::model::KeyPattern;
 use crate::node::config::parse;
 use crate::session::fence::Fence;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
+use encoding_rs::Encoding;
 use rustix::process::Signal;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -73,9 +74,12 @@ pub(crate) struct SourceFormat {
     /// Separator that joins nested names into a key, such as the slash in db/host
     #[arg(long, value_name = "TEXT", default_value = "/")]
     pub(crate) separator: String,
-    /// For YAML with several documents: the Spring profiles to use [default: the profiles that the file activates]
+    /// For files with several documents: the Spring profiles to use [default: the profiles that the file activates]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     pub(crate) profile: Vec<String>,
+    /// Encoding of the files, such as gbk, shift_jis or latin1 [default: UTF-8 or UTF-16]
+    #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
+    pub(crate) encoding: Option<&'static Encoding>,
 }
 
 /// How a plan is approved and carried out.

@@ -1,8 +1,9 @@
 //! The arguments of `export` and `import`.
 
+use super::SourceFormat;
 use super::shared::{RawBytes, ReadFrom, Secret, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::formats::{Documents, Form};
+use crate::formats::Documents;
 use crate::session::fence::Fence;
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
@@ -25,16 +26,9 @@ pub(crate) struct Import {
     /// File to import, in any format that --from lists; `-` reads standard input
     #[arg(value_name = "FILE|-", default_value = "-")]
     pub(crate) file: PathBuf,
-    /// Format of the file to import [default: detected from its name and contents]
-    #[arg(long, value_name = "FORM")]
-    pub(crate) from: Option<Form>,
-    /// Separator that joins nested names in the imported file into a key, such as the slash in db/host
-    #[arg(long, value_name = "TEXT", default_value = "/")]
-    pub(crate) separator: String,
-    /// For YAML with several documents: the Spring profiles to import [default: the profiles that the file activates]
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
-    pub(crate) profile: Vec<String>,
-    /// For YAML with several documents: `merge` combines them, and `separate` gives each its own prefix
+    #[command(flatten)]
+    pub(crate) format: SourceFormat,
+    /// For a file with several documents: `merge` combines them, and `separate` gives each its own prefix
     /// [default: choose by their Spring profiles, or merge them if they do not conflict]
     #[arg(long, value_name = "HOW", conflicts_with = "profile")]
     pub(crate) documents: Option<Documents>,
@@ -50,7 +44,7 @@ pub(crate) struct Import {
     #[command(flatten)]
     pub(crate) fence: Fence,
     /// Copy the data of a running etcd, and keep copying its changes until you cut over with Ctrl-C or SIGTERM
-    #[arg(long, value_name = "URL,…", value_delimiter = ',', conflicts_with_all = ["file", "from", "separator", "profile", "documents", "dry_run", "on_conflict", "prefix"])]
+    #[arg(long, value_name = "URL,…", value_delimiter = ',', conflicts_with_all = ["file", "from", "separator", "profile", "encoding", "documents", "dry_run", "on_conflict", "prefix"])]
     pub(crate) from_etcd: Option<Vec<String>>,
     /// With --from-etcd: exit as soon as all of etcd's data is copied, instead of continuing to copy its changes
     #[arg(long, requires = "from_etcd")]

@@ -54,7 +54,7 @@ impl Pair {
 #[derive(Debug, Default)]
 pub(crate) struct Converted {
     pub(crate) pairs: Vec<Pair>,
-    /// What the store cannot represent, with the lines where it occurs.
+    /// What the store cannot represent or other tools read differently, with the lines where it occurs.
     pub(super) notes: BTreeMap<&'static str, Vec<usize>>,
 }
 
@@ -64,6 +64,23 @@ impl Converted {
         if lines.last() != Some(&line) {
             lines.push(line);
         }
+    }
+
+    /// Keeps the last value of each name that is given several times.
+    pub(super) fn keep_last_values(mut self) -> Self {
+        let mut positions = BTreeMap::new();
+        for pair in std::mem::take(&mut self.pairs) {
+            let at = *positions.entry(pair.key.clone()).or_insert(self.pairs.len());
+            let Some(earlier) = self.pairs.get(at) else {
+                self.pairs.push(pair);
+                continue;
+            };
+            if earlier.value != pair.value {
+                self.add_note(pair.line, "an earlier line gives this name another value; the last one is stored");
+            }
+            self.pairs[at] = pair;
+        }
+        self
     }
 
     pub(super) fn add_notes_of(&mut self, other: &Self) {

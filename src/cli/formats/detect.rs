@@ -3,6 +3,7 @@
 //! Invariant: a text that two formats would read differently is refused, not guessed. It must not convert anything.
 
 use super::json::parse_whole;
+use super::json_comments::blank_comments;
 use super::line_numbers::{LineIndex, first_content_line};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,7 +16,7 @@ use std::path::Path;
 pub(crate) enum Form {
     /// The output of `export`: an object like {"key":"app/host","value":"db1"} on each line
     Ndjson,
-    /// A JSON tree of names and values, whose paths become keys
+    /// A JSON tree of names and values, whose paths become keys; it may have comments
     Json,
     /// A YAML tree of names and values
     Yaml,
@@ -25,6 +26,8 @@ pub(crate) enum Form {
     Env,
     /// Java properties; a dot in a name becomes the separator
     Properties,
+    /// An INI file; a section becomes a folder
+    Ini,
     /// The output of `consul kv export`
     Consul,
     /// The output of `etcdctl get -w json`
@@ -33,12 +36,21 @@ pub(crate) enum Form {
     Entries,
 }
 
+impl Form {
+    /// Whether the file lists whole keys, as a store has written them.
+    pub(crate) fn is_export(self) -> bool {
+        matches!(self, Self::Ndjson | Self::Entries | Self::Consul | Self::Etcdctl)
+    }
+}
+
 /// Returns the form that a file's name implies, if any.
 pub(crate) fn detect_by_file_name(file: &Path) -> Option<Form> {
     let name = file.file_name()?.to_string_lossy().to_lowercase();
     match name.rsplit_once('.')?.1 {
         "yaml" | "yml" => Some(Form::Yaml),
         "toml" => Some(Form::Toml),
+        "ini" | "cnf" => Some(Form::Ini),
+        "jsonc" => Some(Form::Json),
         "env" => Some(Form::Env),
         "properties" => Some(Form::Properties),
         "ndjson" | "jsonl" => Some(Form::Ndjson),
@@ -67,15 +79,33 @@ const ENTRY_FIELDS: [&str; 12] = [
 /// Whether a file that starts like this is sent as NDJSON without looking at the rest. Text that is not JSON at all
 /// counts too, because the member refuses it at its first line.
 pub(crate) fn is_ndjson(head: &str) -> bool {
+    if is_ini(head) {
+        return false;
+    }
+    let head = blank_comments(head);
     let head = head.trim_start_matches('\u{feff}').trim_start();
     let (first_line, rest) = head.split_once('\n').unwrap_or((head, ""));
     !head.starts_with(['{', '[']) || !rest.trim().is_empty() && parse_object(first_line).is_some()
 }
 
+/// Whether the first thing after any comments is a `[section]`.
+fn is_ini(head: &str) -> bool {
+    let mut lines = head.trim_start_matches('\u{feff}').split(['\r', '\n']).map(str::trim);
+    let first = lines.find(|line| !line.is_empty() && !line.starts_with([';', '#']));
+    let name = first.and_then(|line| line.strip_prefix('[')?.strip_suffix(']'));
+    name.is_some_and(|name| {
+        name.starts_with(char::is_alphabetic) && !name.contains(',') && !matches!(name, "true" | "false" | "null")
+    })
+}
+
 pub(crate) fn detect_by_content(text: &str) -> Result<Form, String> {
+    if is_ini(text) {
+        return Ok(Form::Ini);
+    }
     if is_ndjson(text) {
         return Ok(Form::Ndjson);
     }
+    let text = &blank_comments(text);
     let whole: &RawValue = parse_whole(text)
         .map_err(|error| format!("{error}; this is not valid JSON. If it has another format, name that with --from"))?;
     match parse_object(whole.get()) {
@@ -164,6 +194,7 @@ mod tests {
             (r#"{"value":"","key_base64":"/w=="}"#, Form::Ndjson),
             ("hello", Form::Ndjson),
             ("", Form::Ndjson),
+            ("; so\n[db]\nhost = a", Form::Ini),
             (r#"{"count":1,"header":{"cluster_id":1},"kvs":[{"key":"YQ=="}]}"#, Form::Etcdctl),
             (r#"{"header":{"cluster_id":"eu"},"footer":"x"}"#, Form::Json),
             (r#"{"header":"x","cluster_id":1}"#, Form::Json),

@@ -1,7 +1,7 @@
-//! Combines the documents of a YAML file into one set of keys, by Spring's profiles or in order.
+//! Combines the documents of a file into one set of keys, by Spring's profiles or in order.
 //!
 //! Invariant: a value is never dropped in favour of another unless the file's profiles or the user ask for it. It must
-//! not know YAML's syntax.
+//! not know the file's syntax.
 
 use super::converted::{Converted, Pair};
 use super::profiles::{self, Profiles};
@@ -61,6 +61,14 @@ impl Document {
         Self { line, conditions: conditions.cloned().collect(), converted }
     }
 
+    pub(super) fn has_conditions(&self) -> bool {
+        !self.conditions.is_empty()
+    }
+
+    pub(super) fn into_converted(self) -> Converted {
+        self.converted
+    }
+
     fn is_active(&self, active: &Profiles) -> Result<bool, String> {
         self.conditions.iter().try_fold(true, |all, condition| Ok(profiles::evaluate(condition, active)? && all))
     }
@@ -75,10 +83,12 @@ pub(super) fn combine(mut documents: Vec<Document>, layout: Layout<'_>) -> Resul
         return Ok(documents.pop().map(|only| only.converted).unwrap_or_default());
     }
     let active = resolve_profiles(&documents, layout)?;
-    let may_override = layout.documents.is_some() || documents.iter().any(|document| !document.conditions.is_empty());
+    let may_override = layout.documents.is_some() || documents.iter().any(Document::has_conditions);
     let mut merged = Converted::default();
     // The position in `merged.pairs` of each property that an earlier document has set.
     let mut positions: BTreeMap<Vec<u8>, usize> = BTreeMap::new();
+    // The first line of the last document that sets each list. As in Spring, it replaces all earlier items.
+    let mut list_starts = BTreeMap::new();
     for document in documents {
         if !document.is_active(&active)? {
             merged.add_note(
@@ -92,6 +102,7 @@ pub(super) fn combine(mut documents: Vec<Document>, layout: Layout<'_>) -> Resul
         let (first_new, mut seen) = (merged.pairs.len(), BTreeMap::new());
         for pair in document.converted.pairs.into_iter().filter(|pair| !document.conditions.contains(pair)) {
             pair.check_is_new(seen.insert(pair.key.clone(), pair.line))?;
+            list_starts.insert(strip_list_index(&pair.key).to_vec(), document.line);
             match positions.get(&layout.property_name(&pair.key)) {
                 Some(&at) => override_pair(&mut merged.pairs[at], pair, may_override)?,
                 None => merged.pairs.push(pair),
@@ -100,7 +111,13 @@ pub(super) fn combine(mut documents: Vec<Document>, layout: Layout<'_>) -> Resul
         let added = merged.pairs.iter().enumerate().skip(first_new);
         positions.extend(added.map(|(at, pair)| (layout.property_name(&pair.key), at)));
     }
+    merged.pairs.retain(|pair| !may_override || pair.line >= list_starts[strip_list_index(&pair.key)]);
     Ok(merged)
+}
+
+/// Returns `hosts` for `hosts[1]/port`, and any other key unchanged.
+fn strip_list_index(key: &[u8]) -> &[u8] {
+    &key[..key.windows(2).position(|pair| pair[0] == b'[' && pair[1].is_ascii_digit()).unwrap_or(key.len())]
 }
 
 fn override_pair(earlier: &mut Pair, later: Pair, may_override: bool) -> Result<(), String> {

@@ -37,3 +37,8 @@ pub(super) fn first_content_line(text: &str) -> usize {
 pub(super) fn count_newlines(bytes: &[u8]) -> usize {
     bytes.iter().filter(|byte| **byte == b'\n').count()
 }
+
+/// Normalizes all line endings to Unix style.
+pub(super) fn normalize_line_endings(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\r', "\n")
+}

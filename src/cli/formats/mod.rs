@@ -6,11 +6,15 @@
 mod converted;
 mod detect;
 mod documents;
+mod encoding;
+mod env;
+mod ini;
 mod json;
+mod json_comments;
 mod line_numbers;
-mod lines;
 pub(crate) mod nested;
 mod profiles;
+mod properties;
 pub(crate) mod render;
 mod toml;
 mod tree;
@@ -19,68 +23,31 @@ mod yaml;
 pub(crate) use converted::{Converted, FILE_BYTES_MAX, Pair};
 pub(crate) use detect::{Form, detect_by_content, detect_by_file_name, is_ndjson};
 pub(crate) use documents::{Documents, Layout};
+pub(crate) use encoding::{decode_text, parse_encoding};
 
 use std::collections::BTreeMap;
-
-/// Decodes a file's text, using its byte-order mark to detect the encoding.
-pub(crate) fn decode_text(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
-    match bytes[..] {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            return Err("line 1: the file is in UTF-32; save it as UTF-8".to_owned());
-        }
-        [0xff, 0xfe, ..] => return decode_utf16(&bytes[2..], u16::from_le_bytes),
-        [0xfe, 0xff, ..] => return decode_utf16(&bytes[2..], u16::from_be_bytes),
-        // Without a byte-order mark, UTF-16 shows in the zero bytes of its first two characters.
-        [1..=0xff, 0, 1..=0xff, 0, ..] => return decode_utf16(&bytes, u16::from_le_bytes),
-        [0, 1..=0xff, 0, 1..=0xff, ..] => return decode_utf16(&bytes, u16::from_be_bytes),
-        _ => {}
-    }
-    match String::from_utf8(bytes) {
-        Ok(text) => Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text)),
-        // Java has long written properties files in ISO 8859-1.
-        Err(error) if form == Some(Form::Properties) => {
-            Ok(error.as_bytes().iter().map(|byte| char::from(*byte)).collect())
-        }
-        Err(error) => {
-            let upto = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-            let line = line_numbers::count_newlines(upto) + 1;
-            Err(format!("line {line}: this is not UTF-8; save the file as UTF-8"))
-        }
-    }
-}
-
-fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Result<String, String> {
-    let units = bytes.chunks(2).map(|pair| to_unit([pair[0], pair.get(1).copied().unwrap_or_default()]));
-    let mut text = String::new();
-    for c in char::decode_utf16(units) {
-        let Ok(c) = c else {
-            let line = line_numbers::count_newlines(text.as_bytes()) + 1;
-            return Err(format!(
-                "line {line}: the file begins as UTF-16, but this line is not valid UTF-16; save it as UTF-8"
-            ));
-        };
-        text.push(c);
-    }
-    Ok(text)
-}
 
 /// Converts a whole text in any format except NDJSON, and rejects duplicate or overlong keys.
 pub(crate) fn convert(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
     let (separator, first_line) = (layout.separator, line_numbers::first_content_line(text));
     let converted = match form {
         Form::Ndjson => return Err("NDJSON needs no conversion".to_owned()),
-        Form::Json => json::parse_tree(text)?.flatten(first_line, separator)?,
+        Form::Json => json::parse_tree(&json_comments::blank_comments(text))?.flatten(first_line, separator)?,
         Form::Yaml => yaml::convert(text, layout)?,
         Form::Toml => toml::parse_tree(text)?.flatten(first_line, separator)?,
-        Form::Env => lines::parse_env(text)?,
-        Form::Properties => lines::parse_properties(text, separator)?,
+        Form::Env => env::parse_env(text)?.keep_last_values(),
+        Form::Ini => ini::parse_ini(text, separator)?,
+        Form::Properties => properties::parse_properties(text, layout)?,
         Form::Consul => json::parse_consul_export(text)?,
         Form::Etcdctl => json::parse_etcdctl_output(text)?,
         Form::Entries => json::parse_entries(text)?,
     };
     let mut seen = BTreeMap::new();
     for pair in &converted.pairs {
-        tree::check_key_length(pair.line, &pair.key)?;
+        // etcd's API takes longer keys, so an export may have them.
+        if !form.is_export() {
+            tree::check_key_length(pair.line, &pair.key)?;
+        }
         pair.check_is_new(seen.insert(&pair.key, pair.line))?;
     }
     Ok(converted)
@@ -94,6 +61,7 @@ mod tests {
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
+    use std::collections::BTreeSet;
     use std::path::Path;
     use std::time::Duration;
 
@@ -103,6 +71,15 @@ mod tests {
         let text_of = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
         let pairs = convert(text, form, SLASHES).unwrap().pairs;
         pairs.into_iter().map(|pair| (text_of(pair.key), text_of(pair.value))).collect()
+    }
+
+    fn decode_text(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
+        encoding::decode_text(bytes, form, None, drop)
+    }
+
+    pub(super) fn list_noted_lines(text: &str, form: Form) -> Vec<usize> {
+        let lines: BTreeSet<usize> = convert(text, form, SLASHES).unwrap().notes.into_values().flatten().collect();
+        lines.into_iter().collect()
     }
 
     pub(super) fn to_string_pairs(all: &[(&str, &str)]) -> Vec<(String, String)> {
@@ -127,6 +104,22 @@ mod tests {
         let mut from_toml = convert_to_strings(toml, Form::Toml);
         from_toml.sort();
         assert_eq!(from_toml, expected);
+    }
+
+    #[test]
+    fn last_value_of_a_repeated_name_wins_with_a_note_if_it_differs() {
+        for form in [Form::Env, Form::Properties, Form::Ini] {
+            let text = "A=1\nB=2\nB=2\nA=3\n";
+            assert_eq!(convert_to_strings(text, form), to_string_pairs(&[("A", "3"), ("B", "2")]));
+            assert_eq!(list_noted_lines(text, form), [4]);
+        }
+    }
+
+    #[test]
+    fn booleans_and_numbers_keep_their_type_in_a_list() {
+        let text = "a: False\nb: [False, TRUE, 'True', no, +1, -.50, 2., 0x1F, 0o17, 007, ., +-1, {True: x}]";
+        let list = r#"[false,true,"True","no",1,-0.50,2.0,31,15,"007",".","+-1",{"True":"x"}]"#;
+        assert_eq!(convert_to_strings(text, Form::Yaml), to_string_pairs(&[("a", "False"), ("b", list)]));
     }
 
     #[test]
@@ -266,7 +259,6 @@ mod tests {
             (Form::Yaml, "a: 1\nb: [!!binary /w==]"),
             (Form::Toml, "a.b = 1\n'a/b' = 2"),
             (Form::Env, "A=1\n=2"),
-            (Form::Env, "A=1\nA=2"),
             (Form::Properties, "a=1\nb=\\ud800"),
             (Form::Properties, "a=1\nb=\\u+123"),
             (Form::Consul, "[\n{\"key\":\"a\",\"value\":\"*\"}]"),
@@ -309,7 +301,7 @@ mod tests {
 
     /// Returns text made of the pieces that the readers of env and properties files look for.
     fn any_lines() -> impl Strategy<Value = String> {
-        let pieces = "\nA=|\nB: |\nC='|\nD=\"|export |\n|\r\n|\r| |\t|'|\"|\\|\\'|#|!|=|:|$|${|.|a|\\u|d83d|00e9|\u{fc}|\u{a0}|\0";
+        let pieces = "\nA=|\nB: |\nC='|\nD=\"|export |\n|\r\n|\r| |\t|'|\"|\\|\\'|#|!|`|;|[|]|=|:|$|${|.|a|\\u|d83d|00e9|\u{fc}|\u{a0}|\0";
         vec(proptest::sample::select(pieces.split('|').collect::<Vec<_>>()), 0..16).prop_map(|pieces| pieces.concat())
     }
 
@@ -331,6 +323,11 @@ mod tests {
         #[test]
         fn env_reader_never_panics_and_names_lines_that_exist(text in any_lines()) {
             assert_lines_exist(&text, Form::Env);
+        }
+
+        #[test]
+        fn ini_reader_never_panics_and_names_lines_that_exist(text in any_lines()) {
+            assert_lines_exist(&text, Form::Ini);
         }
 
         #[test]

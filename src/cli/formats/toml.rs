@@ -1,7 +1,7 @@
 //! Reads TOML, keeping the digits of numbers as they were written.
 
 use super::line_numbers::LineIndex;
-use super::tree::{Member, Tree, is_json_literal};
+use super::tree::{Member, Tree, to_json_literal};
 use toml::de::{DeTable, DeValue};
 
 pub(super) fn parse_tree(text: &str) -> Result<Tree, String> {
@@ -38,9 +38,9 @@ fn value_to_tree(source: &LineIndex<'_>, value: &DeValue<'_>) -> Tree {
     }
 }
 
-/// Returns a number as a literal if it is valid JSON, or else as text. `inf` and `+1` are numbers only in TOML.
+/// Returns a number as a literal if JSON can express it, or else as text, like `inf`.
 fn number_to_tree(number: &str) -> Tree {
-    if is_json_literal(number) { Tree::Literal(number.to_owned()) } else { Tree::from_text(number) }
+    if to_json_literal(number).is_some() { Tree::Literal(number.to_owned()) } else { Tree::from_text(number) }
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ impl Tree {
         let quoted = |text: &[u8]| Some(Value::from(std::str::from_utf8(text).ok()?).to_string());
         match self {
             Self::Text(text) => json.push_str(&quoted(text)?),
-            Self::Literal(text) => json.push_str(text),
+            Self::Literal(text) => json.push_str(to_json_literal(text).as_ref().unwrap_or(text)),
             Self::List(items) => {
                 json.push('[');
                 for (at, item) in items.iter().enumerate() {
@@ -129,7 +129,23 @@ pub(super) fn check_depth(line: usize, depth: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks whether the text is a JSON number, boolean or null.
-pub(super) fn is_json_literal(text: &str) -> bool {
-    matches!(serde_json::from_str(text), Ok(Value::Number(_) | Value::Bool(_) | Value::Null))
+/// Spells a number, a boolean or `null` of YAML or TOML as JSON does. Returns `None` for any other text.
+pub(super) fn to_json_literal(text: &str) -> Option<String> {
+    let in_base = |prefix, base| {
+        u64::from_str_radix(text.strip_prefix(prefix).filter(|digits: &&str| !digits.starts_with('+'))?, base).ok()
+    };
+    if let Some(number) = in_base("0x", 16).or_else(|| in_base("0o", 8)) {
+        return Some(number.to_string());
+    }
+    if matches!(text, "true" | "True" | "TRUE" | "false" | "False" | "FALSE" | "null") {
+        return Some(text.to_ascii_lowercase());
+    }
+    let (sign, digits) = (if text.starts_with('-') { "-" } else { "" }, text.strip_prefix(['+', '-']).unwrap_or(text));
+    let number = match digits.as_bytes() {
+        [b'.', ..] => format!("{sign}0{digits}"),
+        [b'0'..=b'9', .., b'.'] => format!("{sign}{digits}0"),
+        [b'0'..=b'9', ..] => format!("{sign}{digits}"),
+        _ => return None,
+    };
+    matches!(serde_json::from_str(&number), Ok(Value::Number(_))).then_some(number)
 }

@@ -2,7 +2,7 @@
 
 use super::converted::Converted;
 use super::documents::{Document, Layout, combine};
-use super::tree::{Member, Tree, check_depth, check_total_key_bytes, is_json_literal};
+use super::tree::{Member, Tree, check_depth, check_total_key_bytes, to_json_literal};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use granit_parser::{Event, Parser, ScalarStyle, ScanError};
@@ -185,7 +185,7 @@ impl<'t> Reader<'t> {
         Ok(match text {
             _ if style != ScalarStyle::Plain || tag == Some("str") => Tree::from_text(text),
             "" | "~" | "Null" | "NULL" => Tree::Literal("null".to_owned()),
-            _ if is_json_literal(text) => Tree::Literal(text.to_owned()),
+            _ if to_json_literal(text).is_some() => Tree::Literal(text.to_owned()),
             _ => Tree::from_text(text),
         })
     }

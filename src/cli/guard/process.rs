@@ -13,8 +13,9 @@ use crate::session::print_note;
 use crate::signals::Signals;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
-use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, wait};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, setpgid, setsid, wait};
 use std::ffi::OsString;
+use std::fs::File;
 use std::io::{ErrorKind, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd as _, OwnedFd};
@@ -24,6 +25,9 @@ use std::process::{Command, ExitCode, ExitStatus};
 use std::str::FromStr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
+
+/// Timers stop while the machine is suspended, so the guard looks at the clock this often.
+const WAKE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns the guard's arguments if this process was started as a guard.
 pub(crate) fn arguments_if_guard() -> Option<Vec<OsString>> {
@@ -67,6 +71,7 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
     let report = match channel.receive().await {
         Some(Order::GoneBy(gone_by)) if host_time() + grace < gone_by => match command.spawn() {
             Ok(child) => {
+                leave_terminal_session(group);
                 channel.send(&Report::Started);
                 let (command, leads_group) = (Pid::from_child(&child), group == NEW_GROUP);
                 let tracker = cfg!(not(target_os = "linux")).then(|| Tracker::new(leads_group.then_some(command)));
@@ -83,6 +88,16 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
     };
     channel.send(&report);
     Ok(())
+}
+
+/// The system discards Ctrl-Z for a process group that no shell could resume. It would take the guard for such a shell,
+/// as long as that is in the same session.
+fn leave_terminal_session(command_group: i32) {
+    let Some(group) = Pid::from_raw(command_group).filter(|_| File::open("/dev/tty").is_ok()) else { return };
+    // The leader of a process group cannot start a session, so join the command's group for a moment.
+    if setpgid(None, Some(group)).and_then(|()| setsid()).is_err() {
+        setpgid(None, None).ok();
+    }
 }
 
 fn parse_argument<T: FromStr>(arguments: &[OsString], at: usize) -> Option<T> {
@@ -149,7 +164,9 @@ impl Guard {
                         break Signal::TERM;
                     }
                 },
-                () = tokio::time::sleep(left) => break Signal::TERM,
+                () = tokio::time::sleep(left.min(WAKE_INTERVAL)) => if left <= WAKE_INTERVAL {
+                    break Signal::TERM;
+                },
             }
         };
         let kill_at = gone_by.min(host_time() + self.grace);

@@ -10,6 +10,7 @@ use super::operation::{Effect, OperationDef};
 use super::relay::Continuation;
 use super::rest::codec::query::{AllowedParams, Query};
 use super::rest::codec::{fence, keys};
+use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
 use crate::model::{Caller, Fence};
 use crate::service::audit::Trail;
@@ -98,7 +99,12 @@ impl Call {
     }
 
     pub(crate) fn decode_key(&self, query: &Query) -> Result<Bytes, Problem> {
-        keys::decode_key_from_path(self.raw_path_tail(), query)
+        let key = keys::decode_key_from_path(self.raw_path_tail(), query)?;
+        // etcd's API can create longer keys than REST.
+        if key.len() > KEY_BYTES_MAX && self.service.kv().is_visible_locally(&self.caller, &key) {
+            return Ok(key);
+        }
+        keys::validate_key(key)
     }
 
     /// Decodes the name between the route's fixed part and the next slash.

@@ -199,7 +199,7 @@ impl View {
     /// # Errors
     /// A fault of the block store.
     pub fn dry_run(&self, proposal: &Proposal, wall_ms: u64) -> Result<DryRunResult, Fault> {
-        let DryRunOutcome { outcome, events } = self.simulate(&proposal.to_log()?, wall_ms)?;
+        let DryRunOutcome { outcome, events, .. } = self.simulate(&proposal.to_log()?, wall_ms)?;
         Ok(DryRunResult { outcome: try_convert(&outcome)?, events })
     }
 

@@ -21,6 +21,15 @@ pub(crate) struct DryRunOutcome {
     pub(crate) outcome: Outcome,
     /// The events that the proposal would produce.
     pub(crate) events: Vec<RevisionEvents>,
+    /// What the proposal would add to the namespace.
+    pub(crate) growth: Usage,
+}
+
+/// The amounts that count against a namespace's limits, apart from its keys.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Usage {
+    pub(crate) bytes: u64,
+    pub(crate) leases: u64,
 }
 
 impl View {
@@ -40,7 +49,11 @@ impl View {
     ) -> Result<(DryRunOutcome, Preview), Fault> {
         let (mut machine, mut events) = (self.copy_machine(wall_ms), Vec::new());
         let outcome = machine.apply_proposal(self.scope.as_ref(), proposal, &mut events)?;
-        Ok((DryRunOutcome { outcome, events }, Preview::new(machine)))
+        let growth = Usage {
+            bytes: machine.root.used_bytes().saturating_sub(self.root.used_bytes()),
+            leases: machine.root.leases.len().saturating_sub(self.root.leases.len()) as u64,
+        };
+        Ok((DryRunOutcome { outcome, events, growth }, Preview::new(machine)))
     }
 
     /// Returns the state that a plan would leave. It checks neither rights nor guards.

@@ -33,8 +33,8 @@ mod writer;
 pub use crate::compat::machine::*;
 #[doc(hidden)]
 pub use crate::compat::renamed::machine::*;
-pub(crate) use apply::{AppliedBatch, validate_command};
-pub(crate) use dry_run::{DryRunOutcome, Preview};
+pub(crate) use apply::{AppliedBatch, validate_command, validate_within_limit};
+pub(crate) use dry_run::{DryRunOutcome, Preview, Usage};
 pub(crate) use image::Image;
 pub(crate) use image::restore::verify::{Spill, Verified};
 pub use namespaces::{Changes, DetachedEntry, Images, Machines, Readers};

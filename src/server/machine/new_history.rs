@@ -140,6 +140,7 @@ impl Machine {
         root.numbers.quota_bytes = quota_bytes;
         root.numbers.placement_version = self.root.numbers.placement_version;
         root.set_max_value_size(value_bytes_max);
+        root.numbers.txn_limit = self.root.numbers.txn_limit;
         root.numbers.feature_level = root.numbers.feature_level.max(feature_level);
         self.install(backup);
         let outcome = Outcome { result: Ok(Reply::Restored { revision }), replayed: false };

@@ -14,7 +14,7 @@ use crate::machine::{Reader, View};
 use crate::model::group::{GROUP_0, GroupId, GroupTable, ReplicaId};
 use crate::model::log::{Command, Proposal, Reply};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Caller, Failure, Idempotency, NamespaceId, Revision, Why};
+use crate::model::{Caller, Failure, Idempotency, NamespaceId, Rejection, Revision, Why};
 use crate::net::tls::MemberKey;
 use crate::raft::{Consensus, Progress};
 use crate::storage::mutant::{self, Mutant};
@@ -71,6 +71,8 @@ struct Shared {
     replica: Option<GroupReplica>,
     /// Set in group 0 once this member has run a replica of another group.
     has_other_groups: AtomicBool,
+    /// The setting `auto-compact-min-age`. Only group 0 has it.
+    compaction_min_age: Mutex<Duration>,
     /// The start time of the last read barrier that confirmed the rights.
     rights_confirmed_at: Mutex<Option<Duration>>,
     schema_cache: SchemaCache,
@@ -108,6 +110,7 @@ impl Core {
             member,
             replica,
             has_other_groups: false.into(),
+            compaction_min_age: Mutex::default(),
             rights_confirmed_at: Mutex::default(),
             schema_cache: SchemaCache::default(),
         };
@@ -331,7 +334,7 @@ impl Core {
         let command = command.with_message(self.message.as_deref());
         // A dry run uses the namespace's own state. Everything else goes into the group's log.
         let command = if context.dry_run.is_some() { command } else { command.in_namespace(self.namespace.id) };
-        crate::machine::validate_command(&command)?;
+        self.validate_command(&command)?;
         let idempotency = idempotency.filter(|_| !mutant::is_active(Mutant::RequestIdForgotten));
         let proposal = Proposal { caller: context.caller.clone(), idempotency, command };
         if let Some(dry_run) = &context.dry_run {
@@ -370,8 +373,15 @@ impl Core {
             (view.simulate(proposal, self.parts().clock.wall_ms())?, view.revision())
         };
         dry_run.record_effects(&trial);
+        dry_run.check_total_growth(&trial, &view)?;
         let reply = trial.outcome.result?;
         Ok(Answer { header: self.header_at(seen), body: reply, replayed: trial.outcome.replayed })
+    }
+
+    pub(super) fn validate_command(&self, command: &Command) -> Result<(), Rejection> {
+        // Most commands are within the default limit, and so need no look at the state.
+        crate::machine::validate_command(command)
+            .or_else(|_| crate::machine::validate_within_limit(command, self.view().txn_ops_max()))
     }
 
     pub(super) fn watch_hub(&self) -> Result<Hub, Failure> {
@@ -385,6 +395,10 @@ impl Core {
     pub(super) fn has_other_namespaces(&self) -> bool {
         self.parts().consensus.readers().has_multiple_namespaces()
             || self.shared.has_other_groups.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn compaction_min_age(&self) -> &Mutex<Duration> {
+        &self.shared.compaction_min_age
     }
 
     pub(super) fn record_other_group(&self) {

@@ -1,7 +1,7 @@
 //! `cp`, `mv` and `run`, and what the command line answers to common slips.
 
 use super::{Shell, run_to_completion};
-use crate::support::start_server;
+use crate::support::{Node, TempDataDir, start_server};
 
 #[test]
 fn cp_and_mv_write_all_keys_or_none() {
@@ -60,4 +60,14 @@ fn claim_named_list_hints_at_ls() {
                 && ran.stderr.contains(&format!("`tenure --endpoints http://127.0.0.1:1 {command} ls`"))
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn health_finds_the_certificate_in_the_members_own_settings() {
+    let data = TempDataDir::new();
+    let node = Node::start_with_tls(&data, &["--tls-auto"]).await;
+    let shell = Shell::new(node.address());
+    assert!(shell.run(&["health"]).stdout_text().contains("is unhealthy"));
+    let script = format!("TENURE_TLS_AUTO=true TENURE_DATA_DIR='{}' $TENURE health", data.path().display());
+    shell.run_script(&script).assert_success();
 }

@@ -6,6 +6,7 @@ mod destination;
 mod dev;
 mod doctor_and_top;
 mod everyday;
+mod imports;
 mod limits;
 mod members;
 mod round_trips;

@@ -232,3 +232,20 @@ async fn schema_and_secret_hold_through_a_relay_and_a_move() {
     assert_eq!(api.get("/v1/kv?ns=team").await["items"][0]["secret"], true);
     api.expect_status(201, "PUT /v1/kv/p/n", "`default` has no schema").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leaders_limit_on_operations_holds_in_every_group_and_in_both_apis() {
+    let mut pair = RelayPair::start(&[], &["--max-txn-ops=300"]).await;
+    pair.cluster.terminate(super::HOLDER).await;
+    pair.cluster.restart(super::HOLDER).await;
+    for namespace in ["default", "team"] {
+        let api = pair.holder.with_header("tenure-namespace", namespace);
+        for (count, status) in [(300, 200), (301, 400)] {
+            let puts = |field: &str| -> Value {
+                (0..count).map(|at| json!({field: {"key": b64(&format!("k{at}")), "value": ""}})).collect()
+            };
+            api.expect_status(status, "POST /v1/txn", &json!({"then": puts("put")}).to_string()).await;
+            api.expect_status(status, "POST /v3/kv/txn", &json!({"success": puts("request_put")}).to_string()).await;
+        }
+    }
+}

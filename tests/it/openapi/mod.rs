@@ -883,6 +883,7 @@ async fn check_invalid_key_and_body_errors(run: &mut ContractChecker) {
     let put = json!({"then": [{"put": {"key": long, "value": ""}}]}).to_string();
     run.call_and_check("txn", "/v1/txn", JSON, &put, 414).await;
     let ndjson: Headers<'_> = &[("content-type", "application/x-ndjson")];
+    let long = "k".repeat(2 << 20);
     run.call_and_check("kvImport", "/v1/import", ndjson, &format!("{}\n", json!({"key": long, "value": ""})), 414)
         .await;
 }

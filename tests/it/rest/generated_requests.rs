@@ -93,7 +93,7 @@ async fn booleans_and_whole_numbers_are_read_in_every_usual_notation() {
     assert_eq!(api.expect_status(201, "POST /v1/leases", r#"{"ttl":15.0}"#).await["ttl_ms"], 15_000);
     let txn = r#"{"if":[{"key":"k","version":1.0}]}"#;
     assert_eq!(api.expect_status(200, "POST /v1/txn", txn).await["succeeded"], true);
-    for request in ["GET /v1/kv?keys_only=2", "POST /v1/counters/n?add=5.5", "POST /v1/leases?ttl=15.5"] {
+    for request in ["GET /v1/kv?keys_only=2", "POST /v1/counters/n?add=5.5", "POST /v1/leases?ttl=15,5"] {
         api.expect_problem(INVALID_PARAMETER, request, "").await;
     }
     api.expect_status(400, "POST /v1/counters/n", r#"{"add":1e19}"#).await;

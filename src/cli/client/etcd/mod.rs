@@ -194,7 +194,10 @@ impl Etcd {
         // Many large responses can be in flight at once, and none should have to wait for another's window.
         let dialled =
             dialled.initial_stream_window_size(STREAM_WINDOW).initial_connection_window_size(CONNECTION_WINDOW);
+        // A watch has no deadline, so only pings reveal that its server is gone.
         dialled
+            .http2_keep_alive_interval(CALL_TIMEOUT)
+            .keep_alive_timeout(CALL_TIMEOUT)
             .connect_timeout(CONNECT_TIMEOUT)
             .connect_with_connector(Dialler(endpoint.clone()))
             .await
@@ -266,7 +269,9 @@ impl Etcd {
     }
 
     async fn fetch_server_info(&self) -> Result<ServerInfo, EtcdError> {
-        let status = client!(self, maintenance_client::MaintenanceClient).status(etcd::StatusRequest {}).await;
+        let mut client = client!(self, maintenance_client::MaintenanceClient);
+        let status = tokio::time::timeout(CALL_TIMEOUT, client.status(etcd::StatusRequest {})).await;
+        let status = status.unwrap_or_else(|_| Err(Status::unavailable("timed out")));
         let status = status.map_err(|status| match self.status_to_error(&status) {
             // The connection worked, so the server is not an etcd.
             EtcdError::Unavailable { endpoint, message } if status.code() != Code::Unavailable => {

@@ -6,5 +6,6 @@ mod erase;
 pub(crate) mod groups;
 pub(crate) mod member;
 pub(crate) mod namespaces;
+mod own_member;
 pub(crate) mod status;
 pub(crate) mod top;

@@ -1,5 +1,6 @@
 //! `status`, `health`, `hash` and `compact`: commands about members rather than keys.
 
+use super::own_member::OwnMember;
 use crate::args::{Compact, Hash, Status};
 use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
 use crate::exit::{self, CliError};
@@ -180,10 +181,20 @@ pub(crate) async fn check_health(session: &mut Session) -> Result<(), CliError> 
         return Ok(());
     }
     let answers = send_to_each_endpoint(session, &request).await;
-    let verdicts: Vec<(&Endpoint, Option<String>)> = answers
-        .iter()
-        .map(|Reply { endpoint, answer }| (endpoint, answer.as_ref().err().map(describe_health_failure)))
-        .collect();
+    let mut verdicts = Vec::new();
+    for Reply { endpoint, answer } in &answers {
+        let reason = match answer {
+            Ok(_) => None,
+            Err(error)
+                if error.has_code("tls-required")
+                    && let Some(own) = OwnMember::from_environment() =>
+            {
+                own.check_readiness(endpoint).await.err()
+            }
+            Err(error) => Some(describe_health_failure(error)),
+        };
+        verdicts.push((endpoint, reason));
+    }
     match mode {
         Mode::Human => {
             for (endpoint, reason) in &verdicts {
@@ -211,8 +222,12 @@ pub(crate) async fn check_health(session: &mut Session) -> Result<(), CliError> 
 /// Returns the failed checks if the member listed them, or else the error's summary.
 fn describe_health_failure(error: &Error) -> String {
     let Some(problem) = error.problem() else { return error.to_string() };
-    let failed: Vec<&str> = problem.document.lines().filter_map(|line| line.strip_prefix("[-]")).collect();
-    if failed.is_empty() { problem.summary() } else { failed.join(", ") }
+    list_failed_checks(&problem.document).unwrap_or_else(|| problem.summary())
+}
+
+pub(super) fn list_failed_checks(response: &str) -> Option<String> {
+    let failed: Vec<&str> = response.lines().filter_map(|line| line.strip_prefix("[-]")).collect();
+    (!failed.is_empty()).then(|| failed.join(", "))
 }
 
 pub(crate) async fn compact_history(session: &mut Session, args: &Compact) -> Result<(), CliError> {

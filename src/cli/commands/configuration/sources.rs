@@ -102,8 +102,9 @@ pub(super) fn read_schema(path: &Path) -> Result<SchemaFile, CliError> {
     let shown = show_path(path);
     let refused = |why: String| CliError::other(format!("{shown} cannot be used as a schema: {why}"));
     // A checkout on Windows must not look like a change of the schema.
-    let text =
-        formats::decode_text(read_bytes(path, &shown)?, Some(Form::Json)).map_err(refused)?.replace("\r\n", "\n");
+    let text = formats::decode_text(read_bytes(path, &shown)?, Some(Form::Json), None, drop)
+        .map_err(refused)?
+        .replace("\r\n", "\n");
     let schema = Schema::compile(text.as_bytes()).map_err(refused)?;
     schema.list_warnings().for_each(|warning| print_note(&format!("warning: {shown}: {warning}")));
     Ok(SchemaFile { text, schema })
@@ -176,7 +177,8 @@ fn read_bytes(path: &Path, shown: &str) -> Result<Vec<u8>, CliError> {
 fn read_file(path: &Path, shown: &str, args: &SourceFormat, prefix: &[u8]) -> Result<Keys, CliError> {
     let refused = |why: String| CliError::other(format!("{shown}: {why}"));
     let named = args.from.or_else(|| formats::detect_by_file_name(path));
-    let mut text = formats::decode_text(read_bytes(path, shown)?, named).map_err(refused)?;
+    let warn = |text| print_note(&format!("warning: {shown}: {text}"));
+    let mut text = formats::decode_text(read_bytes(path, shown)?, named, args.encoding, warn).map_err(refused)?;
     if text.trim().is_empty() {
         return Ok(Keys::new());
     }
@@ -198,7 +200,7 @@ fn read_file(path: &Path, shown: &str, args: &SourceFormat, prefix: &[u8]) -> Re
     if leased > 0 {
         print_note(&format!("{shown}: keys on leases are left out: {leased}"));
     }
-    let is_export = matches!(form, Form::Ndjson | Form::Entries | Form::Consul | Form::Etcdctl);
+    let is_export = form.is_export();
     let has_prefix = is_export && entries.iter().all(|entry| entry.key_bytes().starts_with(prefix));
     if is_export && !has_prefix {
         print_note(&format!(

@@ -7,12 +7,16 @@ use crate::commands::masking::{MASK, print_masked_diff};
 use crate::exit::{CliError, NOT_FOUND};
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::{Session, print_note};
-use diffy::{Line, create_patch};
 use owo_colors::Style;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use similar::TextDiff;
+use std::time::Duration;
 
 const PAGE_MAX: u64 = 1000;
+const CONTEXT_LINES: usize = 3;
+/// Finding the shortest diff can take quadratic time. After this long, the rest is shown as removed and added.
+const DIFF_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Deserialize)]
 struct HistoryPage {
@@ -215,14 +219,11 @@ fn diff_lines(before: &[u8], after: &[u8]) -> Vec<String> {
     let (Ok(before_text), Ok(after_text)) = (std::str::from_utf8(before), std::str::from_utf8(after)) else {
         return vec![format!("  binary, {} bytes before and {} after", before.len(), after.len())];
     };
-    let patch = create_patch(before_text, after_text);
-    let lines = patch.hunks().iter().flat_map(|hunk| hunk.lines());
-    let said = lines.map(|line| {
-        let (sign, text) = match line {
-            Line::Delete(text) => ('-', text),
-            Line::Insert(text) => ('+', text),
-            Line::Context(text) => (' ', text),
-        };
+    let [before, after] = [before_text, after_text].map(|text| text.split_inclusive('\n').collect::<Vec<_>>());
+    let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_slices(&before, &after);
+    let hunks = diff.grouped_ops(CONTEXT_LINES);
+    let said = hunks.iter().flatten().flat_map(|op| diff.iter_changes(op)).map(|line| {
+        let (sign, text) = (line.tag(), line.value());
         format!("{sign}{}", escape_bytes(text.strip_suffix('\n').unwrap_or(text).as_bytes()))
     });
     said.collect()

@@ -10,8 +10,8 @@ use crate::model::auth::ACCOUNT_BYTES;
 use crate::model::failure::TooMany;
 use crate::model::limits::{
     AUTH_HASHES_PER_SOURCE_MAX, AUTH_HASHES_WAITING_MAX, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_RECORDS_MAX,
-    NAMESPACE_WATCH_STREAMS_MAX, PROPOSAL_QUEUE_MAX, REVERT_BYTES_MAX, TOP_REQUESTS_MAX, TXN_OPS_MAX,
-    WATCH_BUFFERED_BYTES_MAX, WATCH_STREAMS_MAX,
+    NAMESPACE_WATCH_STREAMS_MAX, PROPOSAL_QUEUE_MAX, REVERT_BYTES_MAX, TOP_REQUESTS_MAX, WATCH_BUFFERED_BYTES_MAX,
+    WATCH_STREAMS_MAX,
 };
 use crate::model::{AuthRefusal, Failure, Outcome, Rejection, RejectionKind, Why};
 use crate::service::Service;
@@ -73,10 +73,7 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
         Rejection::TooManyOps { what: TooMany::Levels, .. } => {
             problem.with_hint("nest less deeply; this limit is fixed")
         }
-        Rejection::TooManyOps { .. } => problem.with_hint(format!(
-            "split the transaction; the limit of {TXN_OPS_MAX} is fixed, and a nested transaction shares it with its \
-             parents"
-        )),
+        Rejection::TooManyOps { .. } => problem.with_hint("split the transaction, or raise `max-txn-ops` on all members; a nested transaction shares the limit"),
         Rejection::QuotaExceeded { quota_bytes } => {
             let stats = service.namespace_table().own_stats();
             let (used, history) = (stats.used_bytes, stats.retained_bytes);

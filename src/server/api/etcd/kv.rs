@@ -6,7 +6,6 @@ use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::kv_server::Kv;
 use super::{GrpcHandler, ResponseStream};
-use crate::model::limits::TXN_OPS_MAX;
 use crate::model::log::{Op, OpReply, Reply, TxnReply};
 use crate::model::{RangeOp, RangeSort, Revision, SortOrder};
 use crate::service::{Answer, CompactTarget, Consistency, Context, ReadOptions};
@@ -135,7 +134,7 @@ impl GrpcHandler {
         let context = self.unary_context(&request)?;
         let request = request.into_inner();
         let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
-        let txn = convert::parse_txn_request(request, TXN_OPS_MAX)?;
+        let txn = convert::parse_txn_request(request, self.service().settings().txn_ops_max())?;
         let answer = self
             .service()
             .kv()

@@ -130,6 +130,9 @@ impl Etcd {
         if request.version() != Version::HTTP_2 {
             return plain_text_response(StatusCode::HTTP_VERSION_NOT_SUPPORTED, "gRPC needs HTTP/2\n");
         }
+        if request.method() != http::Method::POST {
+            return post_required_response();
+        }
         if request.extensions().get::<Relayed>().is_some() {
             return self.call_with_audit_and_metrics(request).await;
         }
@@ -362,6 +365,12 @@ pub(super) fn is_grpc(headers: &http::HeaderMap) -> bool {
 
 pub(super) fn is_gateway_path(path: &str) -> bool {
     path.starts_with("/v3/") || path.starts_with("/v3beta/")
+}
+
+fn post_required_response() -> Response {
+    let mut response = plain_text_response(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
+    response.headers_mut().insert(hyper::header::ALLOW, http::HeaderValue::from_static("POST"));
+    response
 }
 
 fn plain_text_response(status: StatusCode, text: &'static str) -> Response {

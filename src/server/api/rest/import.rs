@@ -2,7 +2,6 @@
 
 use super::codec::fields::{Fields, RequestValue, parse_json_body};
 use super::codec::idempotency;
-use super::codec::keys::validate_key;
 use super::codec::query::AllowedParams;
 use super::kv::unexpected_reply_error;
 use super::ttl::{parse_lease_id, validate_and_round_ttl};
@@ -13,7 +12,7 @@ use crate::api::errors::status::{Applied, Code};
 use crate::api::json::Writer;
 use crate::api::receive::{BodyReader, too_large_error};
 use crate::api::relay::{ImportProgress, Progress, Reroute};
-use crate::model::limits::TXN_OPS_MAX;
+use crate::model::limits::{KEY_BYTES_MAX, TXN_OPS_MAX};
 use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use crate::model::{
     Compare, CompareOp, CompareTarget, Failure, KeyRange, LeaseChoice, LeaseId, PutOp, Rejection, Revision,
@@ -202,6 +201,12 @@ impl Import {
         if put.value.len() > max {
             return Err(too_large_error("value", Some(put.value.len() as u64), max).with_u64_field("line", number));
         }
+        // An export may have any key that fits in a request of etcd's API.
+        let key_bytes_max = KEY_BYTES_MAX.max(max - put.value.len());
+        if put.key.len() > key_bytes_max {
+            let too_long = Rejection::KeyTooLong { bytes: put.key.len() as u64, limit: key_bytes_max as u64 };
+            return Err(Problem::from(too_long).with_u64_field("line", number));
+        }
         let bytes = put.key.len() + put.value.len();
         let full = self.batch.puts.len() == BATCH_ENTRIES || self.batch.bytes + bytes > BATCH_BYTES;
         // A transaction can write a key only once, so a repeated key starts a new batch.
@@ -292,8 +297,8 @@ fn parse_entry(line: &[u8], prefix: &Bytes) -> Result<Entry, Problem> {
         None => None,
         Some(ms) => Some(validate_and_round_ttl("ttl_ms", Duration::from_millis(u64::try_from(ms).unwrap_or(0)))?),
     };
-    let key = fields.require_key()?;
-    let key = if prefix.is_empty() { key } else { validate_key([&prefix[..], &key[..]].concat().into())? };
+    let key = fields.require_key_of_any_length()?;
+    let key = if prefix.is_empty() { key } else { [&prefix[..], &key[..]].concat().into() };
     let RequestValue { value, is_json } =
         fields.take_value()?.ok_or_else(|| Problem::invalid_body("the entry has no value"))?;
     let content_type = parse_content_type(&mut fields, is_json)?;

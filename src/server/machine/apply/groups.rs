@@ -105,6 +105,7 @@ impl Machine {
         let reply = self.raise_feature_level(update.feature_level)?;
         let root = &mut self.root;
         root.set_max_value_size(update.value_bytes_max);
+        root.numbers.txn_limit = update.txn_limit;
         root.auth.copy_root_rights(&update.rights, &mut root.sum);
         root.namespaces.follow_cluster(update, &mut root.sum);
         Ok(reply)

@@ -23,7 +23,7 @@ mod validate;
 mod write;
 
 pub(super) use schema::CoveredWrites;
-pub(crate) use validate::validate_command;
+pub(crate) use validate::{validate_command, validate_within_limit};
 
 use crate::machine::error::MachineError;
 use crate::machine::read::ReadSource;
@@ -151,7 +151,7 @@ impl Machine {
         command: Authorized<&Command>,
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
-        validate_command(command.get())?;
+        validate_within_limit(command.get(), self.root.numbers.txn_ops_max())?;
         let (check, command) = command.split_schema_check();
         self.schema_check = check;
         let (message, command) = command.split_message();
@@ -209,6 +209,11 @@ impl Machine {
             Command::SetQuota { bytes } => {
                 self.root.numbers.quota_bytes = *bytes;
                 Ok(Reply::Quota { bytes: *bytes })
+            }
+            Command::SetTxnLimit { ops } => {
+                self.root.numbers.txn_limit = Some(*ops);
+                self.root.namespaces.mark_all_groups_changed(false, &mut self.root.sum);
+                Ok(Reply::Outcome { succeeded: true, revision: self.root.numbers.revision })
             }
             Command::SetValueLimit { bytes } => {
                 self.root.set_max_value_size(Some(*bytes));

@@ -16,9 +16,14 @@ const LEASE_TTL_CEILING_MS: u64 = 9_000_000_000_000;
 /// # Errors
 /// The rejection that apply would give.
 pub(crate) fn validate_command(command: &Command) -> Result<(), Rejection> {
+    validate_within_limit(command, limits::TXN_OPS_MAX)
+}
+
+/// Like `validate_command`, with the cluster's limit on a transaction's operations instead of the default.
+pub(crate) fn validate_within_limit(command: &Command, txn_ops_max: usize) -> Result<(), Rejection> {
     match command {
         Command::Txn(txn) => {
-            validate_txn_size(txn, limits::TXN_OPS_MAX, 1)?;
+            validate_txn_size(txn, txn_ops_max, 1)?;
             for branch in [&txn.success, &txn.failure] {
                 branch.iter().try_for_each(validate_op)?;
                 // Writing a key twice takes two operations or a nested transaction.
@@ -45,17 +50,19 @@ pub(crate) fn validate_command(command: &Command) -> Result<(), Rejection> {
             if message.len() > limits::MESSAGE_BYTES_MAX || !command.can_carry_message() {
                 return Err(invalid_field_error("message", "it is too long, or this command cannot have one"));
             }
-            validate_command(command)
+            validate_within_limit(command, txn_ops_max)
         }
         Command::Checked { command, .. } => {
             if !command.can_carry_message() && !matches!(**command, Command::Annotated { .. }) {
                 return Err(invalid_field_error("schema", "this command writes no keys"));
             }
-            validate_command(command)
+            validate_within_limit(command, txn_ops_max)
         }
-        Command::Fenced { fences, command } => validate_fenced_command(fences, command),
+        Command::Fenced { fences, command } => validate_fenced_command(fences, command, txn_ops_max),
         Command::Auth(command) => validate_auth_command(command),
-        Command::In { command, .. } => reject_cluster_command(command).and_then(|()| validate_command(command)),
+        Command::In { command, .. } => {
+            reject_cluster_command(command).and_then(|()| validate_within_limit(command, txn_ops_max))
+        }
         Command::Namespace(NamespaceCommand::Create { name, hosts, .. }) => {
             check_name(name)?;
             check_hosts(hosts)
@@ -82,6 +89,7 @@ pub(crate) fn validate_command(command: &Command) -> Result<(), Rejection> {
         | Command::RaiseFeatureLevel { .. }
         | Command::Restore(_)
         | Command::SetQuota { .. }
+        | Command::SetTxnLimit { .. }
         | Command::SetValueLimit { .. } => Ok(()),
     }
 }
@@ -97,6 +105,7 @@ pub(super) fn reject_cluster_command(command: &Command) -> Result<(), Rejection>
         | Command::Restore(_)
         | Command::RaiseFeatureLevel { .. }
         | Command::SetQuota { .. }
+        | Command::SetTxnLimit { .. }
         | Command::SetValueLimit { .. } => {
             Err(invalid_field_error("namespace", "this is for the cluster, not for one namespace"))
         }
@@ -206,7 +215,7 @@ fn validate_revert(Revert { range, changes, .. }: &Revert) -> Result<(), Rejecti
     }
 }
 
-fn validate_fenced_command(fences: &[Fence], command: &Command) -> Result<(), Rejection> {
+fn validate_fenced_command(fences: &[Fence], command: &Command, txn_ops_max: usize) -> Result<(), Rejection> {
     if fences.len() > limits::FENCES_MAX {
         return Err(invalid_field_error(
             "fence",
@@ -226,7 +235,7 @@ fn validate_fenced_command(fences: &[Fence], command: &Command) -> Result<(), Re
     ) {
         return Err(invalid_field_error("fence", "fences do not nest, and a restore has none"));
     }
-    validate_command(command)
+    validate_within_limit(command, txn_ops_max)
 }
 
 /// Checks a transaction's size and depth. As in etcd, a nested transaction may use what its parents left of the limit.

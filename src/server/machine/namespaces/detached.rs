@@ -50,6 +50,7 @@ pub(crate) fn must_wait_for(batch: &Batch, away: NamespaceId) -> bool {
         Command::Namespace(_)
         | Command::Group(_)
         | Command::RaiseFeatureLevel { .. }
+        | Command::SetTxnLimit { .. }
         | Command::SetValueLimit { .. } => true,
         command => command.namespace() == away,
     })

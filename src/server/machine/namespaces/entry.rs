@@ -95,7 +95,7 @@ pub(super) fn modifies_cluster_state(command: &Command) -> bool {
     match command {
         Command::Fenced { command, .. } => modifies_cluster_state(command),
         Command::Auth(_) | Command::Namespace(_) | Command::Group(_) => true,
-        Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. } => true,
+        Command::RaiseFeatureLevel { .. } | Command::SetTxnLimit { .. } | Command::SetValueLimit { .. } => true,
         _ => false,
     }
 }
@@ -251,7 +251,9 @@ impl Machines {
             }
             (Command::Namespace(NamespaceCommand::Set { id, limits, .. }), _) => self.set_store_limits(*id, *limits),
             (Command::Namespace(NamespaceCommand::Delete { id }), _) => self.retire_store(*id, &mut entry.retired),
-            (Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. }, _) => self.copy_settings_to_stores(),
+            (Command::RaiseFeatureLevel { .. } | Command::SetTxnLimit { .. } | Command::SetValueLimit { .. }, _) => {
+                self.copy_settings_to_stores()
+            }
             _ => {}
         }
         Ok(())

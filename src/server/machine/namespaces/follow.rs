@@ -32,6 +32,7 @@ impl Readers {
             to_version,
             feature_level: cluster.feature_level(),
             value_bytes_max: cluster.value_bytes_max(),
+            txn_limit: cluster.root.numbers.txn_limit,
             revision_floor: wanted.revision_floor(),
             rights: cluster.root.auth.to_root_rights(is_hosted),
             deleted: deleted.map(|(_, id)| id).collect(),

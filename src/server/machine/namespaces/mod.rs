@@ -353,6 +353,7 @@ impl Machine {
     fn copy_cluster_settings(&mut self, cluster: &ClusterState) {
         self.root.numbers.feature_level = cluster.feature_level;
         self.root.set_max_value_size(cluster.value_bytes_max);
+        self.root.numbers.txn_limit = cluster.txn_limit;
     }
 }
 

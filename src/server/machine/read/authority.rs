@@ -339,6 +339,7 @@ impl NeedsRights for Command {
             | Self::ShortenOutcomes { .. }
             | Self::RaiseFeatureLevel { .. }
             | Self::SetQuota { .. }
+            | Self::SetTxnLimit { .. }
             | Self::SetValueLimit { .. }
             | Self::SetLimits(_)
             | Self::Namespace(_)

@@ -297,6 +297,10 @@ impl View {
         self.root.value_bytes_max
     }
 
+    pub(crate) fn txn_ops_max(&self) -> usize {
+        self.root.numbers.txn_ops_max()
+    }
+
     #[must_use]
     pub fn feature_level(&self) -> u32 {
         self.root.numbers.feature_level

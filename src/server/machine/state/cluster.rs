@@ -18,6 +18,7 @@ pub(crate) struct ClusterState {
     pub(crate) now_ms: u64,
     pub(crate) feature_level: u32,
     pub(crate) value_bytes_max: Option<u64>,
+    pub(crate) txn_limit: Option<u64>,
     /// The users and roles of `default`. Those with the role `root` may do anything in every namespace, and guests
     /// have roles in some.
     pub(crate) auth: AuthState,
@@ -32,6 +33,7 @@ impl ClusterState {
             now_ms: root.numbers.now_ms,
             feature_level: root.numbers.feature_level,
             value_bytes_max: root.value_bytes_max,
+            txn_limit: root.numbers.txn_limit,
             auth: root.auth.clone(),
             namespaces: root.namespaces.clone(),
         })

@@ -114,6 +114,7 @@ impl Root {
                 quota_bytes,
                 live_bytes: 0,
                 placement_version: 0,
+                txn_limit: None,
             },
             value_bytes_max: None,
             limits: Limits::default(),
@@ -183,7 +184,7 @@ impl Root {
 
     pub(crate) fn state_hash(&self) -> u128 {
         let numbers = self.numbers;
-        self.sum.finish(&[
+        let scalars = [
             numbers.revision.cast_unsigned(),
             numbers.compacted.cast_unsigned(),
             numbers.now_ms,
@@ -191,7 +192,10 @@ impl Root {
             numbers.quota_bytes,
             self.timeline.bytes(),
             self.lease_starts,
-        ])
+            numbers.txn_limit.unwrap_or(0),
+        ];
+        // The limit counts only once it is set, so that earlier states keep their hash.
+        self.sum.finish(&scalars[..scalars.len() - usize::from(numbers.txn_limit.is_none())])
     }
 }
 

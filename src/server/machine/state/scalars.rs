@@ -1,7 +1,7 @@
 //! The state's scalar values, the feature levels, and how sizes count against the quota.
 
-use crate::model::Revision;
 use crate::model::codec::Since;
+use crate::model::{Revision, limits};
 use serde::{Deserialize, Serialize};
 
 /// The highest feature level that this release supports.
@@ -29,6 +29,15 @@ pub(crate) struct Numbers {
     /// Rises whenever the namespace changes its group, so that its clients never see a lower term. It is not hashed.
     #[serde(with = "Since::<5>")]
     pub(crate) placement_version: u64,
+    /// The setting `max-txn-ops`, or `None` if it has never differed from the default.
+    #[serde(with = "Since::<5>")]
+    pub(crate) txn_limit: Option<u64>,
+}
+
+impl Numbers {
+    pub(crate) fn txn_ops_max(&self) -> usize {
+        self.txn_limit.map_or(limits::TXN_OPS_MAX, |ops| usize::try_from(ops).unwrap_or(usize::MAX))
+    }
 }
 
 /// The bytes that every version counts in addition to its key, value and content type.

@@ -299,6 +299,7 @@ impl Model {
             }
             Command::Restore(_)
             | Command::ShortenOutcomes { .. }
+            | Command::SetTxnLimit { .. }
             | Command::Revert(_)
             | Command::Reverts(_)
             | Command::Annotated { .. }

@@ -275,6 +275,8 @@ pub(crate) struct GroupUpdate {
     /// The namespaces that are new, or whose limits have changed.
     pub(crate) hosted: Vec<HostedNamespace>,
     pub(crate) current_move: Option<Move>,
+    #[serde(with = "Since::<5>")]
+    pub(crate) txn_limit: Option<u64>,
 }
 
 /// What a group needs to know of the cluster's users.

@@ -130,6 +130,10 @@ pub(crate) enum Command {
     ShortenOutcomes {
         sequences: Vec<u64>,
     },
+    /// Sets the maximum number of operations in a transaction. Needs feature level 5.
+    SetTxnLimit {
+        ops: u64,
+    },
 }
 
 /// What the proposing member has validated.
@@ -252,6 +256,7 @@ impl Command {
             | Self::Group(_) => false,
             Self::RaiseFeatureLevel { .. }
             | Self::SetQuota { .. }
+            | Self::SetTxnLimit { .. }
             | Self::SetValueLimit { .. }
             | Self::LeaseGrant { .. }
             | Self::LeaseGrantLabelled { .. }

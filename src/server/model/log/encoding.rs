@@ -138,6 +138,7 @@ mod tests {
             to_version: 2,
             feature_level: 5,
             value_bytes_max: None,
+            txn_limit: None,
             revision_floor: 0,
             rights: RootRights::default(),
             deleted: Vec::new(),

@@ -177,6 +177,12 @@ pub const KEYS: &[KeyDef] = &[
          such as 24h, a number of revisions, or `off` (keep everything)",
     ),
     key(
+        "auto-compact-min-age",
+        "DURATION",
+        "0s",
+        "If --auto-compact is a number of revisions, also keep those that are younger than this",
+    ),
+    key(
         "snapshot-bytes",
         "BYTES",
         "64MiB",
@@ -204,6 +210,12 @@ pub const KEYS: &[KeyDef] = &[
         "Maximum number of open requests on one HTTP/2 connection, including watches",
     ),
     key("max-request-bytes", "BYTES", "1536KiB", "Maximum size of a request body"),
+    key(
+        "max-txn-ops",
+        "COUNT",
+        "128",
+        "Maximum number of operations in a transaction, at least 128. The leader's value applies to the whole cluster",
+    ),
     reloadable_key(
         "disk-reserve-bytes",
         "BYTES",

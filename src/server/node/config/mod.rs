@@ -134,7 +134,7 @@ pub struct Config {
 }
 
 impl Config {
-    pub fn from_layers(layers: Layers) -> Result<Self, ConfigError> {
+    pub fn from_layers(mut layers: Layers) -> Result<Self, ConfigError> {
         let mut settings: BTreeMap<&'static str, Setting> = list_defaults().collect();
         let mut problems = Vec::new();
         if let Some(file) = &layers.file {
@@ -143,7 +143,7 @@ impl Config {
                 Err(error) => problems.extend(error.problems),
             }
         }
-        let mut warnings = Vec::new();
+        let mut warnings = etcd::expand_config_file(&mut layers).map_err(ConfigError::from_problem)?;
         let from_env = read_env_settings(&layers.env, &mut warnings);
         let etcd = etcd::translate(&layers.flags, &layers.env);
         override_settings(&mut settings, etcd.env.clone(), Source::Env);
@@ -153,7 +153,11 @@ impl Config {
             match keys::find(&name) {
                 Some(key) => {
                     let text = etcd::convert_shared_value(key.name, &text);
-                    override_settings(&mut settings, vec![(key.name, text)], Source::Flag);
+                    override_settings(
+                        &mut settings,
+                        text.into_iter().map(|text| (key.name, text)).collect(),
+                        Source::Flag,
+                    );
                 }
                 None if etcd::is_flag(&name) => {}
                 None => problems.push(format_unknown_key(&name, "--")),
@@ -375,6 +379,9 @@ impl SettingsParser<'_> {
             tls,
             quota_bytes: self.parse_size("quota-bytes", 4096, u64::MAX),
             auto_compact: self.parse_setting("auto-compact", parse::auto_compact, AutoCompact::Off),
+            auto_compact_min_age: self.parse_duration("auto-compact-min-age", Duration::ZERO),
+            // Tenure's own commands rely on the default, so a lower limit is raised to it.
+            txn_ops_max: self.parse_setting("max-txn-ops", parse::count, 0).max(limits::TXN_OPS_MAX),
             snapshot_bytes: self.parse_size("snapshot-bytes", 4096, u64::MAX),
             value_cache_bytes: self.parse_size("value-cache-bytes", 0, u64::MAX),
             admission_bytes: self.parse_size("admission-bytes", 4096, u64::MAX),

@@ -21,6 +21,11 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     if let Ok(seconds) = text.parse::<u64>() {
         return Ok(Duration::from_secs(seconds).min(DURATION_MAX));
     }
+    if text.contains('.')
+        && let Some(seconds) = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
+    {
+        return Ok(seconds.min(DURATION_MAX));
+    }
     if text.ends_with('M') {
         return Err(format!("{text} could mean minutes or months; for minutes, write {}", text.to_lowercase()));
     }

@@ -46,6 +46,8 @@ pub struct Settings {
     pub(crate) cluster_secret_file: Option<PathBuf>,
     pub(crate) quota_bytes: u64,
     pub(crate) auto_compact: AutoCompact,
+    pub(crate) auto_compact_min_age: Duration,
+    pub(crate) txn_ops_max: usize,
     pub(crate) snapshot_bytes: u64,
     pub(crate) value_cache_bytes: u64,
     pub(crate) admission_bytes: u64,

@@ -126,7 +126,11 @@ pub(in crate::node) fn start_background_tasks(
         let value_bytes_max = u64::try_from(settings.max_request_bytes).unwrap_or(u64::MAX);
         Replicated { quota_bytes: settings.quota_bytes, value_bytes_max }
     };
-    tasks.spawn_until_stop("replicated settings", replicated::run(service.clone(), wanted));
+    tasks.spawn_until_stop(
+        "replicated settings",
+        replicated::run_with_txn_limit(service.clone(), wanted, Some(config.txn_ops_max)),
+    );
+    compactor::set_min_age(&service, config.auto_compact_min_age);
     tasks.spawn_until_stop("automatic compaction", compactor::run(service.clone(), auto_compact.subscribe()));
     let target = files.backup_place.zip(config.backup.clone()).map(|(place, settings)| BackupTarget {
         place,

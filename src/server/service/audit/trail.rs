@@ -585,6 +585,7 @@ impl Notes {
             | Command::Restore(_)
             | Command::RaiseFeatureLevel { .. }
             | Command::SetQuota { .. }
+            | Command::SetTxnLimit { .. }
             | Command::SetValueLimit { .. }
             | Command::SetLimits(_)
             | Command::Namespace(_)

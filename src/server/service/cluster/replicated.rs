@@ -29,6 +29,11 @@ pub struct Replicated {
 
 /// Runs until stopped, and reads the current settings at each check.
 pub async fn run(service: Service, settings: impl Fn() -> Replicated) {
+    run_with_txn_limit(service, settings, None).await;
+}
+
+/// `Replicated` is a released type, so it cannot carry the limit on a transaction's operations.
+pub(crate) async fn run_with_txn_limit(service: Service, settings: impl Fn() -> Replicated, txn_ops: Option<usize>) {
     let mut looks = tokio::time::interval(CHECK_INTERVAL);
     let mut until_asked = 0;
     loop {
@@ -44,7 +49,11 @@ pub async fn run(service: Service, settings: impl Fn() -> Replicated) {
             }
             until_asked -= 1;
         }
-        log_failure(service.settings().propose_changed_settings(&Context::system(PROPOSE_TIMEOUT), settings()).await);
+        let context = Context::system(PROPOSE_TIMEOUT);
+        log_failure(service.settings().propose_changed_settings(&context, settings()).await);
+        if let Some(ops) = txn_ops {
+            log_failure(service.settings().set_txn_limit(&context, ops).await);
+        }
     }
 }
 
@@ -64,6 +73,17 @@ impl ClusterSettings<'_> {
         }
         drop(view);
         self.core.propose(context, Command::SetValueLimit { bytes }, None).await.map(drop)
+    }
+
+    pub(crate) fn txn_ops_max(self) -> usize {
+        self.core.view().txn_ops_max()
+    }
+
+    async fn set_txn_limit(self, context: &Context, ops: usize) -> Result<(), Failure> {
+        if self.txn_ops_max() == ops || self.core.view().feature_level() < FEATURE_LEVEL_0_4 {
+            return Ok(());
+        }
+        self.core.propose(context, Command::SetTxnLimit { ops: ops as u64 }, None).await.map(drop)
     }
 
     /// Proposes this quota unless it is already in force.
@@ -109,7 +129,7 @@ impl ClusterSettings<'_> {
             .core
             .propose(&Context::system(PROPOSE_TIMEOUT), Command::RaiseFeatureLevel { level }, None)
             .await?;
-        tracing::info!(level, "all members are upgraded: the feature level rises, so older releases cannot rejoin");
+        tracing::info!(feature_level = level, "the feature level rises, so members of older releases cannot join");
         Ok(())
     }
 }

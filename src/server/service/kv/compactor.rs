@@ -22,7 +22,7 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// Returns the compaction target, if any. `pressed` means that usage is above the quota's pressure mark.
-fn choose_target(setting: AutoCompact, view: &View, pressed: bool) -> Option<CompactTarget> {
+fn choose_target(setting: AutoCompact, min_age: Duration, view: &View, pressed: bool) -> Option<CompactTarget> {
     match setting {
         AutoCompact::Off => None,
         AutoCompact::KeepRoom => find_oldest_revision_to_keep(view).map(CompactTarget::Revision),
@@ -34,6 +34,11 @@ fn choose_target(setting: AutoCompact, view: &View, pressed: bool) -> Option<Com
             if !pressed && view.is_revision_skipped(view.revision().saturating_sub(keep)) =>
         {
             None
+        }
+        AutoCompact::KeepRevisions(keep) if !pressed && !min_age.is_zero() => {
+            let by_age = view.revision_reached_by(view.now_ms().saturating_sub(to_millis(min_age)))?;
+            let oldest = by_age.min(view.revision().saturating_sub(keep));
+            (oldest > view.compacted_revision()).then_some(CompactTarget::Revision(oldest))
         }
         AutoCompact::KeepRevisions(keep) => {
             Some(CompactTarget::KeepRevisions(if pressed { keep.min(REVISIONS_UNDER_PRESSURE) } else { keep }))
@@ -69,6 +74,11 @@ fn check_interval(setting: AutoCompact) -> Duration {
     }
 }
 
+/// Makes compaction by a number of revisions spare the younger ones, in all groups.
+pub(crate) fn set_min_age(service: &Service, age: Duration) {
+    *service.core.compaction_min_age().lock() = age;
+}
+
 /// Runs until stopped, and follows changes of the setting.
 pub async fn run(service: Service, mut setting: watch::Receiver<AutoCompact>) {
     loop {
@@ -94,12 +104,13 @@ async fn compact_periodically(service: &Service, setting: AutoCompact) {
         if !service.health().status().is_leader {
             continue;
         }
+        let min_age = *service.default_namespace_handle().core.compaction_min_age().lock();
         for service in service.namespace_table().list_handles() {
             let view = service.core.view();
             let (stats, compacted) = (view.stats(), view.compacted_revision());
             let pressed = stats.used_bytes > stats.quota_bytes / 100 * limits::QUOTA_PRESSURE_PERCENT;
             let own = view.namespace_limits().history_ms.map(|ms| AutoCompact::KeepAge(Duration::from_millis(ms)));
-            let target = choose_target(own.unwrap_or(setting), &view, pressed);
+            let target = choose_target(own.unwrap_or(setting), min_age, &view, pressed);
             drop(view);
             let Some(target) = target else { continue };
             match service.past().compact(&context, target).await {
@@ -126,7 +137,12 @@ mod tests {
         let store = MemoryEngine::new();
         let fatal = Arc::new(|fault: &Fault| panic!("{fault}"));
         let store = BlockStore::new(Arc::new(store), BlockOptions::new(fatal)).unwrap();
-        choose_target(setting, &Machine::new(Arc::new(store), &Options::default()).reader().view(), pressed)
+        choose_target(
+            setting,
+            Duration::ZERO,
+            &Machine::new(Arc::new(store), &Options::default()).reader().view(),
+            pressed,
+        )
     }
 
     #[test]

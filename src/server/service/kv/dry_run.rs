@@ -1,14 +1,25 @@
 //! The result of a dry run: what its writes would have changed.
 
-use crate::machine::DryRunOutcome;
+use crate::machine::{DryRunOutcome, Usage, View};
+use crate::model::failure::TooMany;
 use crate::model::log::Reply;
-use crate::model::{Event, EventKind, limits};
+use crate::model::{Event, EventKind, Rejection, limits};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
 
 /// Collects the effects of the writes that a request would have proposed. All of its writes share one.
 #[derive(Debug, Default)]
-pub struct DryRun(Mutex<Option<DryRunEffects>>);
+pub struct DryRun(Mutex<Option<DryRunEffects>>, Mutex<TotalGrowth>);
+
+#[derive(Debug, Default)]
+struct TotalGrowth {
+    writes: u64,
+    usage: Usage,
+    /// The digests of the created keys, because several writes may create the same one. Empty if keys are not limited.
+    keys: BTreeSet<[u8; 32]>,
+}
 
 /// The effects that the writes would have.
 #[derive(Debug, Clone, Default)]
@@ -38,6 +49,32 @@ impl DryRun {
     /// Takes the effects recorded since the last call. `None` if nothing would have been proposed.
     pub fn take(&self) -> Option<DryRunEffects> {
         self.0.lock().take()
+    }
+
+    /// Each write is tried on the unchanged store, so check here that all of them together fit its limits.
+    pub(in crate::service) fn check_total_growth(&self, trial: &DryRunOutcome, view: &View) -> Result<(), Rejection> {
+        let (mut total, stats, limits) = (self.1.lock(), view.stats(), view.namespace_limits());
+        let events = trial.events.iter().flat_map(|revision| revision.events.iter());
+        let created = events.filter(|event| limits.keys.is_some() && event.kv.version == 1);
+        total.keys.extend(created.map(|event| <[u8; 32]>::from(Sha256::digest(&event.kv.key))));
+        total.usage.bytes += trial.growth.bytes;
+        total.usage.leases += trial.growth.leases;
+        total.writes += 1;
+        // Apply has checked a single write exactly, with the keys that it deletes.
+        if total.writes == 1 {
+            return Ok(());
+        }
+        if total.usage.bytes > stats.quota_bytes.saturating_sub(stats.used_bytes) {
+            return Err(Rejection::QuotaExceeded { quota_bytes: stats.quota_bytes });
+        }
+        let counts = [
+            (TooMany::Keys, limits.keys, stats.keys, total.keys.len() as u64),
+            (TooMany::Leases, limits.leases, stats.leases, total.usage.leases),
+        ];
+        counts.into_iter().try_for_each(|(what, limit, used, added)| match limit {
+            Some(limit) if added > limit.saturating_sub(used) => Err(Rejection::LimitReached { what, limit }),
+            _ => Ok(()),
+        })
     }
 
     pub(in crate::service) fn record_effects(&self, trial: &DryRunOutcome) {

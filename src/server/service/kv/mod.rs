@@ -7,15 +7,16 @@ pub(super) mod plans;
 pub(super) mod ratelimits;
 
 use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};
-use crate::machine::{self, FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4};
+use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4};
 use crate::model::claim::is_valid_name;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::rules::is_rule_key;
 use crate::model::log::{Command, Op, Proposal, Reply, Txn};
 use crate::model::{
-    Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp, ListPage, PutOp,
-    RangeOp, RangeReply, Rejection, Revision, Why,
+    Caller, Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp, ListPage,
+    PutOp, RangeOp, RangeReply, Rejection, Revision, Why,
 };
+use bytes::Bytes;
 
 impl Kv<'_> {
     /// Runs a transaction. One that writes nothing is answered like a read.
@@ -207,13 +208,19 @@ impl Kv<'_> {
         Err(Rejection::Invalid { field: field.to_owned(), problem: problem.to_owned() })
     }
 
+    /// Whether this member has the key, and the caller may read it.
+    pub(crate) fn is_visible_locally(self, caller: &Caller, key: &Bytes) -> bool {
+        let read = RangeOp::at_latest_revision(KeyRange::key(key.clone()));
+        self.core.view().range(caller, &read).is_ok_and(|found| !found.kvs.is_empty())
+    }
+
     /// Answers a transaction that writes nothing like a read, so that losing a race for a key adds nothing to the log.
     async fn try_txn_as_read(self, context: &Context, command: &Command) -> Result<Option<Answer<Reply>>, Failure> {
         let Command::Txn(txn) = command else { return Ok(None) };
         if !self.core.view().would_only_read(&context.caller, txn) {
             return Ok(None);
         }
-        machine::validate_command(command)?;
+        self.core.validate_command(command)?;
         context.ensure_command_auditable(command)?;
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let Some(reply) = view.run_read_only_txn(&context.caller, txn)? else { return Ok(None) };

@@ -43,6 +43,16 @@ pub(super) fn parse_meta_length(what: &str, fixed: &[u8]) -> Result<usize, Fault
     if magic == b"age-encr" {
         return Err(corrupt("it is encrypted: use `tenure restore --from` with --backup-key-file"));
     }
+    // etcd's snapshot is a bbolt database, which begins with the header of its meta page 0.
+    if *magic == [0; 8] && *format == [4, 0, 0, 0] {
+        return Err(corrupt(
+            "it is a snapshot of etcd, which only etcd can read. To copy its keys: (1) `etcdutl snapshot restore FILE \
+             --data-dir old.etcd` (`etcdctl` in etcd 3.4); (2) `etcd --data-dir old.etcd \
+             --listen-peer-urls http://localhost:12380 \
+             --listen-client-urls http://localhost:12379 --advertise-client-urls http://localhost:12379`; (3) with \
+             Tenure running, `tenure import --from-etcd localhost:12379 --until-synced`",
+        ));
+    }
     if *magic != MAGIC {
         return Err(corrupt("it is not a snapshot file"));
     }

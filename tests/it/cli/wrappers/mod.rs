@@ -299,6 +299,23 @@ async fn wrapped_command_gets_terminal_input_and_job_control() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn ctrl_z_is_discarded_on_a_terminal_without_a_shell() {
+    if is_skipped_unless_linux("Ctrl-Z", "util-linux's script") || is_skipped_without("script", "Ctrl-Z") {
+        return;
+    }
+    let bench = Fixture::start().await;
+    let (log, mut terminal) = (bench.file_path("log"), Command::new("script"));
+    let line = r#"exec "$TENURE" lock l -- sh -c 'sleep 0.5; echo >>$LOG; read line; echo >>$LOG'"#;
+    terminal.args(["-qec", line, "/dev/null"]).env("TENURE", env!("CARGO_BIN_EXE_tenure"));
+    terminal.env("TENURE_ENDPOINTS", bench.node.address()).env("LOG", &log);
+    let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+    wait_for_line_count(&log, 1).await;
+    terminal.stdin.as_ref().unwrap().write_all(b"\x1a\n").unwrap();
+    wait_for_line_count(&log, 2).await;
+    assert!(tokio::task::spawn_blocking(move || terminal.wait().unwrap()).await.unwrap().success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn elect_campaigns_again_after_losing_its_lease_unless_once_is_set() {
     let bench = Fixture::start().await;
     let log = bench.file_path("log");

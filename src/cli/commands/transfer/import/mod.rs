@@ -7,7 +7,7 @@ use crate::args::{Import, OnConflict};
 use crate::client::{Body, Error, Method, Request, Upload};
 use crate::exit::CliError;
 use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
-use crate::output::Mode;
+use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
 use bytes::Bytes;
 use clap::ValueEnum as _;
@@ -58,9 +58,12 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     let request = args.fence.add_to_request(request).flag("dry_run", args.dry_run);
     let from_stdin = args.file == Path::new("-");
     let shown = if from_stdin { "standard input".to_owned() } else { args.file.display().to_string() };
-    let named = args.from.or_else(|| formats::detect_by_file_name(&args.file));
-    if (args.documents.is_some() || !args.profile.is_empty()) && named != Some(Form::Yaml) {
-        let problem = "--profile and --documents apply only to YAML; if the file is YAML, add --from yaml";
+    let named = args.format.from.or_else(|| formats::detect_by_file_name(&args.file));
+    if (args.documents.is_some() || !args.format.profile.is_empty())
+        && !matches!(named, Some(Form::Yaml | Form::Properties))
+    {
+        let problem =
+            "--profile and --documents apply only to YAML and properties; add --from yaml or --from properties";
         return Err(CliError::Usage(problem.to_owned()));
     }
     let read_input = async || {
@@ -72,15 +75,18 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     };
     if let Err(refusal) = session.reject_curl("an import that needs conversion") {
         let form = if named.is_none() && args.file.is_file() { Some(read_input().await?.form) } else { named };
-        if form.is_some_and(|form| form != Form::Ndjson) {
+        if form.is_some_and(|form| form != Form::Ndjson) || args.format.encoding.is_some() {
             return Err(refusal);
         }
         let body = if from_stdin { Body::Stdin } else { Body::File(args.file.clone()) };
         return session.print_if_curl(&request.body(body)).map(drop);
     }
     let PreparedUpload { form, upload, pairs, ndjson } = read_input().await?;
-    if args.separator != "/" && !matches!(form, Form::Json | Form::Yaml | Form::Toml | Form::Properties) {
+    if args.format.separator != "/" && (form.is_export() || form == Form::Env) {
         print_note(&format!("warning: --separator has no effect on the format {}", form_name(form)));
+    }
+    if let (Some(prefix), Some(first), false) = (&args.prefix, pairs.first(), form.is_export()) {
+        warn_if_prefix_is_glued(&prefix.0, &first.key, &args.format.separator);
     }
     // The upload stream can be sent only once, so first find a member that responds.
     session.send(&Request::new(Method::Get, "/v1/status")).await?;
@@ -89,7 +95,7 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
         .upload(&request, upload)
         .await
         .map_err(|error| explain_partial_import(error, &pairs, args.dry_run))?;
-    if args.from.is_none() {
+    if args.format.from.is_none() {
         print_note(&format!("{shown} was read as {}", form_name(form)));
     }
     if args.dry_run {
@@ -103,6 +109,15 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
         "imported {}, skipped {}, revision {}",
         result["imported"], result["skipped"], result["revision"]
     ))
+}
+
+fn warn_if_prefix_is_glued(prefix: &[u8], name: &[u8], separator: &str) {
+    let (prefix, name) = (escape_bytes(prefix), escape_bytes(name));
+    if prefix.ends_with(char::is_alphanumeric) && !name.starts_with(separator) {
+        print_note(&format!(
+            "warning: this makes keys like {prefix}{name}; for a folder, use --prefix {prefix}{separator}"
+        ));
+    }
 }
 
 fn form_name(form: Form) -> String {
@@ -127,7 +142,7 @@ async fn prepare_upload(
     let is_utf16 = matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
     let is_ndjson =
         named.map_or_else(|| formats::is_ndjson(&String::from_utf8_lossy(&bytes)), |form| form == Form::Ndjson);
-    let is_streamable = is_ndjson && !is_utf16;
+    let is_streamable = is_ndjson && !is_utf16 && args.format.encoding.is_none();
     if is_streamable && !args.dry_run {
         let upload = Upload::from_reader(ProgressReader::new(Cursor::new(bytes).chain(reader), length));
         return Ok(PreparedUpload { form: Form::Ndjson, upload, pairs: Vec::new(), ndjson: Bytes::new() });
@@ -144,15 +159,17 @@ async fn prepare_upload(
     if is_streamable {
         return Ok(PreparedUpload::from_lines(Form::Ndjson, bytes, Vec::new()));
     }
-    let text = formats::decode_text(bytes, named).map_err(refused)?;
+    let warn = |text| print_note(&format!("warning: {shown}: {text}"));
+    let text = formats::decode_text(bytes, named, args.format.encoding, warn).map_err(refused)?;
     let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
     if form == Form::Ndjson {
         return Ok(PreparedUpload::from_lines(form, text, Vec::new()));
     }
-    let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: args.documents };
+    let layout =
+        Layout { separator: &args.format.separator, profiles: &args.format.profile, documents: args.documents };
     let converted = formats::convert(&text, form, layout).map_err(|why| {
         let error = CliError::other(format!("{shown}, read as {}: {why}", form_name(form)));
-        if args.from.is_some() { error } else { error.with_hint("--from names another format".to_owned()) }
+        if args.format.from.is_some() { error } else { error.with_hint("--from names another format".to_owned()) }
     })?;
     // The member would refuse this only after it has stored the entries before it.
     if let Some(pair) = converted.pairs.iter().find(|pair| pair.key.is_empty()) {
@@ -173,7 +190,7 @@ fn explain_partial_import(error: Error, pairs: &[Pair], is_dry_run: bool) -> Cli
         if let Some(pair) = usize::try_from(line).ok().and_then(|line| pairs.get(line - 1)) {
             let message = error.message().replace(&format!(" of line {line} "), &format!(" of line {} ", pair.line));
             error = error.with_message(message);
-            hints.push(format!("the error concerns {}, in line {}", crate::output::escape_bytes(&pair.key), pair.line));
+            hints.push(format!("the error concerns {}, in line {}", escape_bytes(&pair.key), pair.line));
         } else {
             hints.push(format!(
                 "the error is in line {line}; each line must be an object like {EXAMPLE_LINE}; use --from for \

@@ -10,7 +10,7 @@ mod json_response;
 use super::audit::ByGateway;
 use super::chunked_response::{FRAME_HEADER_BYTES, PIECE_BYTES};
 use super::errors::oversized_message_status;
-use super::{Etcd, pb, plain_text_response};
+use super::{Etcd, pb, post_required_response};
 use crate::api::access::resolve_namespace::{self, ResolvedNamespace};
 use crate::api::request_id::X_REQUEST_ID;
 use crate::env::Clock;
@@ -24,7 +24,7 @@ use axum::response::Response;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::{Stream, StreamExt, stream};
 use http_body_util::BodyExt;
-use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode, Version, http};
 use json_request::{StrictJson, json_to_protobuf};
@@ -120,9 +120,7 @@ impl Gateway {
         let path = path.strip_prefix("/v3beta").or_else(|| path.strip_prefix("/v3")).unwrap_or(path);
         let Some(method) = self.methods.get(path) else { return error_response(&Status::not_found("Not Found")) };
         if request.method() != Method::POST {
-            let mut response = plain_text_response(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
-            response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
-            return response;
+            return post_required_response();
         }
         let (parts, body) = request.into_parts();
         let reader = BodyReader::new(body, etcd);

@@ -5,7 +5,9 @@
 //! `value_json` on its own, and the fields that are read with `take_null`.
 
 use super::keys::{from_base64, validate_key};
-use super::query::{Query, invalid_duration_error, parse_choice, parse_duration, parse_integer, unknown_name_error};
+use super::query::{
+    Query, invalid_duration_error, parse_choice, parse_duration, parse_integer, round_to_millis, unknown_name_error,
+};
 use super::revision::{invalid_revision_or_time_error, parse_revision_or_time};
 use crate::api::errors::problem::Problem;
 use crate::api::json::{Node, Value, parse};
@@ -148,7 +150,9 @@ impl<'a> Fields<'a> {
         let duration = match self.take(name).map(|node| node.value) {
             None => return Ok(None),
             Some(Value::String(text)) => parse_duration(&text),
-            Some(Value::Number(text)) => parse_integer(text).map(Duration::from_secs),
+            Some(Value::Number(text)) => parse_integer(text)
+                .map(Duration::from_secs)
+                .or_else(|| round_to_millis(text.parse::<f64>().ok()? * 1000.0)),
             Some(_) => None,
         };
         duration.map(Some).ok_or_else(|| invalid_duration_error(&place))
@@ -179,8 +183,20 @@ impl<'a> Fields<'a> {
         self.take_bytes("key", "key_base64")?.map(validate_key).transpose()
     }
 
+    /// etcd's API stores longer keys than REST does. They can still be read, deleted and imported.
+    pub(crate) fn take_key_of_any_length(&mut self) -> Result<Option<Bytes>, Problem> {
+        match self.take_bytes("key", "key_base64")? {
+            Some(key) if key.is_empty() => Err(crate::model::Rejection::EmptyKey.into()),
+            key => Ok(key),
+        }
+    }
+
     pub(crate) fn require_key(&mut self) -> Result<Bytes, Problem> {
-        match self.take_key()? {
+        validate_key(self.require_key_of_any_length()?)
+    }
+
+    pub(crate) fn require_key_of_any_length(&mut self) -> Result<Bytes, Problem> {
+        match self.take_key_of_any_length()? {
             Some(key) => Ok(key),
             None => {
                 let path = self.field_path("key");

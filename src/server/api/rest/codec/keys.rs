@@ -17,7 +17,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, OPTIONAL_PADDING);
 
 pub(crate) const KEY_ENCODING: &[&str] = &["key_encoding"];
 
-/// Decodes the key that follows the route's fixed part.
+/// Decodes the key that follows the route's fixed part. It does not check the key's length.
 pub(crate) fn decode_key_from_path(raw: &str, query: &Query) -> Result<Bytes, Problem> {
     let is_base64 = is_base64_requested(query, "key_encoding")?;
     let key = if raw.contains('%') {
@@ -27,10 +27,10 @@ pub(crate) fn decode_key_from_path(raw: &str, query: &Query) -> Result<Bytes, Pr
         Bytes::copy_from_slice(raw.as_bytes())
     };
     if !is_base64 {
-        return validate_key(key);
+        return Ok(key);
     }
     let key = BASE64URL.decode(&key).map_err(|_| Problem::invalid_parameter("key", "the key is not base64url"))?;
-    validate_key(key.into())
+    Ok(key.into())
 }
 
 fn is_base64_requested(query: &Query, parameter: &str) -> Result<bool, Problem> {
@@ -84,7 +84,10 @@ mod tests {
 
     fn decode_test_key(raw: &str, query: &str) -> Result<Vec<u8>, Code> {
         let query = Query::parse(Some(query), &NAMES).unwrap();
-        decode_key_from_path(raw, &query).map(|key| key.to_vec()).map_err(|problem| problem.code())
+        decode_key_from_path(raw, &query)
+            .and_then(validate_key)
+            .map(|key| key.to_vec())
+            .map_err(|problem| problem.code())
     }
 
     #[test]

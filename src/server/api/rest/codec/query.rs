@@ -184,7 +184,7 @@ pub(crate) fn require_positive(name: &str, value: i64) -> Result<u64, Problem> {
 pub(crate) fn invalid_duration_error(name: &str) -> Problem {
     Problem::invalid_parameter(
         name,
-        format!("`{name}` must be a duration like 500ms, 30s, 5m or 24h, or a whole number of seconds"),
+        format!("`{name}` must be a duration like 500ms, 30s, 5m or 24h, or a number of seconds"),
     )
 }
 
@@ -238,27 +238,25 @@ pub(crate) fn parse_integer<T: FromStr>(text: &str) -> Option<T> {
 /// The most digits of a number in a duration. That is enough for 30 years in seconds.
 const DURATION_DIGITS_MAX: usize = 9;
 
-/// Parses `500ms`, `30s`, `5m`, `24h`, `7d`, combinations such as `1h30m`, or whole seconds.
+/// Rounds to whole milliseconds. A tiny duration does not become zero, which often has its own meaning.
+pub(crate) fn round_to_millis(ms: f64) -> Option<Duration> {
+    let micros = Duration::try_from_secs_f64(ms / 1000.0).ok()?.as_micros();
+    let ms = u64::try_from((micros + 500) / 1000).ok()?.max((ms > 0.0).into());
+    Some(Duration::from_millis(ms))
+}
+
+/// Parses `500ms`, `1.5s`, `5m`, `24h`, `7d`, combinations such as `1h30m`, or seconds, such as `30` or `0.5`.
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
-    if text.is_empty() {
-        return None;
-    }
-    if text.bytes().all(|byte| byte.is_ascii_digit()) {
-        let short = text.len() <= DURATION_DIGITS_MAX;
-        return text.parse().ok().filter(|_| short).map(Duration::from_secs);
-    }
-    // A language that holds seconds as a float prints `15.0`.
-    if let Some(seconds) = text.strip_suffix(".0").filter(|whole| whole.bytes().all(|byte| byte.is_ascii_digit())) {
-        return parse_duration(seconds);
-    }
-    let mut rest = text;
-    let mut total_ms: u64 = 0;
+    let (mut rest, mut total) = (Some(text).filter(|text| !text.is_empty())?, Duration::ZERO);
     while !rest.is_empty() {
-        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let number: u64 = rest[..digits].parse().ok().filter(|_| digits <= DURATION_DIGITS_MAX)?;
-        rest = &rest[digits..];
+        let length = rest.bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b'.').count();
+        let (whole, fraction) = rest[..length].split_at(rest[..length].find('.').unwrap_or(length));
+        let whole: u64 = whole.parse().ok().filter(|_| whole.len() <= DURATION_DIGITS_MAX)?;
+        let fraction: f64 = if fraction.is_empty() { 0.0 } else { fraction.parse().ok()? };
+        rest = &rest[length..];
         let letters = rest.bytes().take_while(u8::is_ascii_alphabetic).count();
         let unit_ms: u64 = match &rest[..letters] {
+            "" if length == text.len() => 1_000,
             "ms" => 1,
             "s" => 1_000,
             "m" => 60_000,
@@ -267,9 +265,10 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
             _ => return None,
         };
         rest = &rest[letters..];
-        total_ms = total_ms.checked_add(number.checked_mul(unit_ms)?)?;
+        total += Duration::from_millis(whole * unit_ms) + round_to_millis(fraction * unit_ms as f64)?;
+        u64::try_from(total.as_millis()).ok()?;
     }
-    Some(Duration::from_millis(total_ms))
+    Some(total)
 }
 
 /// Decodes percent escapes, and `+` as a space, as forms and `URLSearchParams` write it. Returns `None` for a malformed
@@ -404,7 +403,12 @@ mod tests {
             ("", None),
             ("s", None),
             ("1x", None),
-            ("1.5s", None),
+            ("1m1.5s", Some(61_500)),
+            ("0.30000000000000004", Some(300)),
+            ("0.0001", Some(1)),
+            ("1.", None),
+            (".5", None),
+            ("1.2.3", None),
             ("-1s", None),
             ("1s2", None),
             ("99999999999999999999", None),

@@ -13,7 +13,7 @@ use crate::api::errors::problem::Problem;
 use crate::api::errors::status::Code;
 use crate::api::json::{Node, Value, Writer};
 use crate::api::receive;
-use crate::model::limits::{LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX, TXN_OPS_MAX};
+use crate::model::limits::{LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
 use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use crate::model::{
     ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, KeyRange, KeyValue, LeaseChoice, LeaseId, PutOp,
@@ -31,7 +31,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let strict = query.get_flag("strict")?;
     let context = call.build_context(&query)?;
     let body = receive::read_whole_body(call).await?;
-    let request = parse_txn_request(&body, &|| call.service.lease().new_id())?;
+    let request = parse_txn_request(&body, call.service.settings().txn_ops_max(), &|| call.service.lease().new_id())?;
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let answer = call.service.kv().run_txn(&context, request.txn, idempotency).await?;
     let (reply, outcome_only) = match answer.body {
@@ -97,16 +97,16 @@ impl ResultShape {
     }
 }
 
-fn parse_txn_request(body: &[u8], new_id: LeaseIdGenerator<'_>) -> Result<TxnRequest, Problem> {
+fn parse_txn_request(body: &[u8], ops_max: usize, new_id: LeaseIdGenerator<'_>) -> Result<TxnRequest, Problem> {
     let mut fields = Fields::from_object(parse_json_body(body)?, "")?;
     let compares = fields.take_array("if")?;
     let success = fields.take_array("then")?;
     let failure = fields.take_array("else")?;
     fields.reject_unknown_fields()?;
     for (name, items) in [("if", &compares), ("then", &success), ("else", &failure)] {
-        if items.len() > TXN_OPS_MAX {
+        if items.len() > ops_max {
             return Err(Problem::invalid_body(format!(
-                "`{name}` has {} entries, the limit is {TXN_OPS_MAX}",
+                "`{name}` has {} entries, the limit is {ops_max} (`max-txn-ops`)",
                 items.len()
             )));
         }
@@ -154,7 +154,7 @@ fn parse_key_range(fields: &mut Fields<'_>) -> Result<Option<KeyRange>, Problem>
 }
 
 fn parse_key_or_range(fields: &mut Fields<'_>) -> Result<KeyRange, Problem> {
-    match (fields.take_key()?, parse_key_range(fields)?) {
+    match (fields.take_key_of_any_length()?, parse_key_range(fields)?) {
         (Some(key), None) => Ok(KeyRange::key(key)),
         (None, Some(range)) => Ok(range),
         (None, None) => Err(fields.invalid_field_error("key", "given: specify `key`, `prefix`, or `start` and `end`")),
@@ -298,7 +298,10 @@ fn parse_operation(mut fields: Fields<'_>, new_id: LeaseIdGenerator<'_>) -> Resu
     let read = match known {
         "put" => parse_put(&mut inner, new_id)?,
         "delete" => parse_delete(&mut inner)?,
-        "get" => (Op::Range(RangeOp::at_latest_revision(KeyRange::key(inner.require_key()?))), ResultShape::Get),
+        "get" => (
+            Op::Range(RangeOp::at_latest_revision(KeyRange::key(inner.require_key_of_any_length()?))),
+            ResultShape::Get,
+        ),
         "list" => parse_list(&mut inner)?,
         _ => parse_counter_add(&mut inner, new_id)?,
     };

@@ -7,7 +7,8 @@ use crate::model::RangeReply;
 const NO_LEASE_TIMES: LeaseTimeLookup<'static> = LeaseTimeLookup { ttl_ms: &|_| None, expires_at: &|_| None };
 
 fn parse_or_panic(text: &str) -> TxnRequest {
-    parse_txn_request(text.as_bytes(), &|| 77).unwrap_or_else(|problem| panic!("{text}: {}", problem_to_json(&problem)))
+    parse_txn_request(text.as_bytes(), 128, &|| 77)
+        .unwrap_or_else(|problem| panic!("{text}: {}", problem_to_json(&problem)))
 }
 
 fn problem_to_json(problem: &Problem) -> String {
@@ -16,7 +17,7 @@ fn problem_to_json(problem: &Problem) -> String {
 }
 
 fn rejection_json(text: &str) -> String {
-    match parse_txn_request(text.as_bytes(), &|| 77) {
+    match parse_txn_request(text.as_bytes(), 128, &|| 77) {
         Ok(request) => panic!("{text} was accepted: {request:?}"),
         Err(problem) => problem_to_json(&problem),
     }

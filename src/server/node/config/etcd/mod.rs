@@ -3,11 +3,15 @@
 //! Invariants: an unsupported flag is rejected if ignoring it would do something other than what was asked for, as with
 //! encryption. Every other flag that has no effect here gets a warning.
 
+mod file;
 mod tls;
 
-use super::Source;
+pub(super) use file::expand_config_file;
+
 use super::address::{CLIENT_PORT, PEER_PORT};
+use super::{Source, parse};
 use std::collections::BTreeMap;
+use std::time::Duration;
 use tenure_dial::Address;
 
 /// How an etcd flag is handled.
@@ -15,7 +19,7 @@ use tenure_dial::Address;
 enum FlagHandling {
     /// It maps to one of our settings. The function converts its value.
     Setting(&'static str, fn(&str) -> Result<String, String>),
-    /// It is interpreted together with other flags, at the end of `translate`.
+    /// It is interpreted together with other flags.
     Combined,
     /// It has no effect. The text says why.
     Ignored(&'static str),
@@ -31,6 +35,8 @@ const NO_TRACES: &str = "Tenure does not support tracing";
 const NO_DISCOVERY: &str = "it applies only to --discovery, which Tenure does not support";
 const NO_PROXY: &str = "Tenure has no proxy mode; give clients several endpoints instead";
 const USE_JOIN: &str = "use --join and --bootstrap-expect instead";
+const LEASE_CHECKPOINTS: &str =
+    "under a new leader, long leases keep their remaining time, and short ones start again in full";
 const ONE_CERTIFICATE: &str = "a member uses the same certificate for outgoing connections";
 
 /// The etcd flags that we have no setting of the same name for. Each also exists as an `ETCD_` variable.
@@ -41,14 +47,17 @@ const FLAGS: &[(&str, FlagHandling)] = &[
     ("initial-advertise-peer-urls", Setting("advertise-peer", first_url)),
     ("quota-backend-bytes", Setting("quota-bytes", convert_quota)),
     ("heartbeat-interval", Setting("heartbeat", convert_millis)),
-    ("experimental-watch-progress-notify-interval", Setting("watch-progress-notify-interval", keep_value)),
+    (
+        "experimental-watch-progress-notify-interval",
+        Setting("watch-progress-notify-interval", convert_progress_interval),
+    ),
     ("cert-file", Setting("tls-cert", keep_value)),
     ("key-file", Setting("tls-key", keep_value)),
     ("trusted-ca-file", Combined),
     ("client-cert-auth", Combined),
     ("client-crl-file", Setting("tls-client-crl", keep_value)),
     ("client-cert-allowed-hostname", Setting("tls-client-hosts", keep_value)),
-    ("auto-tls", Setting("tls-auto", keep_value)),
+    ("auto-tls", Setting("tls-auto", convert_switch)),
     ("self-signed-cert-validity", Ignored("self-signed certificates are renewed automatically")),
     ("cipher-suites", Setting("tls-cipher-suites", keep_value)),
     ("initial-cluster-state", Combined),
@@ -56,7 +65,6 @@ const FLAGS: &[(&str, FlagHandling)] = &[
     ("auto-compaction-retention", Combined),
     ("initial-cluster-token", Ignored("every cluster gets a random id, so two cannot be confused")),
     ("snapshot-count", Ignored("use --snapshot-bytes to limit the size of the log")),
-    ("max-txn-ops", Ignored("a transaction has at most 128 operations")),
     ("max-snapshots", Ignored(HANDLED_AUTOMATICALLY)),
     ("max-wals", Ignored(HANDLED_AUTOMATICALLY)),
     ("pre-vote", Ignored("pre-vote is always on")),
@@ -75,7 +83,7 @@ const FLAGS: &[(&str, FlagHandling)] = &[
     ("grpc-keepalive-interval", Ignored("idle connections are closed after five minutes")),
     ("grpc-keepalive-timeout", Ignored("idle connections are closed after five minutes")),
     ("wal-dir", Rejected("the log is always in --data-dir; mount the other disk on its `wal` directory")),
-    ("config-file", Rejected("put the settings in a TOML file and pass it with --config")),
+    ("config-file", Combined),
     ("force-new-cluster", Rejected("restore a snapshot into an empty data directory instead")),
     ("discovery", Rejected(USE_JOIN)),
     ("discovery-srv", Rejected(USE_JOIN)),
@@ -120,8 +128,8 @@ const FLAGS: &[(&str, FlagHandling)] = &[
     ("memory-mlock", Ignored("turn off swap on the host instead")),
     ("snapshot-catchup-entries", Ignored("use --snapshot-bytes to limit the size of the log")),
     ("downgrade-check-time", Ignored("to downgrade, restore a backup")),
-    ("enable-lease-checkpoint", Ignored("leases always keep their remaining time")),
-    ("enable-lease-checkpoint-persist", Ignored("leases always keep their remaining time")),
+    ("enable-lease-checkpoint", Ignored(LEASE_CHECKPOINTS)),
+    ("enable-lease-checkpoint-persist", Ignored(LEASE_CHECKPOINTS)),
     ("enable-v2v3", Ignored("etcd's v2 API is not supported")),
     ("v2-deprecation", Ignored("etcd's v2 API is not supported")),
     ("txn-mode-write-with-shared-buffer", Ignored(HANDLED_AUTOMATICALLY)),
@@ -198,6 +206,7 @@ const SHARED_SETTINGS: &[&str] = &[
     "initial-cluster",
     "election-timeout",
     "max-request-bytes",
+    "max-txn-ops",
     "max-concurrent-streams",
     "log-format",
     "log-level",
@@ -241,7 +250,7 @@ pub(super) fn translate(flags: &BTreeMap<String, String>, env: &BTreeMap<String,
         let Some(rest) = variable.strip_prefix(ENV_PREFIX).filter(|_| !text.is_empty()) else { continue };
         let name = rest.to_ascii_lowercase().replace('_', "-");
         if let Some(shared) = SHARED_SETTINGS.iter().find(|shared| **shared == name) {
-            found.env.push((shared, convert_shared_value(shared, text)));
+            found.env.extend(convert_shared_value(shared, text).map(|value| (*shared, value)));
         } else if is_flag(&name) {
             found.translate_flag(&name, text, variable, Source::Env);
         } else if !IGNORED_VARIABLES.iter().any(|other| rest.starts_with(other)) {
@@ -257,9 +266,14 @@ pub(super) fn translate(flags: &BTreeMap<String, String>, env: &BTreeMap<String,
     found
 }
 
-/// Converts the value of a shared setting from etcd's notation to ours.
-pub(super) fn convert_shared_value(name: &str, text: &str) -> String {
-    match name {
+/// Converts the value of a shared setting from etcd's notation to ours. Returns `None` if it selects the default.
+pub(super) fn convert_shared_value(name: &str, text: &str) -> Option<String> {
+    Some(match name {
+        "tls-min-version" | "tls-max-version" | "log-format" if text.is_empty() => return None,
+        "auth-token-ttl" | "max-concurrent-streams" if text == "0" => return None,
+        "watch-progress-notify-interval" if !text.is_empty() => {
+            return convert_progress_interval(text).ok().filter(|value| !value.is_empty());
+        }
         // etcd takes one number of milliseconds, and starts an election after one to two times that.
         "election-timeout" => match text.parse::<u64>() {
             Ok(ms) => format!("{ms}ms..{}ms", ms.saturating_mul(2)),
@@ -268,14 +282,13 @@ pub(super) fn convert_shared_value(name: &str, text: &str) -> String {
         "log-format" if text == "console" => "text".to_owned(),
         "log-level" if matches!(text, "panic" | "dpanic" | "fatal") => "error".to_owned(),
         _ => text.to_owned(),
-    }
+    })
 }
 
 impl TranslatedFlags {
     fn translate_flag(&mut self, name: &str, text: &str, shown: &str, source: Source) {
         let Some((name, meaning)) = find_flag(name) else { return };
         self.raw_values.insert(name, (text.to_owned(), source));
-        let off = matches!(text, "false" | "");
         match meaning {
             Setting(key, words) => match words(text) {
                 Ok(value) if value.is_empty() => {}
@@ -284,7 +297,7 @@ impl TranslatedFlags {
                 Err(problem) => self.problems.push(format!("{shown} = {text:?}: {problem}")),
             },
             Combined => {}
-            Rejected(_) if off => {}
+            Rejected(_) if is_off(text) => {}
             Rejected(why) => self.problems.push(format!("{shown} is not supported: {why}")),
             Ignored(why) => self.warnings.push(format!("{shown} has no effect: {why}")),
         }
@@ -295,10 +308,14 @@ impl TranslatedFlags {
         let Some((retention, source)) = self.raw_values.get("auto-compaction-retention").cloned() else { return };
         let mode = self.raw_values.get("auto-compaction-mode").map_or("periodic", |(mode, _)| mode.as_str());
         let value = match (mode, retention.parse::<u64>()) {
-            (_, Ok(0)) => "off".to_owned(),
-            ("revision", Ok(count)) => count.to_string(),
-            ("periodic", Ok(hours)) => format!("{hours}h"),
-            ("periodic", Err(_)) => retention,
+            _ if retention.is_empty() || parse::duration(&retention) == Ok(Duration::ZERO) => "off".to_owned(),
+            ("revision", Ok(count)) => {
+                // etcd compacts only every five minutes, which gives watchers time to reconnect.
+                self.add_setting(source, "auto-compact-min-age", "5m");
+                count.to_string()
+            }
+            ("periodic" | "", Ok(hours)) => format!("{hours}h"),
+            ("periodic" | "", Err(_)) => retention,
             _ => {
                 self.problems.push(format!(
                     "--auto-compaction-retention = {retention:?}: not valid for --auto-compaction-mode {mode:?}"
@@ -306,7 +323,12 @@ impl TranslatedFlags {
                 return;
             }
         };
-        if source == Source::Flag { &mut self.flags } else { &mut self.env }.push(("auto-compact", value));
+        self.add_setting(source, "auto-compact", &value);
+    }
+
+    fn add_setting(&mut self, source: Source, key: &'static str, value: &str) {
+        let layer = if source == Source::Flag { &mut self.flags } else { &mut self.env };
+        layer.push((key, value.to_owned()));
     }
 
     /// Handles the flags that restrict access. In etcd, an asterisk or an empty value allows anybody.
@@ -326,7 +348,7 @@ impl TranslatedFlags {
             let why = "Tenure does not filter requests by host name; use authentication to restrict access";
             self.problems.push(format!("--host-whitelist is not supported: {why}"));
         }
-        if proxy.is_some_and(|(text, _)| text != "off") {
+        if proxy.is_some_and(|(text, _)| text != "off" && !is_off(&text)) {
             self.problems.push(format!("--proxy is not supported: {NO_PROXY}"));
         }
     }
@@ -352,9 +374,33 @@ fn convert_millis(text: &str) -> Result<String, String> {
     Ok(format!("{ms}ms"))
 }
 
-/// In etcd, zero selects the default.
+/// Whether a value is empty, or one of Go's spellings of false.
+fn is_off(text: &str) -> bool {
+    matches!(text, "" | "0" | "f" | "F" | "false" | "False" | "FALSE")
+}
+
+fn convert_switch(text: &str) -> Result<String, String> {
+    let is_on = matches!(text, "1" | "t" | "T" | "True" | "TRUE");
+    Ok(if is_on || (is_off(text) && !text.is_empty()) { is_on.to_string() } else { text.to_owned() })
+}
+
+/// In etcd, zero selects the default, and a very short interval is raised to the minimum.
+fn convert_progress_interval(text: &str) -> Result<String, String> {
+    Ok(match parse::duration(text) {
+        Ok(Duration::ZERO) => String::new(),
+        Ok(interval) if interval < Duration::from_millis(100) => "100ms".to_owned(),
+        _ => text.to_owned(),
+    })
+}
+
+/// In etcd, zero selects the default, and a negative quota means none.
 fn convert_quota(text: &str) -> Result<String, String> {
-    Ok(if text == "0" { String::new() } else { text.to_owned() })
+    Ok(match text.parse::<i64>() {
+        Ok(0) => String::new(),
+        // This is the largest number that is exact in JavaScript.
+        Ok(..0) => ((1_u64 << 53) - 1).to_string(),
+        _ => text.to_owned(),
+    })
 }
 
 fn first_url(text: &str) -> Result<String, String> {
@@ -423,6 +469,25 @@ mod tests {
             ("auto-compact", "8h"),
         ];
         assert_eq!(found.flags, expected.map(|(key, value)| (key, value.to_owned())));
+    }
+
+    #[test]
+    fn values_that_mean_off_or_default_are_accepted() {
+        use crate::node::config::{AutoCompact, Config, Layers, Settings};
+        let load = |line: &str| {
+            let flags = line.split(' ').map(|flag| flag.split_once('=').unwrap());
+            let flags = flags.map(|(name, text)| (name.to_owned(), text.to_owned())).collect();
+            Settings::from_config(&Config::from_layers(Layers { flags, ..Layers::default() }).unwrap()).unwrap()
+        };
+        let settings = load(
+            "quota-backend-bytes=-1 tls-max-version= auth-token-ttl=0 max-concurrent-streams=0 max-txn-ops=0 auto-tls=F \
+             watch-progress-notify-interval=0s auto-compaction-mode= auto-compaction-retention=0s client-cert-auth=0 \
+             force-new-cluster=False log-format= config-file=",
+        );
+        assert!(settings.quota_bytes > 1 << 50 && settings.tls.is_none());
+        assert_eq!((settings.auto_compact, settings.txn_ops_max), (AutoCompact::Off, 128));
+        let settings = load("auto-compaction-mode=revision auto-compaction-retention=100");
+        assert_eq!(settings.auto_compact_min_age, Duration::from_secs(300));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Translates etcd's client TLS flags. They must be read together, because the listen URLs decide whether TLS is on.
 
-use super::{Source, TranslatedFlags};
+use super::{Source, TranslatedFlags, is_off};
 
 /// Settings that apply only to a port with TLS.
 const TLS_ONLY_SETTINGS: &[&str] =
@@ -11,8 +11,7 @@ impl TranslatedFlags {
         let urls = self.raw_values.get("listen-client-urls").map(|(urls, source)| (urls.clone(), *source));
         let says = |scheme: &str| urls.as_ref().is_some_and(|(urls, _)| urls.to_ascii_lowercase().contains(scheme));
         let (secure, plain) = (says("https://"), says("http://"));
-        let has =
-            |name: &str| self.raw_values.get(name).is_some_and(|(text, _)| !matches!(text.as_str(), "" | "false"));
+        let has = |name: &str| self.raw_values.get(name).is_some_and(|(text, _)| !is_off(text));
         let has_certificate = has("cert-file") || has("auto-tls");
         if plain && !secure && has_certificate {
             let without = |(name, _): &(&'static str, String)| !TLS_ONLY_SETTINGS.contains(name);
@@ -41,15 +40,10 @@ impl TranslatedFlags {
             }
         }
     }
-
-    fn add_setting(&mut self, source: Source, key: &'static str, value: &str) {
-        let layer = if source == Source::Flag { &mut self.flags } else { &mut self.env };
-        layer.push((key, value.to_owned()));
-    }
 }
 
 fn source_if_enabled(found: &TranslatedFlags, name: &str) -> Option<Source> {
-    found.raw_values.get(name).filter(|(text, _)| !matches!(text.as_str(), "" | "false")).map(|(_, source)| *source)
+    found.raw_values.get(name).filter(|(text, _)| !is_off(text)).map(|(_, source)| *source)
 }
 
 #[cfg(test)]

@@ -1,12 +1,24 @@
-//! Reads `NAME=value` files: env files of shells and Compose, and Java properties.
+//! Reads env files, which shells, Docker Compose, systemd, and the dotenv libraries of Node and Python each read in
+//! their own way. A line that they take differently gets a note, unless `get -o env` writes it that way.
+//!
+//! This module must not know the environment: it expands no variables and runs no commands.
 
 use super::converted::{Converted, Pair};
 use std::iter::Peekable;
 use std::str::Chars;
 
 /// Only these count as blanks. Others, such as a no-break space, are part of a value.
-const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
+pub(super) const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 const UNCLOSED_QUOTE: &str = "a quote is not closed; add the closing quote";
+/// The words that a shell allows before a name.
+const KEYWORDS: [&str; 3] = ["export", "readonly", "declare -x"];
+
+const BACKTICKS: &str = "the text between the backticks is stored, as Node does; a shell would run it";
+const COMMENT: &str = "the comment after the value is removed; systemd would keep it";
+const ESCAPE: &str = "the escape is resolved, as Compose does; some other tools would keep the backslash";
+const HASH_SIGN: &str = "the value is stored with its `#`; Node would end it there";
+const JOINED: &str = "the text after the closing quote is added to the value, as only shells and systemd do";
+const SHELL_SYNTAX: &str = "the value is stored as written; a shell would interpret its special characters";
 
 /// Parses an env file. An unquoted value runs to the end of the line or to a comment.
 ///
@@ -28,11 +40,6 @@ pub(super) fn parse_env(text: &str) -> Result<Converted, String> {
         }
         (Err(why), Err(_)) => Err(format!("line {}: {why}", shell.entry_line)),
     }
-}
-
-/// Normalizes all line endings to Unix style.
-fn normalize_line_endings(text: &str) -> String {
-    text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -84,11 +91,12 @@ impl<'t> EnvReader<'t> {
         let name = self.take_until(|c| matches!(c, '=' | ':' | '\n'));
         let name = name.trim();
         let delimiter = self.peek_char().filter(|c| *c != '\n');
-        if name.is_empty() && delimiter.is_none() || name.starts_with('#') {
+        if name.is_empty() && delimiter.is_none() || name.starts_with(['#', ';']) {
             self.take_line();
             return Ok(());
         }
-        let name = name.strip_prefix("export").filter(|rest| rest.starts_with(BLANKS)).map_or(name, str::trim_start);
+        let rest = KEYWORDS.iter().find_map(|keyword| name.strip_prefix(keyword));
+        let name = rest.filter(|rest| rest.starts_with(BLANKS)).map_or(name, str::trim_start);
         self.take_char();
         if delimiter.is_none() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
             // Docker takes the value of such a name from its own environment.
@@ -132,6 +140,10 @@ impl<'t> EnvReader<'t> {
         self.chars.next_if(|c| *c == '\r' && self.has_unix_lines).or_else(|| self.take_char())
     }
 
+    fn add_note(&mut self, text: &'static str) {
+        self.converted.add_note(self.entry_line, text);
+    }
+
     fn note_unexpanded_variable(&mut self) {
         self.converted.add_note(self.line, "variables are not expanded: the value is stored with its `$`");
     }
@@ -155,15 +167,7 @@ impl<'t> EnvReader<'t> {
     fn parse_value(&mut self) -> Result<String, &'static str> {
         let blanks = self.take_until(|c| !BLANKS.contains(&c));
         if !matches!(self.chars.peek(), Some('\'' | '"')) {
-            let line = blanks + &self.take_until(|c| c == '\n');
-            // As in a shell, `#` starts a comment only after a blank.
-            let comment = line.match_indices('#').find(|(at, _)| line[..*at].ends_with(BLANKS));
-            let value = comment.map_or(&*line, |(at, _)| &line[..at]).trim_matches(BLANKS);
-            if value.split('$').skip(1).any(|rest| rest.starts_with(is_variable_start)) {
-                self.note_unexpanded_variable();
-            }
-            self.take_char();
-            return Ok(value.to_owned());
+            return Ok(self.try_read_backticks().unwrap_or_else(|| self.read_unquoted(blanks)));
         }
         let mut value = String::new();
         // Adjacent pieces form one word, as in 'it'\''s'.
@@ -177,15 +181,52 @@ impl<'t> EnvReader<'t> {
                     }
                 }
                 Some('"') => self.read_double_quoted(&mut value)?,
-                Some('\\') => value.extend(self.take_char()),
+                Some('\\') => value.extend(self.take_char().filter(|c| *c != '\n')),
                 Some(' ' | '\t') => break,
-                Some(c) => self.push_and_note_variable(&mut value, c),
+                Some(c) => {
+                    self.add_note(JOINED);
+                    self.push_and_note_variable(&mut value, c);
+                }
             }
         }
         match self.take_line().trim_start().chars().next() {
-            None | Some('#') => Ok(value),
-            Some(_) => Err("unexpected text after the quoted value; move it inside the quotes, or put `#` before it"),
+            None => {}
+            Some('#') => self.add_note(COMMENT),
+            Some(_) => {
+                return Err("unexpected text after the quoted value; move it inside the quotes, or put `#` before it");
+            }
         }
+        Ok(value)
+    }
+
+    fn read_unquoted(&mut self, blanks: String) -> String {
+        let line = blanks + &self.take_until(|c| c == '\n');
+        // As in a shell, `#` starts a comment only after a blank.
+        let comment = line.match_indices('#').find(|(at, _)| line[..*at].ends_with(BLANKS));
+        let value = comment.map_or(&*line, |(at, _)| &line[..at]).trim_matches(BLANKS);
+        if value.split('$').skip(1).any(|rest| rest.starts_with(is_variable_start)) {
+            self.note_unexpanded_variable();
+        }
+        let has_shell_syntax = value.contains(['\'', '"', '`', '\\', ';', '&', '|']) || value.starts_with('~');
+        let notes = [(comment.is_some(), COMMENT), (value.contains('#'), HASH_SIGN), (has_shell_syntax, SHELL_SYNTAX)];
+        notes.into_iter().filter(|(applies, _)| *applies).for_each(|(_, note)| self.add_note(note));
+        self.take_char();
+        value.to_owned()
+    }
+
+    /// Reads the value if all of it is in backticks.
+    fn try_read_backticks(&mut self) -> Option<String> {
+        let mut ahead = self.chars.clone();
+        ahead.next_if_eq(&'`')?;
+        ahead.find(|c| *c == '`')?;
+        if !matches!(ahead.find(|c| !BLANKS.contains(c)), None | Some('#' | '\n' | '\r')) {
+            return None;
+        }
+        self.take_char();
+        let value = self.take_until(|c| c == '`');
+        self.take_line();
+        self.add_note(BACKTICKS);
+        Some(value)
     }
 
     /// Reads up to and including the closing quote. Returns whether there was an escaped quote before it.
@@ -197,6 +238,7 @@ impl<'t> EnvReader<'t> {
                 '\\' if self.chars.next_if_eq(&'\'').is_some() => {
                     if self.is_quote_escaped(has_escaped_quote)? {
                         has_escaped_quote = true;
+                        self.add_note(ESCAPE);
                         value.push('\'');
                     } else {
                         value.push('\\');
@@ -234,14 +276,16 @@ impl<'t> EnvReader<'t> {
         loop {
             match self.take_quoted_char().ok_or(UNCLOSED_QUOTE)? {
                 '"' => return Ok(()),
-                '\\' => match self.take_char().ok_or(UNCLOSED_QUOTE)? {
-                    'n' => value.push('\n'),
-                    'r' => value.push('\r'),
-                    't' => value.push('\t'),
-                    c @ ('"' | '\\' | '$' | '`') => value.push(c),
-                    '\n' => {}
-                    other => value.extend(['\\', other]),
-                },
+                '\\' if self.peek_char().is_some_and(|c| "nrt\"\\$`\n".contains(c)) => {
+                    self.add_note(ESCAPE);
+                    match self.take_char().ok_or(UNCLOSED_QUOTE)? {
+                        'n' => value.push('\n'),
+                        'r' => value.push('\r'),
+                        't' => value.push('\t'),
+                        '\n' => {}
+                        other => value.push(other),
+                    }
+                }
                 c => self.push_and_note_variable(value, c),
             }
         }
@@ -259,78 +303,11 @@ fn is_variable_start(c: char) -> bool {
     c.is_ascii_alphabetic() || matches!(c, '_' | '{' | '(')
 }
 
-/// Parses a properties file as `java.util.Properties` does.
-pub(super) fn parse_properties(text: &str, separator: &str) -> Result<Converted, String> {
-    let mut pairs = Vec::new();
-    let text = normalize_line_endings(text);
-    let mut lines = text.lines().enumerate();
-    while let Some((at, line)) = lines.next() {
-        let line = line.trim_start_matches(BLANKS);
-        // A backslash alone continues nothing, so the next line may still be a comment or empty.
-        if line.is_empty() || line == "\\" || line.starts_with(['#', '!']) {
-            continue;
-        }
-        let (mut whole, mut last) = (line.to_owned(), line);
-        // A line that ends in an odd number of backslashes continues on the next one.
-        while last.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1 {
-            whole.pop();
-            last = lines.next().map_or("", |(_, next)| next.trim_start_matches(BLANKS));
-            whole.push_str(last);
-        }
-        let (name, value) = split_name_and_value(&whole);
-        let unescaped = |text| {
-            unescape_property(text).ok_or_else(|| {
-                format!("line {}: \\u requires four hex digits, and surrogates must come in pairs", at + 1)
-            })
-        };
-        pairs.push(Pair::new(at + 1, unescaped(name)?.replace('.', separator), unescaped(value)?));
-    }
-    Ok(Converted { pairs, ..Converted::default() })
-}
-
-/// Splits a line into name and value at the first unescaped `=`, `:` or blank.
-fn split_name_and_value(line: &str) -> (&str, &str) {
-    let mut is_escaped = false;
-    let end = line.char_indices().find(|(_, c)| {
-        let ends = !is_escaped && (matches!(c, '=' | ':') || BLANKS.contains(c));
-        is_escaped = *c == '\\' && !is_escaped;
-        ends
-    });
-    let (name, rest) = line.split_at(end.map_or(line.len(), |(at, _)| at));
-    let rest = rest.trim_start_matches(BLANKS);
-    let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANKS);
-    (name, rest)
-}
-
-fn unescape_property(text: &str) -> Option<String> {
-    let mut units: Vec<u16> = Vec::new();
-    let mut chars = text.chars();
-    while let Some(c) = chars.next() {
-        let c = match c {
-            '\\' => match chars.next()? {
-                't' => '\t',
-                'n' => '\n',
-                'r' => '\r',
-                'f' => '\u{c}',
-                'u' => {
-                    let digits: String = chars.by_ref().take(4).filter(char::is_ascii_hexdigit).collect();
-                    units.push(u16::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 4)?);
-                    continue;
-                }
-                other => other,
-            },
-            c => c,
-        };
-        units.extend(c.encode_utf16(&mut [0; 2]).iter());
-    }
-    String::from_utf16(&units).ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::formats::Form;
-    use crate::formats::tests::{convert_to_strings, to_string_pairs};
+    use crate::formats::tests::{convert_to_strings, list_noted_lines, to_string_pairs};
 
     #[test]
     fn env_files_support_comments_quotes_and_export() {
@@ -414,28 +391,26 @@ mod tests {
     fn env_notes_name_variables_and_names_without_values() {
         let text = "A=${X:-1}\nB: \"${X}\"\nC='a'${X}\nD='${X}'\nE=\"\\${X}\"\nF=5$\nG\n";
         let notes = parse_env(text).unwrap().notes;
-        assert_eq!(notes.into_values().collect::<Vec<_>>(), [vec![7], vec![1, 2, 3]]);
+        assert_eq!(notes.into_values().collect::<Vec<_>>(), [vec![7], vec![5], vec![3], vec![1, 2, 3]]);
     }
 
     #[test]
-    fn backslash_alone_does_not_start_a_property() {
-        let text = "\\\n# a comment\n \\\n\n\\\na=1\n";
-        assert_eq!(convert_to_strings(text, Form::Properties), to_string_pairs(&[("a", "1")]));
-    }
-
-    #[test]
-    fn properties_are_parsed_as_java_does() {
-        let text = "! old\r\ndb.host = db1\ndb.port:5432\na\\ b c\nlong=one, \\\n   two\nsmile=\\ud83d\\ude00\\t\npath=c:\\\\x\nempty\n";
-        let expected = [
-            ("db/host", "db1"),
-            ("db/port", "5432"),
-            ("a b", "c"),
-            ("long", "one, two"),
-            ("smile", "\u{1f600}\t"),
-            ("path", "c:\\x"),
-            ("empty", ""),
-        ];
-        assert_eq!(convert_to_strings(text, Form::Properties), to_string_pairs(&expected));
-        assert!(parse_properties("a=1\nb=\\u12", "/").unwrap_err().contains("line 2"));
+    fn line_that_dialects_read_differently_gets_a_note() {
+        for (text, value, is_disputed) in [
+            ("A=`{\"a\": \"it's #2\"}` # so", "{\"a\": \"it's #2\"}", true),
+            ("A=`a\nb`", "a\nb", true),
+            ("A=`pwd`/bin", "`pwd`/bin", true),
+            ("A=a#b", "a#b", true),
+            ("A=a # b", "a", true),
+            (r"A=C:\data", r"C:\data", true),
+            (r#"A={"a":1}"#, r#"{"a":1}"#, true),
+            (r#"A="a\nb""#, "a\nb", true),
+            (r#"A="a"b"#, "ab", true),
+            (r#"A="C:\data #1""#, r"C:\data #1", false),
+            ("; so=1\ndeclare -x A=a b", "a b", false),
+        ] {
+            assert_eq!(convert_to_strings(text, Form::Env), to_string_pairs(&[("A", value)]), "{text}");
+            assert_eq!(list_noted_lines(text, Form::Env) == [1], is_disputed, "{text}");
+        }
     }
 }

@@ -1,0 +1,54 @@
+//! Imports of what other tools write: foreign encodings, etcd's long keys and snapshots, and files above a limit.
+
+use super::Shell;
+use crate::auth::b64;
+use crate::support::start_server;
+use serde_json::json;
+
+#[test]
+fn import_and_apply_take_an_encoding_and_report_a_guess() {
+    let node = start_server();
+    let shell = Shell::new(&node.url());
+    std::fs::write(shell.file_path("a.properties"), b"city=\xb1\xb1\xbe\xa9\r\n").unwrap();
+    let notes = shell.run_script("$TENURE import a.properties --prefix shop").assert_success().stderr;
+    assert!(notes.contains("ISO 8859-1") && notes.contains("keys like shopcity"), "{notes}");
+    for command in ["import", "apply --yes"] {
+        shell.put("shop/city", "");
+        shell.run_script(&format!("$TENURE {command} a.properties --prefix shop/ --encoding gbk")).assert_success();
+        shell.run(&["get", "shop/city"]).assert_stdout("\u{5317}\u{4eac}");
+    }
+}
+
+#[test]
+fn dry_run_fails_where_the_import_would_reach_a_limit() {
+    let node = start_server();
+    let shell = Shell::new(&node.url());
+    let lines: String = (0..300).map(|at| json!({"key": format!("k{at}"), "value": "v"}).to_string() + "\n").collect();
+    std::fs::write(shell.file_path("twice"), lines.repeat(2)).unwrap();
+    for (limit, amount, fits) in [("keys", 299, false), ("keys", 300, true), ("bytes", 30_000, false)] {
+        shell.run_script(&format!("$TENURE ns create n{amount} --max-{limit} {amount}")).assert_success();
+        let [dry, real] =
+            ["--dry-run", ""].map(|flag| shell.run_script(&format!("$TENURE --ns n{amount} import twice {flag}")));
+        assert_eq!((dry.code == 0, real.code == 0), (fits, fits), "{amount} {limit}: {}", dry.stderr);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_key_from_etcds_api_is_read_deleted_and_imported() {
+    let (node, api) = crate::support::rest_client::start_node().await;
+    let (shell, key) = (Shell::new(&node.url()), "k".repeat(5_000));
+    api.expect_status(200, "POST /v3/kv/put", &json!({"key": b64(&key), "value": b64("v")}).to_string()).await;
+    let script =
+        format!("$TENURE export >all && $TENURE del {key} && $TENURE import all --dry-run && $TENURE import all");
+    assert!(shell.run_script(&script).assert_success().stdout_text().contains("would create 1"));
+    shell.run(&["get", &key]).assert_stdout("v");
+}
+
+#[test]
+fn snapshot_of_etcd_is_recognised() {
+    let shell = Shell::new("127.0.0.1:1");
+    let start = [&[0; 8][..], &[4, 0, 0, 0, 0, 0, 0, 0], &0xED0C_DAED_u32.to_le_bytes(), &[0; 4096]].concat();
+    std::fs::write(shell.file_path("etcd.db"), start).unwrap();
+    let refusal = shell.run_script("$TENURE snapshot restore etcd.db --data-dir new").stderr;
+    assert!(refusal.contains("tenure import --from-etcd"), "{refusal}");
+}
