@@ -34,6 +34,18 @@ copy_sources() {
     fi
 }
 
+# Packs as the README says, from a copy that cannot find our node_modules. The tests then run against that package.
+pack_without_tools() (
+    checkout=$(mktemp -d)
+    trap 'rm -rf "$checkout"' EXIT
+    tar --exclude node_modules --exclude dist -cf - . | tar -C "$checkout" -xf -
+    mkdir "$checkout/project"
+    cd "$checkout/project"
+    tarball=$(npm pack --silent "$checkout") || npm pack "$checkout"
+    mv "$tarball" "$home/"
+    cp -r "$checkout/dist" "$home/"
+)
+
 build() {
     local sources
     sources=$(fingerprint)
@@ -43,7 +55,7 @@ build() {
         echo 'REFERENCE.md is out of date: run scripts/clients/typescript.sh --reference' >&2
         exit 1
     }
-    npm pack --silent >/dev/null
+    pack_without_tools
     npm run --silent lint
     npx tsc -p tsconfig.programs.json
     (
@@ -53,6 +65,7 @@ build() {
         # The types must compile in a user's strict project, with both `import` and `require`, and without Node's types.
         cp ../examples/tour.ts .
         echo "import { Tenure } from '@tenure/client'; export const n: Promise<bigint> = new Tenure('a').add('n', 1n);" >user.cts
+        echo "export { TestServer } from '@tenure/client/testing';" >>user.cts
         echo '{"compilerOptions": {"strict": true, "noEmit": true, "module": "node16", "target": "es2022", "types": []},
             "files": ["tour.ts", "user.cts"]}' >tsconfig.json
         ../node_modules/.bin/tsc
@@ -71,7 +84,7 @@ case ${1-} in
     ;;
 '' | --moving)
     [ "$(cat built 2>/dev/null)" = "$(fingerprint)" ] || build
-    [ "${1-}" = --moving ] || node --test --test-reporter=spec installed/tests/client.test.js
+    [ "${1-}" = --moving ] || node --test --test-concurrency=1 --test-reporter=spec installed/tests/*.test.js
     "$root/scripts/scenarios.py" ${1:+"$1"} --driver "node '$home/installed/tests/driver.js'" \
         --example "node '$home/installed/examples/{}.js'" --example-source "$source/examples/{}.ts"
     ;;

@@ -27,9 +27,16 @@ function dropAnchors(app) {
   });
 }
 
+/** Puts all entry points on one page. */
+function mergeEntryPoints(app) {
+  app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
+    for (const entryPoint of [...project.children]) project.mergeReflections(entryPoint, project);
+  });
+}
+
 export default {
-  entryPoints: ['src/index.ts'],
-  plugin: ['typedoc-plugin-markdown', dropInheritedMembers, dropAnchors],
+  entryPoints: ['src/index.ts', 'src/testing.ts'],
+  plugin: ['typedoc-plugin-markdown', mergeEntryPoints, dropInheritedMembers, dropAnchors],
   out: 'dist/reference',
   router: 'module',
   entryFileName: 'REFERENCE.md',

@@ -2,26 +2,42 @@
 
 import { configSource, type Parser } from './config.js';
 import type { Entry } from './entry.js';
-import { Fenced, Invalid, Unavailable } from './errors.js';
+import { Conflict, Fenced, Invalid, OutcomeUnknown, TenureError, Unavailable } from './errors.js';
 import { type Instance, servicesSource } from './instance.js';
+import { checkCallback } from './internal/callbacks.js';
 import { Claim, type ClaimKind, type ClaimOptions } from './internal/claim.js';
 import { type Answer, Cluster, parseAnswer } from './internal/cluster.js';
-import { formatInteger, toBytes } from './internal/encoding.js';
+import { formatInteger, percentEncode, toBytes, toJsonField, toText } from './internal/encoding.js';
 import { problemOf } from './internal/failure.js';
+import { formatSchema } from './internal/json-schema.js';
 import { Registrar } from './internal/registrar.js';
 import { asWrite, keyRequest, namedRequest, type Request, withJsonBody } from './internal/request.js';
 import { addEnvironment, readVariable } from './internal/settings.js';
-import { type Deadline, formatDuration, parseTtl, sleep } from './internal/time.js';
-import { decodeEntry, type JsonEntry, type Op, type Txn, type TxnResult } from './keys.js';
+import { type Deadline, formatDuration, now, parseDuration, parseTtl, sleep } from './internal/time.js';
+import {
+  type ApplyResult,
+  decodeEntry,
+  encodeExpiry,
+  type JsonEntry,
+  type Op,
+  type RateLimit,
+  type Txn,
+  type TxnResult,
+} from './keys.js';
+import { Lease } from './lease.js';
 import { Live } from './live.js';
 import type {
+  AddOptions,
+  ApplyOptions,
   Bytes,
   CallOptions,
   ConfigOptions,
   DeleteOptions,
+  Duration,
   ElectOptions,
   LockOptions,
   PutOptions,
+  RateLimitOptions,
   RegisterOptions,
   SemaphoreOptions,
   Settings,
@@ -32,6 +48,9 @@ import { Watch } from './watch.js';
 
 /** The pause before a candidate stands again. */
 const CAMPAIGN_PAUSE_MS = 200;
+/** The limit of the random pause after a conflict in `update`. It doubles up to the maximum. */
+const BACKOFF_FIRST_MS = 10;
+const BACKOFF_MAX_MS = 500;
 
 /** Work inside a scope. Nothing can stop it from outside, so it must end when the scope's `signal` aborts. */
 export type Work<Scope, T> = (scope: Scope) => T | PromiseLike<T>;
@@ -41,6 +60,11 @@ interface Fence {
   deadline: Deadline;
 }
 
+function checkScopeArguments(options: unknown, work: unknown): void {
+  if (typeof options !== 'object') throw new Invalid('the options come before the work: pass {} if there are none');
+  if (work) checkCallback('work', work);
+}
+
 /**
  * The calls of a {@link Tenure}, a {@link Lock} and a {@link Leadership}. A read reflects every write that was
  * acknowledged before it began. Only after `OutcomeUnknown` may a failed write have been applied.
@@ -48,6 +72,8 @@ interface Fence {
 export abstract class Client {
   readonly #cluster: Cluster;
   readonly #fences: readonly Fence[];
+  /** The `Tenure-Message` header of writes, already encoded. */
+  #message = '';
 
   /** @internal */
   constructor(cluster: Cluster, fences: readonly Fence[]) {
@@ -55,20 +81,10 @@ export abstract class Client {
   }
 
   /** Returns a key's entry, or `undefined` if the key does not exist. */
-  get(key: Bytes, options: CallOptions = {}): Promise<Entry | undefined> {
-    return this.#cluster.call(options.signal, async (signal) => {
-      this.#cluster.checkOptions('get', options);
-      try {
-        const answer = await this.#cluster.sendRepeatedly(
-          keyRequest('GET', '/v1/kv/', key, { format: 'json' }),
-          signal,
-        );
-        return decodeEntry(parseAnswer(answer) as JsonEntry);
-      } catch (error) {
-        if (problemOf(error)?.code === 'key-not-found') return undefined;
-        throw error;
-      }
-    });
+  async get(key: Bytes, options: CallOptions = {}): Promise<Entry | undefined> {
+    this.#cluster.checkOptions('get', options);
+    const json = await this.#readEntry(key, options);
+    return json && decodeEntry(json);
   }
 
   /** Returns all entries below a prefix as they were at one revision, ordered by key. */
@@ -95,10 +111,59 @@ export abstract class Client {
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<number> {
     this.#cluster.checkOptions('put', options);
     if (options.create && options.cas) throw new Invalid('set only one of `create` and `cas`');
-    const ttl = options.ttl === undefined ? undefined : formatDuration(parseTtl(options.ttl));
-    const request = keyRequest('PUT', '/v1/kv/', key, { cas: options.create ? 0 : options.cas, ttl });
+    if (options.lease instanceof Lease) options.lease.signal.throwIfAborted();
+    const request = keyRequest('PUT', '/v1/kv/', key, {
+      cas: options.create ? 0 : options.cas,
+      ...encodeExpiry(options),
+    });
     const written = await this.#writeJson({ ...request, body: toBytes('value', value) }, options);
     return (written as { revision: number }).revision;
+  }
+
+  /**
+   * Replaces a key's value with what `change` returns, and returns the key's entry. `undefined` leaves the key alone.
+   * The key keeps its TTL, lease and content type. If somebody else writes it meanwhile, `change` runs again, until the
+   * client's timeout ends that with `Conflict`. It never runs again after `OutcomeUnknown`.
+   */
+  async update(
+    key: Bytes,
+    change: (current: Entry | undefined) => Bytes | undefined | PromiseLike<Bytes | undefined>,
+    options: CallOptions = {},
+  ): Promise<Entry | undefined> {
+    this.#cluster.checkOptions('update', options);
+    checkCallback('change', change);
+    const until = now() + this.#cluster.timeout;
+    for (let backoff = BACKOFF_FIRST_MS; ; backoff = Math.min(backoff * 2, BACKOFF_MAX_MS)) {
+      const stored = await this.#readEntry(key, options);
+      const current = stored && decodeEntry(stored);
+      const value = await change(current);
+      if (value === undefined) return current;
+      try {
+        return await this.#replaceEntry(toBytes('key', key), toBytes('value', value), stored, options);
+      } catch (error) {
+        if (!(error instanceof Conflict) || now() >= until) throw error;
+      }
+      await this.#cluster.call(options.signal, (signal) => sleep(Math.random() * backoff, signal));
+    }
+  }
+
+  /** Returns the milliseconds until a key expires, or `undefined` if it does not exist or has no TTL. */
+  async ttl(key: Bytes, options: CallOptions = {}): Promise<number | undefined> {
+    this.#cluster.checkOptions('ttl', options);
+    const json = await this.#readKey(keyRequest('GET', '/v1/ttl/', key), options);
+    return (json as { remaining_ms?: number } | undefined)?.remaining_ms;
+  }
+
+  /** Sets or restarts a key's TTL without a new revision, and returns whether the key exists. */
+  async setTtl(key: Bytes, ttl: Duration, options: CallOptions = {}): Promise<boolean> {
+    this.#cluster.checkOptions('setTtl', options);
+    try {
+      await this.#writeJson(keyRequest('PUT', '/v1/ttl/', key, encodeExpiry({ ttl })), options);
+      return true;
+    } catch (error) {
+      if (error instanceof TenureError && error.code === 'key-not-found') return false;
+      throw error;
+    }
   }
 
   /** Deletes a key, and returns whether it existed. */
@@ -116,13 +181,17 @@ export abstract class Client {
   }
 
   /** Adds to a counter, which starts at 0, and returns its new value. A value beyond 2^53 is refused as `out-of-range`. */
-  add(key: Bytes, amount: number, options?: CallOptions): Promise<number>;
+  add(key: Bytes, amount: number, options?: AddOptions): Promise<number>;
   /** Adds to a counter with all its 64 bits. */
-  add(key: Bytes, amount: bigint, options?: CallOptions): Promise<bigint>;
-  async add(key: Bytes, amount: number | bigint, options: CallOptions = {}): Promise<number | bigint> {
+  add(key: Bytes, amount: bigint, options?: AddOptions): Promise<bigint>;
+  async add(key: Bytes, amount: number | bigint, options: AddOptions = {}): Promise<number | bigint> {
     this.#cluster.checkOptions('add', options);
     const range = typeof amount === 'bigint' ? {} : { min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER };
-    const request = keyRequest('POST', '/v1/counters/', key, { add: formatInteger('amount', amount), ...range });
+    const request = keyRequest('POST', '/v1/counters/', key, {
+      add: formatInteger('amount', amount),
+      ...range,
+      ...encodeExpiry({ ttl: options.ttl }),
+    });
     return this.write(request, options, (answer) => {
       const { value } = parseAnswer(answer) as { value: number };
       // `JSON.parse` has rounded it.
@@ -148,15 +217,85 @@ export abstract class Client {
     return { succeeded, revision };
   }
 
+  /** Takes permits from the rate limit that all clients share under this name. A refusal is a result, not an error. */
+  async rateLimit(name: string, options: RateLimitOptions): Promise<RateLimit> {
+    this.#cluster.checkOptions('rateLimit', options);
+    const { limit, cost, burst } = options;
+    const per = formatDuration(parseDuration('per', options.per));
+    const request = keyRequest('POST', '/v1/ratelimits/', name, { limit, per, cost, burst });
+    const json = (await this.#writeJson(request, options)) as {
+      allowed: boolean;
+      remaining: number;
+      retry_after_ms: number;
+    };
+    return { allowed: json.allowed, remaining: json.remaining, retryAfter: json.retry_after_ms };
+  }
+
+  /**
+   * Makes the keys below a prefix equal to `values` at one revision. Each name is appended to the prefix. Keys with a
+   * TTL or lease are left alone. Empty `values` are refused, unless you set `keepExtra`.
+   */
+  async apply(
+    prefix: string,
+    values: Readonly<Record<string, Bytes>> | ReadonlyMap<string, Bytes>,
+    options: ApplyOptions = {},
+  ): Promise<ApplyResult> {
+    this.#cluster.checkOptions('apply', options);
+    const pairs = Symbol.iterator in values ? [...values] : Object.entries(values);
+    const items = pairs.map(([name, value]) => ({
+      ...toJsonField('key', prefix + name),
+      ...toJsonField('value', value),
+    }));
+    const body = JSON.stringify({ prefix, items, keep_extra: options.keepExtra, allow_empty: options.keepExtra });
+    const request: Request = {
+      method: 'POST',
+      path: '/v1/apply',
+      query: { dry_run: options.dryRun },
+      isRead: options.dryRun === true,
+    };
+    const { written, deleted, revision } = (await this.#writeJson(withJsonBody(request, body), options)) as ApplyResult;
+    return { written, deleted, revision };
+  }
+
+  /**
+   * Makes the cluster refuse writes below a prefix that break a schema, and returns the revision. `schema` is a JSON
+   * Schema, or the schema that you pass to `config` if it implements Standard JSON Schema, as zod's does.
+   */
+  async setSchema(prefix: string, schema: object, options: CallOptions = {}): Promise<number> {
+    this.#cluster.checkOptions('setSchema', options);
+    const request = withJsonBody(keyRequest('PUT', '/v1/kv/', `_tenure/schemas/${prefix}`), formatSchema(schema));
+    return ((await this.#writeJson(request, options)) as { revision: number }).revision;
+  }
+
+  /** Returns a client whose writes record this message in the history. It has the same connections and fences. */
+  withMessage(text: string): Client {
+    const client: Client = new DerivedClient(this.#cluster, this.#fences);
+    client.#message = percentEncode(toBytes('text', text));
+    return client;
+  }
+
+  /** Grants a lease. Its keys are deleted when you revoke it, or `ttl` after this process dies or is cut off. */
+  lease(ttl: Duration, options?: CallOptions): Promise<Lease>;
+  /** Grants a lease, runs `work` as {@link Lease.run} does, and revokes the lease. */
+  lease<T>(ttl: Duration, options: CallOptions, work: Work<Lease, T>): Promise<T>;
+  async lease<T>(ttl: Duration, options: CallOptions = {}, work?: Work<Lease, T>): Promise<Lease | T> {
+    checkScopeArguments(options, work);
+    this.#cluster.checkOptions('lease', options);
+    const lease = await this.#cluster.call(options.signal, (signal) =>
+      Lease.grant(this.#cluster, parseTtl(ttl), this.#fenceHeader(), signal),
+    );
+    return work ? this.#runAndRelease(lease, work) : lease;
+  }
+
   /** Watches all keys below a prefix. */
   watch(prefix: Bytes, options: WatchOptions = {}): Watch {
-    this.#cluster.checkOptions('watch', options);
+    this.#cluster.checkOptions('watch', options, arguments[2]);
     return new Watch(this.#cluster, 'prefix', toBytes('prefix', prefix), options);
   }
 
   /** Watches one key. */
   watchKey(key: Bytes, options: WatchOptions = {}): Watch {
-    this.#cluster.checkOptions('watchKey', options);
+    this.#cluster.checkOptions('watchKey', options, arguments[2]);
     return new Watch(this.#cluster, 'key', toBytes('key', key), options);
   }
 
@@ -165,6 +304,7 @@ export abstract class Client {
   /** Acquires a lock, runs `work` as {@link Lock.run} does, and releases the lock. */
   lock<T>(name: string, options: LockOptions, work: Work<Lock, T>): Promise<T>;
   async lock<T>(name: string, options: LockOptions = {}, work?: Work<Lock, T>): Promise<Lock | T> {
+    checkScopeArguments(options, work);
     const lock = await this.#acquire(Lock, 'lock', name, options);
     return work ? this.#runAndRelease(lock, work) : lock;
   }
@@ -174,6 +314,7 @@ export abstract class Client {
   /** Acquires permits, runs `work` as {@link Lock.run} does, and releases them. */
   semaphore<T>(name: string, options: SemaphoreOptions, work: Work<Lock, T>): Promise<T>;
   async semaphore<T>(name: string, options: SemaphoreOptions, work?: Work<Lock, T>): Promise<Lock | T> {
+    checkScopeArguments(options, work);
     const lock = await this.#acquire(Lock, 'semaphore', name, options);
     return work ? this.#runAndRelease(lock, work) : lock;
   }
@@ -182,12 +323,26 @@ export abstract class Client {
   elect(name: string, options?: ElectOptions): Promise<Leadership>;
   /**
    * Runs `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result. If the
-   * leadership is lost, or `lead` throws `Fenced` or `Unavailable`, the candidate stands again once `lead` has ended. It
-   * waits out every outage. To give up the leadership, return from `lead`: `resign()` inside it counts as a loss.
+   * leadership is lost, or `lead` throws `Fenced`, `Unavailable` or `OutcomeUnknown`, the candidate stands again once
+   * `lead` has ended. It waits out every outage. To give up the leadership, return from `lead`: `resign()` inside it
+   * counts as a loss. If the client is closed meanwhile, this returns `undefined` once `lead` has ended.
    */
   elect<T>(name: string, options: ElectOptions, lead: Work<Leadership, T>): Promise<T>;
   async elect<T>(name: string, options: ElectOptions = {}, lead?: Work<Leadership, T>): Promise<Leadership | T> {
+    checkScopeArguments(options, lead);
     if (!lead) return this.#acquire(Leadership, 'election', name, options);
+    const { closing } = this.#cluster;
+    closing.throwIfAborted();
+    try {
+      return await this.#campaign(name, options, lead);
+    } catch (error) {
+      // Closing is how a program shuts down. The type stays `T`, so that programs that use the result still compile.
+      if (closing.aborted && error === closing.reason) return undefined as T;
+      throw error;
+    }
+  }
+
+  async #campaign<T>(name: string, options: ElectOptions, lead: Work<Leadership, T>): Promise<T> {
     let lastOutage: string | undefined;
     for (;;) {
       // A candidate that was made through a lost lock could never write.
@@ -197,7 +352,7 @@ export abstract class Client {
         lastOutage = undefined;
         return await this.#runAndRelease(me, lead);
       } catch (error) {
-        if (!(error instanceof Fenced || error instanceof Unavailable)) throw error;
+        if (!(error instanceof Fenced || error instanceof Unavailable || error instanceof OutcomeUnknown)) throw error;
         await this.#cluster.call(options.signal, (signal) => sleep(CAMPAIGN_PAUSE_MS, signal));
         // Redirects fail at once, so the same error can come several times a second.
         if (error.message !== lastOutage) this.#cluster.warn(`standing again in election '${name}'`, error);
@@ -219,7 +374,7 @@ export abstract class Client {
   /** Registers an instance of a service, such as `web/1` at `http://10.0.0.7:8080`. */
   register(name: string, address: string, options: RegisterOptions = {}): Promise<Registration> {
     return this.#cluster.call(options.signal, async (signal) => {
-      this.#cluster.checkOptions('register', options);
+      this.#cluster.checkOptions('register', options, arguments[3]);
       const registrar = new Registrar(this.#cluster, name, address, this.#fenceHeader(), options);
       return new Registration(this, this.#cluster, registrar, await registrar.start(signal));
     });
@@ -227,7 +382,7 @@ export abstract class Client {
 
   /** Returns the instances of a service, ordered by name, and keeps the list up to date until `signal` aborts. */
   async services(name: string, options: CallOptions = {}): Promise<Live<readonly Instance[]>> {
-    this.#cluster.checkOptions('services', options);
+    this.#cluster.checkOptions('services', options, arguments[2]);
     return Live.start(this.#cluster, servicesSource(this.#cluster, name), options.signal);
   }
 
@@ -237,7 +392,7 @@ export abstract class Client {
    * read it as JSON. A change that does not fit is reported to `onWarning`, and the last good value stays.
    */
   async config<T>(prefix: string, parser: Parser<T>, options: ConfigOptions = {}): Promise<Live<T>> {
-    this.#cluster.checkOptions('config', options);
+    this.#cluster.checkOptions('config', options, arguments[3]);
     return Live.start(this.#cluster, configSource(this.#cluster, prefix, parser, options), options.signal);
   }
 
@@ -247,13 +402,14 @@ export abstract class Client {
    */
   protected async write<T>(request: Request, options: CallOptions, decode: (answer: Answer) => T): Promise<T> {
     try {
-      const fenced = asWrite(request, this.#fenceHeader());
+      const fenced = asWrite(request, this.#fenceHeader(), this.#message);
       return await this.#cluster.call(options.signal, (signal) =>
         this.#cluster.sendRepeatedly(fenced, signal).then(decode),
       );
     } catch (error) {
       // With several fences, the next renewal finds out which one is lost.
       if (error instanceof Fenced && this.#fences.length === 1) this.#fences[0]?.deadline.end();
+      if (error instanceof TenureError && error.code === 'lease-not-found') throw new Fenced({ cause: error });
       throw error;
     }
   }
@@ -262,25 +418,57 @@ export abstract class Client {
     return this.write(request, options, parseAnswer);
   }
 
+  /** Returns `undefined` if the key does not exist. */
+  #readKey(request: Request, options: CallOptions): Promise<unknown> {
+    return this.#cluster.call(options.signal, async (signal) => {
+      try {
+        return parseAnswer(await this.#cluster.sendRepeatedly(request, signal));
+      } catch (error) {
+        if (problemOf(error)?.code === 'key-not-found') return undefined;
+        throw error;
+      }
+    });
+  }
+
+  async #readEntry(key: Bytes, options: CallOptions): Promise<JsonEntry | undefined> {
+    const request = keyRequest('GET', '/v1/kv/', key, { format: 'json' });
+    return (await this.#readKey(request, options)) as JsonEntry | undefined;
+  }
+
+  /** Throws `Conflict` unless the key is still as in `old`. */
+  async #replaceEntry(
+    key: Uint8Array,
+    value: Uint8Array,
+    old: JsonEntry | undefined,
+    options: CallOptions,
+  ): Promise<Entry> {
+    const request = keyRequest('PUT', '/v1/kv/', key, { cas: old?.mod_revision ?? 0, keep_ttl: old !== undefined });
+    const headers = old?.content_type ? { 'content-type': old.content_type } : {};
+    const { revision } = (await this.#writeJson({ ...request, headers, body: value }, options)) as { revision: number };
+    const [createRevision, version] = old ? [old.create_revision, old.version + 1] : [revision, 1];
+    return { key, name: toText(key), value, text: toText(value), revision, createRevision, version };
+  }
+
   #fenceHeader(): string {
     if (this.#fences.some(({ deadline }) => deadline.hasPassed)) throw new Fenced();
     return this.#fences.map(({ claim }) => claim.fence).join();
   }
 
-  async #acquire<Scope>(
+  async #acquire<Scope extends Client>(
     Scope: new (cluster: Cluster, outer: readonly Fence[], own: Fence) => Scope,
     kind: ClaimKind,
     name: string,
     options: ClaimOptions,
   ): Promise<Scope> {
-    if (typeof options !== 'object') throw new Invalid('the options come before the work: pass {} if there are none');
     this.#cluster.checkOptions(kind === 'election' ? 'elect' : kind, options);
     const claim = new Claim(this.#cluster, kind, name, options);
     const deadline = await this.#cluster.call(options.signal, (signal) => claim.acquire(signal));
-    return new Scope(this.#cluster, this.#fences, { claim, deadline });
+    const scope = new Scope(this.#cluster, this.#fences, { claim, deadline });
+    scope.#message = this.#message;
+    return scope;
   }
 
-  async #runAndRelease<Scope extends Lock, T>(scope: Scope, work: Work<Scope, T>): Promise<T> {
+  async #runAndRelease<Scope extends Lock | Lease, T>(scope: Scope, work: Work<Scope, T>): Promise<T> {
     try {
       return await scope.run(() => work(scope));
     } finally {
@@ -288,6 +476,9 @@ export abstract class Client {
     }
   }
 }
+
+/** A client that shares another one's connections, and so cannot close them. */
+class DerivedClient extends Client {}
 
 /** A client of one cluster. It opens connections when they are needed, and fails over between the members. */
 export class Tenure extends Client implements AsyncDisposable {

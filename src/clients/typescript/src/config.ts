@@ -4,6 +4,7 @@
 // value, which may be a secret. No key reaches a prototype.
 
 import { Invalid } from './errors.js';
+import { checkCallback } from './internal/callbacks.js';
 import type { Cluster } from './internal/cluster.js';
 import { isObject, parseJson } from './internal/encoding.js';
 import { platform } from './internal/platform.js';
@@ -78,6 +79,26 @@ function buildTree(values: Values, textKeys: ReadonlySet<string>): Record<string
   return isObject(holder.root) ? holder.root : createFolder();
 }
 
+/** A field that coerces its input to a string turns `1.10` into `'1.1'`. It gets the text, if it accepts that. */
+async function restoreTexts<T>(
+  schema: StandardSchema<T>,
+  values: Values,
+  textKeys: Set<string>,
+  parsed: T,
+): Promise<T> {
+  for (const [key, text] of values) {
+    const field = splitKey(key).reduce<unknown>(
+      (folder, name) => (isObject(folder) ? folder[name] : undefined),
+      parsed,
+    );
+    if (typeof field !== 'string' || field === text || textKeys.has(key) || field !== String(readValue(text))) continue;
+    const result = await schema['~standard'].validate(buildTree(values, textKeys.add(key)));
+    if (result.issues) textKeys.delete(key);
+    else parsed = result.value;
+  }
+  return parsed;
+}
+
 async function parse<T>(prefix: string, parser: Parser<T>, values: Values): Promise<T> {
   const textKeys = new Set<string>();
   for (;;) {
@@ -91,7 +112,8 @@ async function parse<T>(prefix: string, parser: Parser<T>, values: Values): Prom
     } catch (cause) {
       throw new Invalid(`${prefix}: the parser has refused the values`, { cause });
     }
-    if (!result.issues) return result.value;
+    if (!result.issues)
+      return '~standard' in parser ? restoreTexts(parser, values, textKeys, result.value) : result.value;
     const paths = result.issues.map(({ path = [] }) =>
       path.map((part) => String(typeof part === 'object' ? part.key : part)).join('/'),
     );
@@ -113,6 +135,7 @@ export function configSource<T>(
   if (typeof parser !== 'function' && !(isObject(parser) && '~standard' in parser)) {
     throw new Invalid('`parser` must be a function or a Standard Schema');
   }
+  if (!('~standard' in parser)) checkCallback('parser', parser);
   if (file !== undefined && !storage && !platform.hasFiles) {
     throw new Invalid('this runtime has no files: pass `storage: localStorage` with `file`');
   }

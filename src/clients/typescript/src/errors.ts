@@ -40,12 +40,12 @@ export class Held extends TenureError {
   }
 }
 
-/** The lock, leadership or registration is lost or released. Stop the work that depends on it. */
+/** The lock, leadership, lease or registration is lost or released. Stop the work that depends on it. */
 export class Fenced extends TenureError {
   override name = 'Fenced';
 
   constructor(details: { cause?: unknown } = {}) {
-    super('the lock, leadership or registration is no longer held', details);
+    super('the lease, lock, leadership or registration is no longer held', details);
   }
 }
 

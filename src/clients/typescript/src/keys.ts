@@ -1,8 +1,10 @@
-// The JSON form of entries, and the parts of a transaction.
+// The JSON form of entries, the parts of a transaction, and the results of writes.
 
 import type { Entry } from './entry.js';
+import { Invalid } from './errors.js';
 import { formatInteger, fromJsonField, toJsonField, toText } from './internal/encoding.js';
-import type { Bytes } from './options.js';
+import { formatDuration, parseTtl } from './internal/time.js';
+import type { AddOptions, Bytes, ExpiryOptions } from './options.js';
 
 /** @internal */
 export interface JsonEntry {
@@ -14,6 +16,18 @@ export interface JsonEntry {
   create_revision: number;
   version: number;
   lease?: string;
+  content_type?: string;
+}
+
+/** @internal */
+export function encodeExpiry({ ttl, lease, keepTtl }: ExpiryOptions): Record<string, string | true | undefined> {
+  const id = typeof lease === 'string' ? lease : lease?.id;
+  if (lease && !id) throw new Invalid('`lease` must be a Lease or its id: is an `await` missing?');
+  return {
+    ttl: ttl === undefined ? undefined : formatDuration(parseTtl(ttl)),
+    lease: id,
+    keep_ttl: keepTtl ? true : undefined,
+  };
 }
 
 /** @internal */
@@ -77,8 +91,10 @@ export class Op {
   ) {}
 
   /** Writes a key. */
-  static put(key: Bytes, value: Bytes): Op {
-    return new Op(JSON.stringify({ put: { ...toJsonField('key', key), ...toJsonField('value', value) } }));
+  static put(key: Bytes, value: Bytes, options: ExpiryOptions = {}): Op {
+    return new Op(
+      JSON.stringify({ put: { ...toJsonField('key', key), ...toJsonField('value', value), ...encodeExpiry(options) } }),
+    );
   }
 
   /** Deletes a key. */
@@ -92,10 +108,10 @@ export class Op {
   }
 
   /** Adds to a counter. */
-  static add(key: Bytes, amount: number | bigint): Op {
+  static add(key: Bytes, amount: number | bigint, { ttl }: Pick<AddOptions, 'ttl'> = {}): Op {
     // `JSON.stringify` cannot write a bigint.
-    const keyField = JSON.stringify(toJsonField('key', key)).slice(1, -1);
-    return new Op(`{"add":{${keyField},"by":${formatInteger('amount', amount)}}}`);
+    const fields = JSON.stringify({ ...toJsonField('key', key), ...encodeExpiry({ ttl }) }).slice(1, -1);
+    return new Op(`{"add":{${fields},"by":${formatInteger('amount', amount)}}}`);
   }
 }
 
@@ -115,4 +131,24 @@ export interface TxnResult {
   readonly succeeded: boolean;
   /** The store's revision after the transaction. */
   readonly revision: number;
+}
+
+/** The result of an apply. */
+export interface ApplyResult {
+  /** How many keys were written. */
+  readonly written: number;
+  /** How many keys were deleted. */
+  readonly deleted: number;
+  /** The revision of the change, or the store's revision if nothing has changed. */
+  readonly revision: number;
+}
+
+/** The answer of a rate limit. */
+export interface RateLimit {
+  /** Whether the permits were taken. */
+  readonly allowed: boolean;
+  /** How many permits are left. */
+  readonly remaining: number;
+  /** The milliseconds until enough permits are available, or 0 if they were taken. */
+  readonly retryAfter: number;
 }

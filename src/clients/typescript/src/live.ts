@@ -4,9 +4,11 @@
 // as if the keys had disappeared.
 
 import { Denied, Invalid, Unavailable } from './errors.js';
+import { callListener, checkCallback } from './internal/callbacks.js';
 import type { Cluster } from './internal/cluster.js';
 import { toBytes, toText } from './internal/encoding.js';
-import { ignore, Notifier, sleep, Task } from './internal/time.js';
+import { Freshness } from './internal/freshness.js';
+import { ignore, Notifier, now, sleep, Task } from './internal/time.js';
 import { Watch } from './watch.js';
 
 const RETRY_DELAY_MS = 1000;
@@ -22,29 +24,46 @@ export interface Source<T> {
   load?(): Promise<{ value: T } | undefined>;
 }
 
+/** Whether a live value is current. */
+export interface LiveStatus {
+  /** False after six seconds without a confirmation from the cluster, and once the updates have ended. */
+  readonly connected: boolean;
+  /**
+   * The milliseconds since a member last confirmed that the value is current, normally up to about 3000. It also grows
+   * while your parser refuses the stored values. It is `Infinity` for a saved copy.
+   */
+  readonly age: number;
+}
+
 /**
  * A value that is kept up to date until you close it. While no member can be reached, it stays as it was. `for await`
  * yields the current value and then each newer one. A slow loop skips to the newest.
  */
 export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
+  readonly #cluster: Cluster;
   readonly #task: Task;
+  readonly #freshness: Freshness;
   readonly #changes = new Notifier();
   #current: { value: T };
   #done: Promise<unknown> = Promise.resolve();
   #failure: Denied | undefined;
 
-  private constructor(task: Task, value: T) {
-    [this.#task, this.#current] = [task, { value }];
+  private constructor(cluster: Cluster, task: Task, freshness: Freshness, value: T) {
+    [this.#cluster, this.#task, this.#freshness, this.#current] = [cluster, task, freshness, { value }];
   }
 
   /** @internal */
   static async start<T>(cluster: Cluster, source: Source<T>, parent: AbortSignal | undefined): Promise<Live<T>> {
     const prefix = toBytes('prefix', source.prefix);
     const task = new Task([parent, cluster.closing]);
+    const freshness = new Freshness(cluster, source.prefix, task.signal);
+    const startedAt = now();
     const values = new Map<string, string>();
     let watch: Watch | undefined;
     const readNext = async (wait?: number) => {
-      const current = watch ?? new Watch(cluster, 'prefix', prefix, { initial: true, signal: task.signal });
+      const current =
+        watch ??
+        new Watch(cluster, 'prefix', prefix, { initial: true, signal: task.signal }, (at) => freshness.confirm(at));
       watch = undefined;
       const revision = await current.next({ wait });
       task.signal.throwIfAborted();
@@ -59,11 +78,14 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
         if (text === undefined) values.delete(name);
         else values.set(name, text);
       }
-      return source.convert(values);
+      freshness.isAccepted = false;
+      const value = await source.convert(values);
+      freshness.isAccepted = true;
+      return value;
     };
     let live: Live<T>;
     try {
-      live = new Live(task, await readNext(cluster.timeout + GRACE_MS));
+      live = new Live(cluster, task, freshness, await readNext(cluster.timeout + GRACE_MS));
     } catch (error) {
       const canLoad = !task.signal.aborted && (error instanceof Unavailable || error instanceof Invalid);
       const saved = canLoad ? await source.load?.() : undefined;
@@ -72,8 +94,10 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
         throw error;
       }
       cluster.warn(`starting from the last known good copy of ${source.prefix}`, error);
-      live = new Live(task, saved.value);
+      live = new Live(cluster, task, freshness, saved.value);
     }
+    if (watch) freshness.confirm(startedAt);
+    else freshness.beginOutage();
     const follow = async () => {
       while (!live.#failure) {
         try {
@@ -83,10 +107,13 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
         } catch (error) {
           if (task.signal.aborted) return;
           if (error instanceof Denied) live.#failure = error;
-          cluster.warn(
-            `${source.prefix} ${live.#failure ? 'is no longer updated' : 'keeps its last good value'}`,
-            error,
-          );
+          // `freshness` reports an outage once, however many attempts fail.
+          if (!(error instanceof Unavailable)) {
+            cluster.warn(
+              `${source.prefix} ${live.#failure ? 'is no longer updated' : 'keeps its last good value'}`,
+              error,
+            );
+          }
           if (!watch && !live.#failure) await sleep(RETRY_DELAY_MS, task.signal);
         }
       }
@@ -98,6 +125,23 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
   /** The newest value. */
   get value(): T {
     return this.#current.value;
+  }
+
+  /** Whether the value is current at this moment. */
+  get status(): LiveStatus {
+    return { connected: this.#freshness.isConnected, age: this.#freshness.age };
+  }
+
+  /** Calls `listener` whenever `status.connected` changes. Returns the function that removes it. */
+  onStatus(listener: (status: LiveStatus) => unknown): () => void {
+    checkCallback('listener', listener);
+    const notify = () => {
+      callListener(listener, this.status).catch((error: unknown) =>
+        this.#cluster.warn('a status listener has failed', error),
+      );
+    };
+    this.#freshness.listeners.add(notify);
+    return () => void this.#freshness.listeners.delete(notify);
   }
 
   /** Stops the updates, and ends any loop over them. */

@@ -7,7 +7,7 @@ import { createSecureContext } from 'node:tls';
 import { describeError } from './internal/encoding.js';
 import { host } from './internal/operating-system.js';
 import { type Incoming, NotSent, type Outgoing, platform, type Tls, type Transport } from './internal/platform.js';
-import { ignore, onAbort } from './internal/time.js';
+import { ignore, now, onAbort, schedule } from './internal/time.js';
 
 export * from './index.js';
 
@@ -19,11 +19,11 @@ function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<In
   const { endpoint, target: path, method, headers, body, signal } = outgoing;
   return new Promise((resolve, reject) => {
     const request = (isTls ? https : http).request(endpoint, { path, method, headers, agent });
-    const timer = setTimeout(() => request.destroy(new Error('connecting timed out')), CONNECT_TIMEOUT_MS);
+    const cancelTimer = schedule(now() + CONNECT_TIMEOUT_MS, () => request.destroy(new Error('connecting timed out')));
     let isConnected = false;
     const markConnected = () => {
       isConnected = true;
-      clearTimeout(timer);
+      cancelTimer();
     };
     const stopListening = onAbort(signal, () => request.destroy());
     request.on('socket', (socket) => {
@@ -31,7 +31,7 @@ function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<In
       else socket.once(isTls ? 'secureConnect' : 'connect', markConnected);
     });
     request.on('error', (error: Error & { code?: string }) => {
-      clearTimeout(timer);
+      cancelTimer();
       // With TLS 1.3, a member refuses a client certificate only after the client has finished the handshake.
       const isRejected = /alert.(.*certificate|unknown.ca)/i.test(`${error.code ?? ''} ${error.message}`);
       reject(isConnected && !isRejected ? error : new NotSent(describeError(error).trim()));

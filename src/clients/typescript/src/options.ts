@@ -6,14 +6,24 @@ export type Bytes = string | Uint8Array;
 /** A number of milliseconds, or text with the units `ms`, `s`, `m`, `h` and `d`, such as `60s` or `1m30s`. */
 export type Duration = number | string;
 
+/** Certificates and a key as PEM data, with the names that `node:tls` uses. */
+export interface TlsSettings {
+  /** The CA certificates to trust instead of the system's. */
+  ca?: Bytes | undefined;
+  /** The client certificate. It needs `key`. */
+  cert?: Bytes | undefined;
+  /** The key of `cert`. */
+  key?: Bytes | undefined;
+}
+
 /** The settings of a client. */
 export interface Settings {
   /** Logs in as this user. It needs `password`. */
   user?: string | undefined;
   /** The password of `user`. */
   password?: string | undefined;
-  /** Logs in with a token, such as one from `tenure token add`. */
-  token?: string | undefined;
+  /** Logs in with a token, such as one from `tenure token add`. A function is asked for each request. */
+  token?: string | (() => string | PromiseLike<string>) | undefined;
   /** Works in this namespace. */
   namespace?: string | undefined;
   /** A file with the CA certificates to trust instead of the system's. Endpoints without a scheme then use TLS. */
@@ -22,6 +32,8 @@ export interface Settings {
   certificate?: string | undefined;
   /** A file with the key of `certificate`. */
   key?: string | undefined;
+  /** Takes the place of the files `ca`, `certificate` and `key`. Endpoints without a scheme then use TLS. */
+  tls?: TlsSettings | undefined;
   /** How long a call keeps trying, on all members together. The default is 10 seconds, the limit 5 minutes. */
   timeout?: Duration | undefined;
   /** Gets problems that end no call, such as a bad configuration or an unknown option. The default is `console.warn`. */
@@ -41,11 +53,45 @@ export interface DeleteOptions extends CallOptions {
 }
 
 /** The options of a put. */
-export interface PutOptions extends DeleteOptions {
+export interface PutOptions extends DeleteOptions, ExpiryOptions {
   /** Writes only if the key does not exist, as `cas: 0` does. */
   create?: boolean | undefined;
+}
+
+/** When a written key expires. Set at most one option. With none, the key loses its TTL or lease. */
+export interface ExpiryOptions {
+  /** Attaches the key to this `Lease`, or to the lease with this id. The write throws `Fenced` if it has ended. */
+  lease?: { readonly id: string } | string | undefined;
+  /** Keeps the key's TTL or lease. */
+  keepTtl?: boolean | undefined;
   /** Deletes the key after this time, unless it is written again. The least is one second. */
   ttl?: Duration | undefined;
+}
+
+/** The options of an addition to a counter. */
+export interface AddOptions extends CallOptions {
+  /** Deletes the counter this long after this addition. Without it, the counter keeps the TTL that it has. */
+  ttl?: Duration | undefined;
+}
+
+/** The terms of a rate limit. */
+export interface RateLimitOptions extends CallOptions {
+  /** How many permits are refilled in each period, at a steady rate. */
+  limit: number;
+  /** The period. */
+  per: Duration;
+  /** How many permits to take. The default is 1. */
+  cost?: number | undefined;
+  /** How many permits are available at once. The default is `limit`. */
+  burst?: number | undefined;
+}
+
+/** The options of an apply. */
+export interface ApplyOptions extends CallOptions {
+  /** Keeps the other keys below the prefix instead of deleting them. */
+  keepExtra?: boolean | undefined;
+  /** Only counts what would change. */
+  dryRun?: boolean | undefined;
 }
 
 /** The options of a watch. */

@@ -6,7 +6,7 @@
 
 import { type Cluster, ONE_ROUND, parseAnswer, type Patience, patienceFor, type Stream } from './internal/cluster.js';
 import { formatInteger, fromJsonField, toText } from './internal/encoding.js';
-import { Failure, isTransient, problemOf, toPublicError } from './internal/failure.js';
+import { Failure, hasKind, isTransient, problemOf, toPublicError } from './internal/failure.js';
 import {
   abortable,
   ignore,
@@ -83,11 +83,24 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
   #changes: Change[] = [];
   #pause = PAUSE_FIRST_MS;
   #isReading = false;
+  /** The cluster's revision at a known time, until the watch has caught up with it. */
+  #probe: { revision: number; sent: number } | undefined;
+  readonly #onCurrent: (at: number) => void;
   /** A read that nobody has taken yet. It outlives a `next` whose wait runs out. */
   #read: { result?: { revision?: Revision; error?: unknown } } | undefined;
 
-  /** @internal */
-  constructor(cluster: Cluster, parameter: 'key' | 'prefix', target: Uint8Array, options: WatchOptions) {
+  /**
+   * `onCurrent` gets each time up to which the reader is known to have processed every change.
+   * @internal
+   */
+  constructor(
+    cluster: Cluster,
+    parameter: 'key' | 'prefix',
+    target: Uint8Array,
+    options: WatchOptions,
+    onCurrent: (at: number) => void = ignore,
+  ) {
+    this.#onCurrent = onCurrent;
     [this.#cluster, this.#parameter, this.#target] = [cluster, parameter, target];
     [this.#signal, this.#initial, this.#after] = [options.signal, options.initial ?? false, options.after];
     formatInteger('after', options.after ?? 0);
@@ -219,6 +232,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     try {
       for (;;) {
         this.#lifetime.throwIfAborted();
+        this.#confirmProbe();
         try {
           const stream = this.#stream ?? (await this.#reconnect());
           const line = (await this.#limit(this.#connection, SILENCE_MAX_MS, stream.readLine())) as Line;
@@ -226,7 +240,10 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
           const revision = this.#process(line);
           if (revision) return revision;
         } catch (error) {
-          if (!this.#connection?.signal.aborted && !isTransient(error) && !problemOf(error)?.retryable) throw error;
+          // A member ends a stream when its token expires. Only the refusal of a fresh token is final.
+          const needsToken = this.#stream !== undefined && this.#cluster.hasTokenFunction && hasKind(error, 'denied');
+          const canRetry = needsToken || isTransient(error) || problemOf(error)?.retryable;
+          if (!this.#connection?.signal.aborted && !canRetry) throw error;
           this.#stream = undefined;
         }
       }
@@ -282,6 +299,17 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
       this.#lifetime,
       patience,
     );
-    return (parseAnswer(answer) as { revision: number }).revision;
+    const { revision } = parseAnswer(answer) as { revision: number };
+    // An earlier target stays, or a watch that is always slightly behind would never reach one.
+    if (!this.#probe || revision <= this.#probe.revision) this.#probe = { revision, sent: answer.sent };
+    this.#confirmProbe();
+    return revision;
+  }
+
+  /** A bookmark alone confirms nothing, because a member that is cut off sends them too. */
+  #confirmProbe(): void {
+    if (!this.#isReading || !this.#probe || (this.#after ?? -1) < this.#probe.revision) return;
+    this.#onCurrent(this.#probe.sent);
+    this.#probe = undefined;
   }
 }

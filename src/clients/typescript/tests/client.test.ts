@@ -1,5 +1,6 @@
 // Tests the installed package against real members. Faults of a cluster are left to the scenarios.
 
+import { advanceWallClock } from './clock.js';
 import assert from 'node:assert/strict';
 import { getEventListeners, once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -194,12 +195,11 @@ test('a blocked process knows that its lock is lost before any timer has run', a
   await assert.rejects(work, Fenced);
 });
 
-test('time that the machine has slept counts', async (context) => {
+test('time that the machine has slept counts', async () => {
   await using lock = await t.lock('slept', { ttl: '60s' });
-  const realNow = Date.now;
-  const clock = context.mock.method(Date, 'now', () => realNow() + 60_000);
+  advanceWallClock(60_000);
   assert.equal(lock.isHeld, false);
-  clock.mock.restore();
+  advanceWallClock(-60_000);
   assert.ok(lock.signal.reason instanceof Fenced);
 });
 
@@ -406,12 +406,11 @@ test('a registration ends as soon as another instance has its name', async (cont
 });
 
 test('a long wait for a name survives a transient error', async (context) => {
-  const realNow = Date.now;
   let state: 'taken' | 'failing' | 'free' = 'taken';
   const client = await mockMember(context, '60s', ({ method, url = '' }, response) => {
     if (state === 'taken') {
       if (url.includes('wait=')) {
-        context.mock.method(Date, 'now', () => realNow() + 61_000);
+        advanceWallClock(61_000);
         state = 'failing';
       }
       response.end('{"lease":"other","mod_revision":1,"ttl_ms":1000}');
@@ -529,7 +528,7 @@ test("the README's programs run", async () => {
   for (const [index, program] of programs.entries()) {
     writeFileSync(locate('readme.mjs'), program);
     assert.match(
-      (await own.run(process.execPath, [locate('readme.mjs')])).stdout,
+      (await own.run(process.execPath, [locate('readme.mjs')], { TENURE_BIN: process.env.TENURE_BIN })).stdout,
       new RegExp(`^deployed v2, run ${index + 1}\n`),
     );
   }

@@ -5,13 +5,15 @@
 
 import { Invalid, OutcomeUnknown } from '../errors.js';
 import type { Settings } from '../options.js';
+import { callListener, checkCallback, refuseCallback } from './callbacks.js';
 import { describeError, isObject, parseJson } from './encoding.js';
 import { decodeProblem, Failure, problemOf, Redirected, toPublicError } from './failure.js';
 import { type CallName, OptionChecker } from './known-options.js';
 import { type Incoming, NotSent, type Transport } from './platform.js';
 import { formatTarget, type Request } from './request.js';
-import { createTransport, formatAuthorization, parseEndpoints, parseTimeout } from './settings.js';
+import { type Authorization, parseAuthorization, parseEndpoints, parseTimeout } from './settings.js';
 import { abortable, ignore, Notifier, now, runTask, schedule, Task, TIMED_OUT } from './time.js';
+import { createTransport } from './tls.js';
 
 const HEDGE_DELAY_MS = 1000;
 /** The pause after every endpoint has failed once. It doubles up to the hedge delay. */
@@ -48,6 +50,15 @@ export function parseAnswer({ text }: { text: string }): unknown {
 }
 
 const isRead = (request: Request) => request.isRead ?? request.method === 'GET';
+
+/** A failure counts as an outage, so that watches and candidates outlast one of the token's issuer. */
+async function fetchAuthorization(supply: () => Promise<string>, signal: AbortSignal): Promise<string> {
+  try {
+    return await abortable(supply(), signal);
+  } catch (error) {
+    throw new Failure('unavailable', `the \`token\` function has failed: ${describeError(error)}`);
+  }
+}
 
 /** A response whose body has not been read yet. */
 export class Stream {
@@ -120,7 +131,7 @@ class Failures {
 export class Cluster {
   readonly timeout: number;
   readonly #endpoints: string[];
-  readonly #authorization: string | undefined;
+  readonly #authorization: Authorization;
   readonly #namespace: string | undefined;
   readonly #onWarning: (message: string) => void;
   readonly #transport: Transport;
@@ -135,12 +146,13 @@ export class Cluster {
   constructor(endpoints: string | readonly string[], settings: Settings) {
     this.timeout = parseTimeout(settings);
     this.#endpoints = parseEndpoints(endpoints, settings);
-    this.#authorization = formatAuthorization(settings);
+    this.#authorization = parseAuthorization(settings);
     this.#namespace = settings.namespace;
     this.#onWarning = settings.onWarning ?? ((message) => console.warn(`tenure: ${message}`));
-    this.#options = new OptionChecker(settings.namespace, (message) => this.#report(message));
+    checkCallback('onWarning', this.#onWarning);
+    this.#options = new OptionChecker(settings.namespace, (message) => this.report(message));
     this.checkOptions('Tenure', settings);
-    this.#transport = createTransport(settings);
+    this.#transport = createTransport(settings, (message) => this.report(message));
   }
 
   /** Aborted when the client starts to close. Only cleanups send requests after that. */
@@ -148,20 +160,24 @@ export class Cluster {
     return this.#closing.signal;
   }
 
-  checkOptions(call: CallName, options: unknown): void {
+  get hasTokenFunction(): boolean {
+    return typeof this.#authorization === 'function';
+  }
+
+  /** `extra` is the argument after the options, for calls that a program might expect to take a callback there. */
+  checkOptions(call: CallName, options: unknown, extra?: unknown): void {
+    refuseCallback(call, options);
+    refuseCallback(call, extra);
     this.#options.check(call, options);
   }
 
   warn(what: string, error: unknown): void {
-    this.#report(`${what}: ${describeError(error)}`);
+    this.report(`${what}: ${describeError(error)}`);
   }
 
-  #report(message: string): void {
-    try {
-      this.#onWarning(message);
-    } catch {
-      // A broken logger must not stop a renewal.
-    }
+  report(message: string): void {
+    // A broken logger must not stop a renewal.
+    callListener(this.#onWarning, message).catch(ignore);
   }
 
   /** Makes `close` wait for this work, and handles its rejection. */
@@ -326,10 +342,14 @@ export class Cluster {
   }
 
   async #openAndCheckStatus(endpoint: string, request: Request, signal: AbortSignal): Promise<Stream> {
+    const authorization =
+      typeof this.#authorization === 'function'
+        ? await fetchAuthorization(this.#authorization, signal)
+        : this.#authorization;
     if (signal.aborted) throw new Failure('unavailable', `cannot reach ${endpoint}: timed out`);
     const { method, body } = request;
     const target = formatTarget(request.path, { ...request.query, ns: this.#namespace });
-    const headers = { ...request.headers, ...(this.#authorization && { authorization: this.#authorization }) };
+    const headers = { ...request.headers, ...(authorization && { authorization }) };
     const fail = (why: string) =>
       Failure.fromNoAnswer(endpoint, isRead(request), signal.reason === TIMED_OUT ? 'timed out' : why);
     let head: Incoming;
@@ -354,7 +374,7 @@ export class Cluster {
     if (head.status < 400) {
       const failure = new Redirected(endpoint, head.status, head.header('location'));
       // Failover and watches would otherwise hide it.
-      if (!this.#warnedEndpoints.has(endpoint)) this.#report(failure.message);
+      if (!this.#warnedEndpoints.has(endpoint)) this.report(failure.message);
       this.#warnedEndpoints.add(endpoint);
       throw failure;
     }

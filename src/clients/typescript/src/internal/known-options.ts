@@ -6,12 +6,15 @@
 import { Invalid } from '../errors.js';
 import { Compare, type Txn } from '../keys.js';
 import type {
+  AddOptions,
+  ApplyOptions,
   CallOptions,
   ConfigOptions,
   DeleteOptions,
   ElectOptions,
   LockOptions,
   PutOptions,
+  RateLimitOptions,
   RegisterOptions,
   SemaphoreOptions,
   Settings,
@@ -46,6 +49,7 @@ const CALLS = {
       ca: 1,
       certificate: 1,
       key: 1,
+      tls: 1,
       timeout: 1,
       onWarning: 1,
     }),
@@ -55,12 +59,22 @@ const CALLS = {
   get: { options: SIGNAL, advice: TAKES_NONE },
   list: { options: SIGNAL, advice: TAKES_NONE },
   put: {
-    options: namesOf<PutOptions>({ cas: 1, create: 1, ttl: 1, signal: 1 }),
+    options: namesOf<PutOptions>({ cas: 1, create: 1, ttl: 1, lease: 1, keepTtl: 1, signal: 1 }),
     advice: `use \`cas\` or \`create\`, or ${USE_TXN}`,
   },
   delete: { options: namesOf<DeleteOptions>({ cas: 1, signal: 1 }), advice: `use \`cas\`, or ${USE_TXN}` },
   deletePrefix: { options: SIGNAL, advice: USE_TXN },
-  add: { options: SIGNAL, advice: USE_TXN },
+  add: { options: namesOf<AddOptions>({ ttl: 1, signal: 1 }), advice: USE_TXN },
+  update: { options: SIGNAL, advice: 'check the entry in your function' },
+  ttl: { options: SIGNAL, advice: TAKES_NONE },
+  setTtl: { options: SIGNAL, advice: TAKES_NONE },
+  rateLimit: {
+    options: namesOf<RateLimitOptions>({ limit: 1, per: 1, cost: 1, burst: 1, signal: 1 }),
+    advice: TAKES_NONE,
+  },
+  lease: { options: SIGNAL, advice: TAKES_NONE, isWithoutKey: true },
+  apply: { options: namesOf<ApplyOptions>({ keepExtra: 1, dryRun: 1, signal: 1 }), advice: TAKES_NONE },
+  setSchema: { options: SIGNAL, advice: TAKES_NONE },
   txn: { options: namesOf<Txn>({ when: 1, then: 1, otherwise: 1 }), advice: 'use `when`' },
   'the second argument of txn': { options: SIGNAL, advice: USE_TXN },
   watch: { options: WATCH, advice: 'use `after` to start after a revision' },
@@ -123,6 +137,8 @@ function findAdvice(call: CallName, name: string, value: unknown, namespace: str
   if (NAMESPACE.test(word)) {
     return value === namespace ? undefined : 'set `namespace` in the settings of `new Tenure`';
   }
+  // Ignoring a misspelled option would delete keys.
+  if (call === 'apply') return 'use `keepExtra` or `dryRun`';
   // A program may use one object for a read and for the write that follows it.
   if (READS.includes(call) && CALLS.put.options.includes(name)) return undefined;
   if (call === 'txn' && BRANCHES.has(word)) return `use \`${BRANCHES.get(word)}\``;
@@ -147,6 +163,12 @@ export class OptionChecker {
     if (typeof given !== 'object' || given === null) {
       this.#warnOnce(`${call} takes an object: ${listKnown()}`);
       return;
+    }
+    const { cas, create } = given as PutOptions;
+    if (options.includes('cas') && 'cas' in given && cas === undefined && !create) {
+      this.#warnOnce(
+        `${call} with \`cas: undefined\` is unconditional: use \`update\`, or \`cas: entry?.revision ?? 0\``,
+      );
     }
     for (const [name, value] of Object.entries(given)) {
       if (value === undefined || options.includes(name)) continue;

@@ -45,9 +45,14 @@ export function withJsonBody(request: Request, json: string): Request {
   return { ...request, headers: { 'content-type': 'application/json' }, body: toBytes('body', json) };
 }
 
-/** Adds the fence, and an `Idempotency-Key` so that the write is applied once however often it is sent. */
-export function asWrite(request: Request, fence: string): Request {
-  const headers = { ...request.headers, 'idempotency-key': randomHex(16), ...(fence && { 'tenure-fence': fence }) };
+/** Adds the fence, the message, and an `Idempotency-Key` so that the write is applied once however often it is sent. */
+export function asWrite(request: Request, fence: string, message = ''): Request {
+  const headers = {
+    ...request.headers,
+    'idempotency-key': randomHex(16),
+    ...(fence && { 'tenure-fence': fence }),
+    ...(message && { 'tenure-message': message }),
+  };
   return { ...request, headers };
 }
 

@@ -2,8 +2,9 @@
 
 import { Invalid } from '../errors.js';
 import type { Settings } from '../options.js';
+import { checkCallback } from './callbacks.js';
 import { describeError, toBase64, toBytes } from './encoding.js';
-import { platform, type Transport } from './platform.js';
+import { platform } from './platform.js';
 import { parseDuration } from './time.js';
 
 /** The cluster remembers an `Idempotency-Key` for ten minutes, so a write must not be repeated for that long. */
@@ -27,7 +28,7 @@ export function parseEndpoints(endpoints: string | readonly string[], settings: 
   if (texts.some((text) => text.includes('@'))) {
     throw new Invalid('an endpoint cannot name a user: use `user` or TENURE_USER');
   }
-  const defaultScheme = (settings.ca ?? settings.certificate) === undefined ? 'http' : 'https';
+  const defaultScheme = (settings.tls ?? settings.ca ?? settings.certificate) === undefined ? 'http' : 'https';
   return texts.map((text) => {
     const [, scheme = defaultScheme, host = '', port = '2379'] =
       /^(?:(https?):\/\/)?(\[[\da-f:.]+\]|[^\s:/?#[\]\\]+)(?::(\d+)?)?\/*$/i.exec(text) ?? [];
@@ -41,11 +42,20 @@ export function parseEndpoints(endpoints: string | readonly string[], settings: 
   });
 }
 
-export function formatAuthorization({ user, password, token }: Settings): string | undefined {
+function formatBearer(token: unknown): string {
+  if (typeof token === 'string' && /^[!-~]+$/.test(token)) return `Bearer ${token}`;
+  throw new Invalid('`token` must consist of visible ASCII characters');
+}
+
+/** The value of the `Authorization` header, or a function that supplies it for each request. */
+export type Authorization = string | (() => Promise<string>) | undefined;
+
+export function parseAuthorization({ user, password, token }: Settings): Authorization {
   if (token !== undefined) {
     if (user !== undefined) throw new Invalid('set only one of `token` and `user`');
-    if (!/^[!-~]+$/.test(token)) throw new Invalid('`token` must consist of visible ASCII characters');
-    return `Bearer ${token}`;
+    if (typeof token !== 'function') return formatBearer(token);
+    checkCallback('token', token);
+    return async () => formatBearer(await token());
   }
   if (user === undefined && password === undefined) return undefined;
   if (user === undefined || password === undefined) throw new Invalid('set both `user` and `password`');
@@ -53,32 +63,11 @@ export function formatAuthorization({ user, password, token }: Settings): string
   return `Basic ${toBase64(toBytes('password', `${user}:${password}`))}`;
 }
 
-function readFile(setting: string, path: string): string {
+export function readFile(setting: string, path: string): string {
   try {
     return platform.readFile(path);
   } catch (cause) {
     throw new Invalid(`cannot read the file in ${setting}: ${describeError(cause)}`, { cause });
-  }
-}
-
-function readPem(setting: string, path: string): string {
-  if (path.includes('-----BEGIN')) throw new Invalid(`\`${setting}\` must be the path of a file, not its contents`);
-  const text = readFile(`\`${setting}\``, path);
-  if (!text.includes('-----BEGIN')) throw new Invalid(`\`${setting}\`: ${path} is not a PEM file`);
-  return text;
-}
-
-export function createTransport({ ca, certificate, key }: Settings): Transport {
-  if ((certificate === undefined) !== (key === undefined)) throw new Invalid('set both `certificate` and `key`');
-  const tls = {
-    ...(ca !== undefined && { ca: readPem('ca', ca) }),
-    ...(certificate !== undefined && { cert: readPem('certificate', certificate) }),
-    ...(key !== undefined && { key: readPem('key', key) }),
-  };
-  try {
-    return platform.createTransport(tls);
-  } catch (cause) {
-    throw new Invalid(`cannot use \`ca\`, \`certificate\` and \`key\`: ${describeError(cause)}`, { cause });
   }
 }
 
@@ -107,8 +96,10 @@ export function addEnvironment(settings: Settings): Settings {
     ...settings,
     ...((settings.token ?? settings.user) === undefined && readCredentials()),
     namespace: settings.namespace ?? readVariable('NAMESPACE'),
-    ca: settings.ca ?? readVariable('CA'),
-    certificate: settings.certificate ?? readVariable('CERT'),
-    key: settings.key ?? readVariable('KEY_FILE'),
+    ...(!settings.tls && {
+      ca: settings.ca ?? readVariable('CA'),
+      certificate: settings.certificate ?? readVariable('CERT'),
+      key: settings.key ?? readVariable('KEY_FILE'),
+    }),
   };
 }

@@ -2,6 +2,7 @@
 
 import { Fenced, Invalid } from '../errors.js';
 import type { Duration } from '../options.js';
+import { checkCallback } from './callbacks.js';
 
 /** Timers are set again this often, because they stand still while the machine sleeps. */
 const TIMER_STEP_MS = 1000;
@@ -9,16 +10,21 @@ const TIMER_STEP_MS = 1000;
 const CLOCK_JUMP_MS = 50;
 const UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-let wallOffset = Date.now() - performance.now();
+// A program's tests may replace these globals with fakes, but the cluster's leases still expire in real time.
+const { setTimeout, clearTimeout } = globalThis;
+const readWallClock = Date.now.bind(Date);
+const readMonotonicClock = performance.now.bind(performance);
+
+let wallOffset = readWallClock() - readMonotonicClock();
 let sleptMs = 0;
 
 /** Returns milliseconds that never go back. The monotonic clock may stop during sleep, so wall clock jumps are added. */
 export function now(): number {
-  const wall = Date.now();
-  const monotonic = performance.now();
+  const wall = readWallClock();
+  const monotonic = readMonotonicClock();
   const jump = wall - monotonic - wallOffset;
   // A pause between the two readings looks like a jump back, and the next reading like a jump forward.
-  if (Date.now() - wall > 1) return monotonic + sleptMs + Math.max(jump, 0);
+  if (readWallClock() - wall > 1) return monotonic + sleptMs + Math.max(jump, 0);
   if (jump > CLOCK_JUMP_MS) sleptMs += jump;
   wallOffset += jump;
   return monotonic + sleptMs;
@@ -194,6 +200,7 @@ export class Deadline {
 
   /** Runs `work` to its end, and throws `Fenced` unless that was before the deadline. */
   async run<T>(work: (signal: AbortSignal) => T | PromiseLike<T>): Promise<T> {
+    checkCallback('work', work);
     this.signal.throwIfAborted();
     let result: T;
     try {

@@ -1,0 +1,89 @@
+// A lease as a scope: renews it, and revokes it at the end. It must not know which keys are attached.
+//
+// Invariant: as with a claim, a lease is safe for one TTL after the last acknowledged renewal was sent.
+
+import { type Cluster, ONE_ROUND, parseAnswer } from './internal/cluster.js';
+import { hasKind, toPublicError } from './internal/failure.js';
+import { asWrite, type Request } from './internal/request.js';
+import { beforeExpiry, Deadline, formatDuration, ignore, now, onAbort, sleep } from './internal/time.js';
+
+const renewalRequest = (id: string): Request => ({ method: 'POST', path: `/v1/leases/${id}/keepalive`, isRead: true });
+
+/** A lease, which is renewed in the background. Keys written with the option `lease` are deleted when it ends. */
+export class Lease implements AsyncDisposable {
+  /** The id of the lease, in hexadecimal. */
+  readonly id: string;
+  readonly #cluster: Cluster;
+  readonly #deadline: Deadline;
+  readonly #stopListening: () => void = ignore;
+  #revoked: Promise<void> | undefined;
+
+  private constructor(cluster: Cluster, id: string, ttl: number, renewedAt: number) {
+    [this.#cluster, this.id] = [cluster, id];
+    this.#deadline = new Deadline(beforeExpiry(renewedAt + ttl, ttl));
+    this.#stopListening = onAbort(cluster.closing, () => void this.revoke());
+    void cluster.track(this.#keepRenewing(ttl, renewedAt).finally(() => this.#deadline.end()));
+  }
+
+  /** @internal */
+  static async grant(cluster: Cluster, ttl: number, fence: string, signal: AbortSignal): Promise<Lease> {
+    const request = asWrite({ method: 'POST', path: '/v1/leases', query: { ttl: formatDuration(ttl) } }, fence);
+    // The first attempt may have granted the lease, even if a later one gets the answer.
+    let renewedAt = now();
+    const { id } = parseAnswer(await cluster.sendRepeatedly(request, signal)) as { id: string };
+    if (now() > renewedAt + ttl / 3) renewedAt = (await cluster.sendRepeatedly(renewalRequest(id), signal)).sent;
+    return new Lease(cluster, id, ttl, renewedAt);
+  }
+
+  /** Whether the lease still counts as held. This reads the clock, so it is right even if timers are late. */
+  get isHeld(): boolean {
+    return !this.#deadline.hasPassed;
+  }
+
+  /** Aborts with `Fenced` when the lease is lost or revoked. If renewals fail, that is before its keys expire. */
+  get signal(): AbortSignal {
+    return this.#deadline.signal;
+  }
+
+  /** Runs `work`, which must stop when its signal aborts. Throws `Fenced` if the lease was lost before it ended. */
+  run<T>(work: (signal: AbortSignal) => T | PromiseLike<T>): Promise<T> {
+    return this.#deadline.run(work);
+  }
+
+  /** Revokes the lease, and waits until its keys are deleted. A lost lease is not an error. */
+  revoke(): Promise<void> {
+    this.#deadline.end();
+    this.#stopListening();
+    const request: Request = { method: 'DELETE', path: `/v1/leases/${this.id}` };
+    return (this.#revoked ??= this.#cluster.track(
+      this.#cluster.sendRepeatedly(request, undefined).then(ignore, (error: unknown) => {
+        if (hasKind(error, 'not-found')) return;
+        // It can be tried again, unless the connections are about to close.
+        if (!this.#cluster.closing.aborted) this.#revoked = undefined;
+        throw toPublicError(error);
+      }),
+    ));
+  }
+
+  /** Revokes the lease at the end of an `await using` block. If that fails, it is a warning, and the lease expires. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.revoke().catch((error: unknown) =>
+      this.#cluster.warn('cannot revoke a lease, so it will expire', error),
+    );
+  }
+
+  async #keepRenewing(ttl: number, renewedAt: number): Promise<void> {
+    let nextRenewal = renewedAt + ttl / 3;
+    do {
+      await sleep(nextRenewal - now(), this.signal);
+      try {
+        const patience = { hedgeAfter: Math.min(ONE_ROUND.hedgeAfter, ttl / 10), until: renewedAt + ttl };
+        renewedAt = (await this.#cluster.sendRepeatedly(renewalRequest(this.id), this.signal, patience)).sent;
+        nextRenewal = renewedAt + ttl / 3;
+      } catch (error) {
+        if (hasKind(error, 'not-found')) return;
+        nextRenewal = now() + ttl / 10;
+      }
+    } while (this.#deadline.extend(beforeExpiry(renewedAt + ttl, ttl)));
+  }
+}

@@ -1,0 +1,270 @@
+// Tests what applications build on: expiry, updates, outages, renewed credentials, shutdown and the test server.
+
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { copyFileSync, readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { Conflict, Denied, Fenced, Invalid, Op, OutcomeUnknown, Tenure } from '@tenure/client';
+import { TestServer } from '@tenure/client/testing';
+import { z } from 'zod';
+import { listen, Member, until } from './member.js';
+
+const server = await TestServer.start();
+const t = server.client({ timeout: '60s', onWarning: () => undefined });
+after(() => server.close());
+
+function recordWarnings() {
+  const warnings: string[] = [];
+  return { warnings, settings: { timeout: '60s', onWarning: (message: string) => warnings.push(message) } };
+}
+
+test('TTLs are read, set and kept', async () => {
+  assert.deepEqual([await t.ttl('ttl/a'), await t.setTtl('ttl/a', '1h')], [undefined, false]);
+  await t.put('ttl/a', '1');
+  assert.deepEqual([await t.ttl('ttl/a'), await t.setTtl('ttl/a', '1h')], [undefined, true]);
+  await t.put('ttl/a', '2', { keepTtl: true });
+  await t.add('ttl/b', 1, { ttl: '1h' });
+  await t.txn({ then: [Op.put('ttl/c', '1', { ttl: '1h' }), Op.add('ttl/d', 1, { ttl: '1h' })] });
+  for (const name of 'abcd') assert.ok(((await t.ttl(`ttl/${name}`)) ?? 0) > 3_000_000, name);
+  await assert.rejects(t.put('ttl/a', '3', { ttl: '1h', keepTtl: true }), Invalid);
+});
+
+test('a rate limit refuses with a result', async () => {
+  const take = () => t.rateLimit('a/../b', { limit: 1, per: '1h', burst: 3, cost: 2 });
+  assert.deepEqual(await take(), { allowed: true, remaining: 1, retryAfter: 0 });
+  const { allowed, retryAfter } = await take();
+  assert.ok(!allowed && retryAfter > 3_000_000);
+});
+
+test('updates are exact, and keep the TTL and the content type', async () => {
+  assert.equal(await t.update('u', () => undefined), undefined);
+  await Promise.all(Array.from({ length: 12 }, () => t.update('u', (old) => String(Number(old?.text ?? 0) + 1))));
+  assert.equal((await t.update('u', () => undefined))?.text, '12');
+  await fetch(`${server.url}/v1/kv/u?ttl=1h`, { method: 'PUT', body: '1', headers: { 'content-type': 'text/csv' } });
+  assert.deepEqual(await t.update('u', () => '2'), await t.get('u'));
+  assert.ok(await t.ttl('u'));
+  assert.equal((await fetch(`${server.url}/v1/kv/u`)).headers.get('content-type'), 'text/csv');
+  await assert.rejects(
+    server.client({ timeout: '3s' }).update('u', () => t.put('u', 'other').then(String)),
+    Conflict,
+  );
+});
+
+test('an update is not repeated after an unknown outcome', async () => {
+  const proxy = createServer(({ method }, response) => {
+    response.writeHead(method === 'GET' ? 404 : 500).end(method === 'GET' ? '{"code":"key-not-found"}' : '');
+  }).unref();
+  await using client = new Tenure(`127.0.0.1:${await listen(proxy)}`, { timeout: '2s' });
+  let calls = 0;
+  await assert.rejects(
+    client.update('k', () => String(++calls)),
+    OutcomeUnknown,
+  );
+  assert.equal(calls, 1);
+  proxy.close();
+});
+
+test('the keys of a lease end with its scope or its client', async () => {
+  const ended = await t.lease('5m', {}, async (lease) => {
+    await t.put('leased/a', '1', { lease });
+    await t.txn({ then: [Op.put('leased/b', '1', { lease: lease.id })] });
+    await t.update('leased/a', () => '2');
+    return lease;
+  });
+  await assert.rejects(t.put('leased/a', '1', { lease: ended }), Fenced);
+  await t.lock('outer', {}, (lock) =>
+    assert.rejects(lock.txn({ then: [Op.put('leased/a', '1', { lease: ended })] }), Fenced),
+  );
+  const client = server.client();
+  await t.put('leased/c', '1', { lease: await client.lease('5m') });
+  await client.close();
+  assert.deepEqual(await t.list('leased/'), []);
+});
+
+test('fake timers stop no renewal, and a revoked lease is noticed', async (context) => {
+  const realPause = sleep(6000);
+  context.mock.timers.enable({ apis: ['setTimeout', 'Date'], now: Date.now() });
+  context.mock.method(performance, 'now', () => 0);
+  await using lock = await t.lock('faked', { ttl: '5s' });
+  await using lease = await t.lease('5s');
+  context.mock.timers.tick(3_600_000);
+  await realPause;
+  await lock.put('faked', '1', { lease });
+  context.mock.reset();
+  await fetch(`${server.url}/v1/leases/${lease.id}`, { method: 'DELETE' });
+  await until(() => !lease.isHeld);
+});
+
+test('a callback is run or refused', async () => {
+  const generator = function* () {
+    yield 1;
+  };
+  const untyped = t as unknown as Record<'watch' | 'register', (...args: unknown[]) => Promise<unknown>>;
+  for (const call of [
+    () => t.lock('kind', {}, generator),
+    () => t.elect('kind', {}, generator),
+    () => t.lease('5s', {}, generator),
+    () => t.lock('kind', {}, Promise.resolve() as never),
+    () => t.config('kind/', generator),
+    () => untyped.watch('kind/', String),
+    () => untyped.watch('kind/', {}, String),
+    () => untyped.register('kind/1', 'h:1', {}, String),
+    () => server.client({ onWarning: console as never }).close(),
+  ])
+    await assert.rejects(async () => call(), Invalid);
+  const onWarning = (): unknown => Promise.reject(new Error('a broken logger'));
+  await server.client({ onWarning }).put('kind', '1', { cas: undefined });
+});
+
+test('an undefined `cas` gets one warning', async () => {
+  const { warnings, settings } = recordWarnings();
+  const client = server.client(settings);
+  for (const value of '12') await client.put('cas', value, { cas: undefined });
+  assert.match(warnings.join('\n'), /^put with `cas: undefined` is unconditional.*$/);
+});
+
+test('a deposed leader stands again, and close ends candidates without an error', async () => {
+  const client = server.client(recordWarnings().settings);
+  let terms = 0;
+  const stand = () =>
+    client.elect('a/b', { ttl: '5s' }, (me) => {
+      terms += 1;
+      return once(me.signal, 'abort');
+    });
+  const leader = stand();
+  await until(() => terms >= 1);
+  await server.depose('a/b');
+  await until(() => terms >= 2);
+  assert.deepEqual(await Promise.all([leader, stand(), client.close()]), [undefined, undefined, undefined]);
+  await assert.rejects(stand(), Invalid);
+});
+
+test('a message reaches the history, and keeps the fence', async () => {
+  await using lock = await t.withMessage('größer\n100%').lock('message');
+  await lock.put('message', '1');
+  assert.match(await (await fetch(`${server.url}/v1/history/message`)).text(), /größer\\n100%/);
+  await server.breakLock('message');
+  await assert.rejects(lock.withMessage('late').apply('message/', { a: '1' }), Fenced);
+  await assert.rejects(server.breakLock('message'), Invalid);
+});
+
+test('an exported schema accepts what config accepts', async () => {
+  const schema = z.object({
+    version: z.coerce.string(),
+    ratio: z.number().transform(String),
+    db: z.object({ pool: z.int().default(4), url: z.url() }),
+    since: z.coerce.date().optional(),
+  });
+  const values = { version: '1.10', ratio: '0.50', 'db/url': 'http://h/ä', extra: 'x' };
+  await t.setSchema('shop/', schema);
+  assert.equal((await t.apply('shop/', values, { dryRun: true })).written, 4);
+  assert.deepEqual(await t.list('shop/'), []);
+  await t.apply('shop/', values);
+  await using config = await t.config('shop/', schema);
+  assert.deepEqual(config.value, { version: '1.10', ratio: '0.5', db: { pool: 4, url: 'http://h/ä' } });
+  await assert.rejects(t.put('shop/db/pool', 'many'), /must be an integer/);
+  const { revision } = await t.apply('shop/', new Map([['db/pool', '5']]), { keepExtra: true });
+  assert.equal((await t.apply('shop/', {}, { keepExtra: true })).deleted, 0);
+  await assert.rejects(t.apply('shop/', values, { dry_run: true } as never), Invalid);
+  await assert.rejects(t.apply('shop/', {}), Invalid);
+  assert.deepEqual(await t.apply('shop/', values), { written: 0, deleted: 1, revision: revision + 1 });
+  await assert.rejects(t.setSchema('shop/', String), Invalid);
+});
+
+test('a live value reports an outage once, and a refused value ages', async () => {
+  const { warnings, settings } = recordWarnings();
+  await t.put('live/n', '1');
+  await using live = await server.client(settings).config('live/', (tree) => tree.n);
+  await using refusing = await t.config('live/', z.object({ n: z.int() }));
+  await t.put('live/n', 'two');
+  await t.put('elsewhere', '1');
+  const events: boolean[] = [];
+  live.onStatus(({ connected }) => events.push(connected));
+  assert.ok(live.status.connected);
+  await server.stop();
+  const storage = { getItem: () => '{"n":"0"}', setItem: () => undefined };
+  const late = recordWarnings();
+  await using saved = await server
+    .client({ ...late.settings, timeout: '2s' })
+    .config('live/', (tree) => tree.n, { storage });
+  assert.deepEqual(saved.status, { connected: false, age: Infinity });
+  await until(() => !live.status.connected);
+  assert.ok(live.status.age >= 6000);
+  await server.start();
+  await until(() => live.status.age < 3000 && saved.status.age < 3000 && refusing.status.connected);
+  assert.ok(refusing.status.age >= 6000);
+  assert.deepEqual([live.value, events, warnings.length, late.warnings.length], ['two', [false, true], 2, 2]);
+});
+
+test('a token function outlasts its own failure and the end of a token', async () => {
+  await using own = await new Member().start();
+  const asRoot = (line: string) => own.command(`${line} --user root:password1`);
+  const addToken = async (name: string) => (await asRoot(`token add ${name} --as root`)).split('\n')[0] ?? '';
+  await asRoot('auth enable');
+  const first = await addToken('first');
+  let [token, calls] = [first, 0];
+  await using client = new Tenure(own.endpoint, {
+    timeout: '60s',
+    token: () => (calls++ === 0 ? Promise.reject(new Error('the issuer is down')) : token),
+  });
+  await using watch = await client.watch('k').open();
+  token = await addToken('second');
+  await asRoot(`token revoke ${first}`);
+  const revision = await client.put('k', 'v');
+  assert.equal((await watch.next())?.number, revision);
+  await asRoot(`token revoke ${token}`);
+  await assert.rejects(watch.next({ wait: '60s' }), Denied);
+});
+
+test('TLS files are reloaded, and TLS data needs no files', async () => {
+  await using own = new Member();
+  const path = (name: string) => join(own.directory, 'tls', name);
+  for (const line of ['init', 'issue --server n1 --san 127.0.0.1', 'issue --client ann', 'issue --client root'])
+    await own.command(`cert ${line}`);
+  const asRoot = '--ca tls/ca.crt --cert tls/root.crt --key tls/root.key';
+  await own.start('--tls-cert tls/n1.crt --tls-key tls/n1.key --tls-client-ca tls/ca.crt'.split(' '), asRoot);
+  await own.command(`auth enable --user root:password1 ${asRoot}`);
+  const { warnings, settings } = recordWarnings();
+  await using client = new Tenure(own.endpoint, {
+    ...settings,
+    ca: path('ca.crt'),
+    certificate: path('ann.crt'),
+    key: path('ann.key'),
+  });
+  copyFileSync(path('root.crt'), path('ann.crt'));
+  await until(() => assert.rejects(client.get('ready'), Denied).then(() => warnings.length > 0));
+  copyFileSync(path('root.key'), path('ann.key'));
+  await until(() => client.get('ready').then(Boolean, () => false));
+  assert.match(warnings.join('\n'), /^keeping the previous TLS files.*\nreloaded the TLS files.*$/);
+  const [ca, cert, key] = ['ca.crt', 'root.crt', 'root.key'].map((name) => readFileSync(path(name)));
+  await using direct = new Tenure(own.endpoint, { tls: { ca, cert, key } });
+  assert.ok(await direct.get('ready'));
+  assert.throws(() => new Tenure(own.endpoint, { tls: { ca: path('ca.crt') } }), Invalid);
+});
+
+test('a test server ignores other variables, and ends with its process', async () => {
+  await using own = new Member();
+  const entryPoint = fileURLToPath(new URL('../node_modules/@tenure/client/dist/cjs/testing.js', import.meta.url));
+  const program = `require(process.argv[1]).TestServer.start().then(({ url }) => {
+    console.log(url);
+    process.exit();
+  })`;
+  const run = (binary: string | undefined) =>
+    own.run(process.execPath, ['-e', program, entryPoint], {
+      TENURE_BIN: binary,
+      TENURE_TLS_CERT: 'none',
+      TMPDIR: own.directory,
+    });
+  const url = new URL((await run(process.env.TENURE_BIN)).stdout);
+  await until(() =>
+    fetch(url).then(
+      () => false,
+      () => true,
+    ),
+  );
+  await assert.rejects(run('./none'), /set TENURE_BIN/);
+});
