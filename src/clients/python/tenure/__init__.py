@@ -1,10 +1,11 @@
 """The client for Tenure. This module blocks, and `tenure.aio` has the same names for asyncio."""
 
 from ._errors import Compacted, Conflict, Denied, Fenced, Held, Invalid, Other, OutcomeUnknown, TenureError, Unavailable
-from ._sync import Campaign, Candidate, Client, Leadership, Live, Lock, Registration, Tenure, Watch
-from ._values import Change, Compare, Entry, Instance, Op, Revision, TxnResult
+from ._sync import Campaign, Candidate, Client, Leadership, Lease, Live, Lock, Registration, Tenure, Watch
+from ._values import ApplyResult, Change, Compare, Entry, Instance, Op, RateLimit, Revision, Status, TxnResult
 
 __all__ = [
+    "ApplyResult",
     "Campaign",
     "Candidate",
     "Change",
@@ -19,13 +20,16 @@ __all__ = [
     "Instance",
     "Invalid",
     "Leadership",
+    "Lease",
     "Live",
     "Lock",
     "Op",
     "Other",
     "OutcomeUnknown",
+    "RateLimit",
     "Registration",
     "Revision",
+    "Status",
     "Tenure",
     "TenureError",
     "TxnResult",

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from ._core.calls import Fences
+from ._core.calls import WriteContext
 from ._core.claim import Claim, ClaimPlan
 from ._core.engine import Engine, Job
+from ._core.http.settings import File, Token, load_settings
+from ._core.lease import LeaseKeeper
 from ._core.register import Registrar
-from ._core.settings import File, load_settings
 from ._core.timing import Deadline, now
 from ._core.with_blocks import Turns
 from ._errors import Fenced, Held
@@ -24,7 +26,7 @@ WATCH_CLOSED = "this watch is closed: open another one, with `after` to go on wh
 
 class Handle:
     _engine: Engine
-    _fences: Fences
+    _context: WriteContext
 
 
 class Root(Handle):
@@ -34,15 +36,16 @@ class Root(Handle):
         *,
         user: str | None = None,
         password: str | None = None,
-        token: str | None = None,
+        token: Token | None = None,
         namespace: str | None = None,
         ca: File | None = None,
         cert: File | None = None,
         key: File | None = None,
+        tls: ssl.SSLContext | None = None,
         timeout: float = 10,
     ) -> None:
-        self._engine = Engine(load_settings(endpoints, user, password, token, namespace, ca, cert, key, timeout))
-        self._fences = ()
+        self._engine = Engine(load_settings(endpoints, user, password, token, namespace, ca, cert, key, tls, timeout))
+        self._context = WriteContext()
 
     def __repr__(self) -> str:
         return f"Tenure({','.join(self._engine.settings.endpoints)!r})"
@@ -80,7 +83,7 @@ class ClaimScope(Scope):
 
     def _adopt(self, job: Job[Claim]) -> None:
         self._job, self._claim, self._is_released = job, job.result(), False
-        self._fences = (*self._parent._fences, self._claim.fence())
+        self._context = self._parent._context.with_fence(self._claim.fence())
 
     def _plan_next_claim(self, began: float) -> ClaimPlan | None:
         """Returns `None` if a block uses the present claim. A lost one is not replaced, so that the loss is noticed."""
@@ -115,6 +118,44 @@ class ClaimScope(Scope):
         return f"<{self._claim.plan.kind} {self._claim.plan.name!r}, token {self.token}, is_held={self.is_held}>"
 
 
+class LeaseScope(Scope):
+    def __init__(self, parent: Handle, job: Job[LeaseKeeper]) -> None:
+        super().__init__(parent, "lease", None)
+        self._adopt(job)
+
+    def _adopt(self, job: Job[LeaseKeeper]) -> None:
+        self._job, self._keeper, self._is_released = job, job.result(), False
+
+    def _plan_next_lease(self) -> LeaseKeeper | None:
+        """Returns `None` if a block uses the present lease."""
+        if self._is_released or self._job.is_inherited:
+            return LeaseKeeper(self._parent._context, self._keeper.ttl)
+        return None
+
+    def _begin_revoke(self) -> bool:
+        """Returns whether an earlier revocation has failed, so that it has to be sent again."""
+        self._deadline.end(on_purpose=True)
+        self._is_released = True
+        return self._job.error is not None and not self._job.is_inherited
+
+    @property
+    def _deadline(self) -> Deadline:
+        return self._keeper.deadline
+
+    @property
+    def id(self) -> str:
+        """The id, as `tenure lease` takes it."""
+        return self._keeper.id
+
+    @property
+    def is_held(self) -> bool:
+        """Whether it counts as held. Once this is false, it stays false until a `with` block gets a new lease."""
+        return not self._deadline.has_passed()
+
+    def __repr__(self) -> str:
+        return f"<lease {self.id}, is_held={self.is_held}>"
+
+
 @dataclass(frozen=True)
 class RegistrationPlan:
     name: str
@@ -124,7 +165,7 @@ class RegistrationPlan:
     wait: float | None
 
     def create_registrar(self, parent: Handle) -> Registrar:
-        return Registrar(parent._fences, self.name, self.address, self.meta, self.ttl, self.wait)
+        return Registrar(parent._context, self.name, self.address, self.meta, self.ttl, self.wait)
 
 
 class RegistrationScope(Scope):

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import builtins
+import inspect
 import os
 import threading
 import time
@@ -17,22 +19,39 @@ from ._base import (
     WATCH_CLOSED,
     ClaimScope,
     Handle,
+    LeaseScope,
     RegistrationPlan,
     RegistrationScope,
     Root,
     Scope,
 )
 from ._core import calls
+from ._core.callbacks import check_blocking_function, check_function, refuse_coroutine
 from ._core.calls import Body
 from ._core.claim import Claim, ClaimPlan
 from ._core.engine import Engine, Job, log
+from ._core.http.settings import File
+from ._core.lease import LeaseKeeper
 from ._core.live import ConfigSource, Subscription, follow_services
-from ._core.settings import File
 from ._core.timing import Signal, now
+from ._core.update import Update
 from ._core.watch import Backlog
 from ._core.with_blocks import OpenBlocks
-from ._errors import Fenced, Invalid, TenureError, Unavailable
-from ._values import Compare, Data, Entry, Instance, Op, Revision, TxnResult, to_bytes
+from ._errors import Conflict, Fenced, Invalid, OutcomeUnknown, TenureError, Unavailable
+from ._values import (
+    ApplyResult,
+    Compare,
+    Data,
+    Entry,
+    Instance,
+    Op,
+    RateLimit,
+    Revision,
+    Status,
+    TxnResult,
+    encode_expiry,
+    to_bytes,
+)
 
 T = TypeVar("T")
 Self = TypeVar("Self")
@@ -56,6 +75,11 @@ def finish(job: Job[Any], timeout: float | None = None) -> None:
     job.wait(job.is_done, timeout)
 
 
+def subscribe(subscription: Subscription[T]) -> Subscription[T]:
+    subscription.adopt(start(subscription.engine, subscription.prepare()))
+    return subscription
+
+
 class Client(Handle):
     """The calls that `Tenure`, `Lock` and `Leadership` share. Any thread may make them.
 
@@ -75,30 +99,97 @@ class Client(Handle):
         return self._call(calls.list_prefix(prefix))
 
     def put(
-        self, key: Data, value: Data, *, cas: int | None = None, create: bool = False, ttl: float | None = None
+        self,
+        key: Data,
+        value: Data,
+        *,
+        cas: int | None = None,
+        create: bool = False,
+        ttl: float | None = None,
+        lease: Lease | str | None = None,
+        keep_ttl: bool = False,
     ) -> int:
         """Writes a key, and returns the write's revision.
 
         With `cas` it writes only if the key is at that revision, and with `create` only if the key does not exist.
         Otherwise it raises `Conflict`. With `ttl` the key is deleted after that time, unless it is written again.
+        With `lease` it is deleted when that ends. A write removes an earlier TTL or lease, unless you give `keep_ttl`.
         """
-        return self._call(calls.put(self._fences, key, value, cas, create, ttl))
+        return self._call(calls.put(self._context, key, value, cas, create, encode_expiry(ttl, lease, keep_ttl)))
 
     def delete(self, key: Data, *, cas: int | None = None) -> bool:
         """Deletes a key, and returns whether it existed. With `cas` the key must be at that revision."""
-        return self._call(calls.delete(self._fences, key, cas))
+        return self._call(calls.delete(self._context, key, cas))
 
     def delete_prefix(self, prefix: Data) -> int:
         """Deletes all keys below a prefix, and returns how many there were. The prefix must not be empty."""
-        return self._call(calls.delete_prefix(self._fences, prefix))
+        return self._call(calls.delete_prefix(self._context, prefix))
 
-    def add(self, key: Data, amount: int = 1) -> int:
-        """Adds to a counter, which starts at 0, and returns its new value."""
-        return self._call(calls.add(self._fences, key, amount))
+    def add(self, key: Data, amount: int = 1, *, ttl: float | None = None) -> int:
+        """Adds to a counter, which starts at 0, and returns its new value. It expires `ttl` after this addition."""
+        return self._call(calls.add(self._context, key, amount, ttl))
 
     def txn(self, *, when: Iterable[Compare] = (), then: Iterable[Op] = (), otherwise: Iterable[Op] = ()) -> TxnResult:
         """Applies `then` if all of `when` holds, or else `otherwise`, at one revision. Each has at most 128 items."""
-        return self._call(calls.txn(self._fences, when, then, otherwise))
+        return self._call(calls.txn(self._context, when, then, otherwise))
+
+    def update(self, key: Data, function: Callable[[Entry | None], Data | None]) -> Entry | None:
+        """Replaces a key's value with what `function` makes of its entry, and returns the entry that it then has.
+
+        `function` gets `None` for a missing key, and returns `None` to leave the key alone. If somebody else writes
+        first, it is called again, so it must have no other effects. After the client's timeout this raises `Conflict`.
+        The key keeps its TTL, lease and content type.
+        """
+        check_blocking_function("function", function)
+        update = Update(self._context, key, self._engine.settings.timeout)
+        while True:
+            current = self._call(update.read)
+            value: Data | None = refuse_coroutine("function", function(current))
+            if value is None:
+                return current
+            try:
+                return self._call(update.write(value))
+            except Conflict as conflict:
+                update.back_off(conflict)
+
+    def ttl(self, key: Data) -> float | None:
+        """Returns the seconds until a key expires, or `None` if it does not exist or never expires."""
+        return self._call(calls.get_ttl(key))
+
+    def set_ttl(self, key: Data, ttl: float) -> bool:
+        """Makes a key expire `ttl` from now, without a new revision. Returns whether the key exists."""
+        return self._call(calls.set_ttl(self._context, key, ttl))
+
+    def rate_limit(self, name: Data, limit: int, per: float, *, cost: int = 1, burst: int | None = None) -> RateLimit:
+        """Takes `cost` of `limit` permits, which refill steadily within `per`. A refusal is a result, not an error.
+
+        `burst` is how many permits can be saved up, by default `limit`. The state is stored in the key `name`.
+        """
+        return self._call(calls.rate_limit(self._context, name, limit, per, cost, burst))
+
+    def apply(
+        self, prefix: Data, values: Mapping[str, Data], *, keep_extra: bool = False, dry_run: bool = False
+    ) -> ApplyResult:
+        """Makes the keys below a prefix equal to `values`, at one revision. **Other keys there are deleted.**
+
+        Each key is the prefix followed by a name. `keep_extra` deletes nothing, and `dry_run` only counts. Keys with a
+        TTL or a lease are left alone.
+        """
+        return self._call(calls.apply(self._context, prefix, values, keep_extra, dry_run))
+
+    def set_schema(self, prefix: str, schema: Mapping[str, Any] | type) -> int:
+        """Makes the cluster refuse writes below a prefix that do not match `schema`, and returns the revision.
+
+        `schema` is a JSON Schema, or a type that `config` takes. Your own validators are not exported, so pass a JSON
+        Schema if one of them converts a value that its field's type would refuse.
+        """
+        return self._call(calls.set_schema(self._context, prefix, schema))
+
+    def with_message(self, text: str) -> Client:
+        """Returns a client whose writes record `text` in the history. It shares this one's connections and fences."""
+        client = Client()
+        client._engine, client._context = self._engine, self._context.with_message(text)
+        return client
 
     def watch(self, prefix: Data, *, initial: bool = False, after: int | None = None) -> Watch:
         """Watches all keys below a prefix. The watch sees every change from the moment this returns.
@@ -133,6 +224,10 @@ class Client(Handle):
     ) -> Lock:
         """Acquires `permits` of the `limit` permits of a semaphore, as `lock` does. All must give the same limit."""
         return Lock(self, start(self._engine, ClaimPlan("semaphore", name, ttl, wait, owner, limit, permits).keep))
+
+    def lease(self, ttl: float = DEFAULT_TTL) -> Lease:
+        """Grants a lease. Keys that you `put` with it are deleted when it ends, or `ttl` after this process dies."""
+        return Lease(self, start(self._engine, LeaseKeeper(self._context, ttl).keep))
 
     def elect(
         self,
@@ -170,7 +265,7 @@ class Client(Handle):
 
     def services(self, name: str) -> Live[builtins.list[Instance]]:
         """Returns the instances of a service, ordered by name, and keeps the list up to date."""
-        return Live(self._engine, follow_services(name))
+        return Live(Subscription(self._engine, name, follow_services(name)))
 
     def config(self, prefix: str, schema: type[T], *, file: File | None = None) -> Live[T]:
         """Reads the keys below a prefix into a dataclass or a pydantic 2 model, and keeps the result up to date.
@@ -181,7 +276,7 @@ class Client(Handle):
         `file` keeps the last good values, and only its owner can read it. Your program then starts from the file if no
         member answers within the timeout, or if the stored values do not fit.
         """
-        return Live(self._engine, ConfigSource(prefix, schema, file).follow)
+        return Live(Subscription(self._engine, prefix, ConfigSource(prefix, schema, file).follow))
 
 
 class Tenure(Root, Client):
@@ -189,9 +284,11 @@ class Tenure(Root, Client):
 
     - `endpoints`: the members, as a list or separated by commas. Each is `HOST`, `HOST:PORT` or a URL. The default port
       is 2379.
-    - `user` (`NAME:PASSWORD`, or `NAME` with `password`) or `token`: the credentials.
+    - `user` (`NAME:PASSWORD`, or `NAME` with `password`) or `token`: the credentials. `token` can be a plain function.
+      It is called in a background thread for each request, so it should cache. If it raises, the request is retried.
     - `ca`: a file of CA certificates to trust instead of the system's. `cert` and `key`: the files of a client
-      certificate. With any of them, endpoints without a scheme use TLS.
+      certificate. With any of them, endpoints without a scheme use TLS. The files are loaded again when they change.
+    - `tls`: an `ssl.SSLContext` to use instead of these files.
     - `timeout`: how long a call keeps trying, on all members together. The limit is 300 seconds.
 
     Without `endpoints`, the settings that you leave out come from the variables of the `tenure` command:
@@ -223,13 +320,17 @@ class BlockingScope(Scope):
         return deadline.wait(deadline.has_passed, timeout)
 
     def on_lost(self, callback: Callable[[], object]) -> None:
-        """Calls `callback` once, in a thread of its own, when the scope is lost. A release cancels this."""
+        """Calls `callback` once, in a thread of its own, when the scope is lost. A release cancels this.
+
+        An `async def` runs on a new event loop in that thread.
+        """
+        check_function("callback", callback)
         deadline = self._deadline
 
         def watch() -> None:
             deadline.wait(deadline.has_passed)
-            if deadline.is_lost():
-                callback()
+            if deadline.is_lost() and inspect.iscoroutine(result := callback()):
+                asyncio.run(result)
 
         self._engine.start_thread("tenure-on-lost", watch)
 
@@ -309,11 +410,51 @@ class Leadership(Lock):
 
     def publish(self, value: str) -> None:
         """Changes the value that others see."""
-        self._call(self._claim.publish(self._fences, value))
+        self._call(self._claim.publish(self._context, value))
 
     def resign(self) -> None:
         """Lets the next candidate lead. It is the same as `release`."""
         self.release()
+
+
+class Lease(LeaseScope, BlockingScope):
+    """A lease. It is renewed in the background until you revoke it, which deletes the keys that are attached to it.
+
+    `with` works as for a `Lock`: leaving the block revokes it, and raises `Fenced` if it was lost in the meantime. A
+    later block gets a new lease with a new `id`.
+    """
+
+    def revoke(self) -> None:
+        """Ends the lease, and waits until its keys are deleted. A lost lease is not an error."""
+        job = self._job
+        if self._begin_revoke():
+            start(self._engine, job.result().revoke_again)
+            job.error = None
+        finish(job)
+        if job.error and not job.is_inherited:
+            raise job.error
+
+    def _revoke_or_expire(self) -> None:
+        try:
+            self.revoke()
+        except TenureError as error:
+            log.warning("%r could not be revoked, and expires with its TTL: %s", self, error)
+
+    def _begin_block(self, began: float) -> None:
+        if self._turns.is_nested:
+            return self.check()
+        if keeper := self._plan_next_lease():
+            self._adopt(start(self._engine, keeper.keep))
+        if not self.is_held:
+            self._revoke_or_expire()
+            raise Fenced
+
+    def _end_block(self, kind: type[BaseException] | None) -> None:
+        is_lost = self._deadline.is_lost()
+        if not self._turns.is_nested:
+            self._revoke_or_expire()
+        if is_lost and kind is None:
+            raise Fenced
 
 
 class Candidate:
@@ -333,26 +474,28 @@ class Candidate:
     def run(self, lead: Callable[[Leadership], T]) -> T:
         """Calls `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result.
 
-        The candidate stands again if `lead` raises `Fenced` or `Unavailable`, or returns after the leadership was lost.
-        It waits out every outage. Nothing interrupts `lead`, so it must notice a loss as the holder of a `Lock` does.
-        To give up the leadership, return from `lead`.
+        The candidate stands again if `lead` raises `Fenced`, `Unavailable` or `OutcomeUnknown`, or returns after the
+        leadership was lost. It waits out every outage. Nothing interrupts `lead`, so it must notice a loss as the
+        holder of a `Lock` does. To give up the leadership, return from `lead`.
         """
+        check_blocking_function("lead", lead)
         return self._run(lead, self.acquire)
 
     def _run(self, lead: Callable[[Leadership], T], acquire: Callable[[], Leadership]) -> T:
         while True:
             # A candidate that was made through a lost lock could never write.
-            calls.fence_header(self._client._fences)
+            self._client._context.check_fences()
             try:
                 with acquire() as me:
                     me._claim.is_in_use = True
                     me.check()
-                    return lead(me)
-            except (Fenced, Unavailable) as error:
+                    return refuse_coroutine("lead", lead(me))
+            except (Fenced, Unavailable, OutcomeUnknown) as error:
                 log.info("standing again in the election %r: %s", self._plan.name, error)
             time.sleep(CAMPAIGN_PAUSE)
 
     def __call__(self, lead: Callable[[Leadership], T]) -> Campaign[T]:
+        check_blocking_function("lead", lead)
         return Campaign(self, lead)
 
     def __enter__(self) -> Leadership:
@@ -501,13 +644,23 @@ class Live(Generic[T]):
     starts the updates again.
     """
 
-    def __init__(self, engine: Engine, body: Body[T]) -> None:
-        self._subscription = Subscription(engine, body, start(engine, body))
+    def __init__(self, subscription: Subscription[T]) -> None:
+        self._subscription = subscribe(subscription)
 
     @property
     def value(self) -> T:
-        """The current value. Reading it never waits."""
-        return self._subscription.job.result()
+        """The current value. Only the first read in a forked child waits for it, for at most 2 seconds."""
+        return self._subscription.value()
+
+    @property
+    def status(self) -> Status:
+        """Whether the value is current. The cluster is asked every 2 seconds, and gets at most 10 to answer."""
+        return self._subscription.status()
+
+    def status_changed(self, timeout: float | None = None) -> bool:
+        """Waits until `status.connected` differs from what this last reported. False after `timeout`, or if closed."""
+        self._subscription.freshness.wait(self._subscription.is_status_settled, timeout)
+        return self._subscription.report_status_change()
 
     def changed(self, timeout: float | None = None) -> bool:
         """Waits for a change that it has not reported yet. Returns false after `timeout`, or if the value is closed.
@@ -528,7 +681,7 @@ class Live(Generic[T]):
 
     def __enter__(self) -> Live[T]:
         if (old := self._subscription).is_stopped:
-            self._subscription = Subscription(old.engine, old.body, start(old.engine, old.body))
+            self._subscription = subscribe(old.copy())
         return self
 
     def __exit__(self, *_: object) -> None:

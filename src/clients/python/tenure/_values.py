@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import base64
 from dataclasses import dataclass
-from typing import Any, Union
+from typing import Any, Protocol, Union
 
+from ._core.timing import format_ttl
 from ._entry import Entry as Entry
 from ._errors import Invalid
 
@@ -33,6 +34,23 @@ def encode_field(name: str, data: Data) -> Json:
         return {name: raw.decode()}
     except UnicodeDecodeError:
         return {f"{name}_base64": base64.b64encode(raw).decode()}
+
+
+class LeaseLike(Protocol):
+    @property
+    def id(self) -> str: ...
+
+
+def encode_expiry(ttl: float | None, lease: LeaseLike | str | None = None, keep_ttl: bool = False) -> Json:
+    if (ttl is not None) + (lease is not None) + bool(keep_ttl) > 1:
+        raise Invalid("give only one of `ttl`, `lease` and `keep_ttl`")
+    if ttl is not None:
+        return {"ttl": format_ttl(ttl)}
+    if lease is not None:
+        if not isinstance(lease_id := getattr(lease, "id", lease), str):
+            raise Invalid(f"`lease` must be a Lease or its id, not {type(lease).__name__}")
+        return {"lease": lease_id}
+    return {"keep_ttl": True} if keep_ttl else {}
 
 
 def decode_field(name: str, fields: Json) -> bytes:
@@ -97,6 +115,39 @@ class TxnResult:
 
 
 @dataclass(frozen=True)
+class ApplyResult:
+    """How many keys `apply` has written and deleted, or would in a dry run, and the store's revision after it."""
+
+    written: int
+    deleted: int
+    revision: int
+
+
+@dataclass(frozen=True)
+class RateLimit:
+    """Whether you got the permits, how many are left, and the seconds until there are enough. True if `allowed`."""
+
+    allowed: bool
+    remaining: int
+    retry_after: float
+
+    def __bool__(self) -> bool:
+        return self.allowed
+
+
+@dataclass(frozen=True)
+class Status:
+    """Whether a live value is in touch with the cluster, and the seconds since it was confirmed to be current.
+
+    `age` is normally below 4. It also grows while the stored configuration does not fit its type. It is infinite for a
+    value that comes from a file.
+    """
+
+    connected: bool
+    age: float
+
+
+@dataclass(frozen=True)
 class Compare:
     """A condition of a transaction."""
 
@@ -135,9 +186,17 @@ class Op:
     _fields: Json
 
     @staticmethod
-    def put(key: Data, value: Data) -> Op:
-        """Writes a key."""
-        return Op({"put": {**encode_field("key", key), **encode_field("value", value)}})
+    def put(
+        key: Data,
+        value: Data,
+        *,
+        ttl: float | None = None,
+        lease: LeaseLike | str | None = None,
+        keep_ttl: bool = False,
+    ) -> Op:
+        """Writes a key. The options are those of `Client.put`."""
+        expiry = encode_expiry(ttl, lease, keep_ttl)
+        return Op({"put": {**encode_field("key", key), **encode_field("value", value), **expiry}})
 
     @staticmethod
     def delete(key: Data) -> Op:
@@ -150,6 +209,6 @@ class Op:
         return Op({"delete": encode_field("prefix", prefix)})
 
     @staticmethod
-    def add(key: Data, amount: int = 1) -> Op:
+    def add(key: Data, amount: int = 1, *, ttl: float | None = None) -> Op:
         """Adds to a counter."""
-        return Op({"add": {**encode_field("key", key), "by": amount}})
+        return Op({"add": {**encode_field("key", key), "by": amount, **encode_expiry(ttl)}})

@@ -1,7 +1,8 @@
 """The client for asyncio. It has the names of `tenure`, whose reference applies unless something else is said here.
 
-Await each call that waits. `lock`, `semaphore`, `elect`, `register`, `watch`, `services` and `config` also work with
-`async with`, and the last three with `async for`. Cancelling a call that waits for a claim leaves the queue.
+Await each call that waits. `lock`, `semaphore`, `lease`, `elect`, `register`, `watch`, `services` and `config` also
+work with `async with`, and the last three with `async for`. Cancelling a call that waits for a claim leaves the queue.
+The functions for `update`, `on_lost` and an election can be `def` or `async def`.
 """
 
 from __future__ import annotations
@@ -22,24 +23,43 @@ from ._base import (
     WATCH_CLOSED,
     ClaimScope,
     Handle,
+    LeaseScope,
     RegistrationPlan,
     RegistrationScope,
     Root,
     Scope,
 )
 from ._core import calls
+from ._core.callbacks import await_if_needed, check_function
 from ._core.calls import Body
 from ._core.claim import WORK_STOP_TIMEOUT, ClaimPlan
 from ._core.engine import Engine, Job, log
-from ._core.live import ConfigSource, Subscription, follow_services
-from ._core.settings import File
+from ._core.http.settings import File
+from ._core.lease import LeaseKeeper
+from ._core.live import ConfigSource, Source, Subscription, follow_services
 from ._core.timing import Deadline, now
+from ._core.update import Update
 from ._core.watch import Backlog
 from ._core.with_blocks import OpenBlocks
 from ._errors import Compacted, Conflict, Denied, Fenced, Held, Invalid, Other, OutcomeUnknown, TenureError, Unavailable
-from ._values import Change, Compare, Data, Entry, Instance, Op, Revision, TxnResult, to_bytes
+from ._values import (
+    ApplyResult,
+    Change,
+    Compare,
+    Data,
+    Entry,
+    Instance,
+    Op,
+    RateLimit,
+    Revision,
+    Status,
+    TxnResult,
+    encode_expiry,
+    to_bytes,
+)
 
 __all__ = [
+    "ApplyResult",
     "Campaign",
     "Candidate",
     "Change",
@@ -54,6 +74,7 @@ __all__ = [
     "Instance",
     "Invalid",
     "Leadership",
+    "Lease",
     "Live",
     "Lock",
     "Op",
@@ -61,8 +82,10 @@ __all__ = [
     "OpeningStream",
     "Other",
     "OutcomeUnknown",
+    "RateLimit",
     "Registration",
     "Revision",
+    "Status",
     "Tenure",
     "TenureError",
     "TxnResult",
@@ -93,6 +116,11 @@ async def _start(engine: Engine, body: Body[T]) -> Job[T]:
 async def _finish(job: Job[Any], timeout: float | None = None) -> None:
     job.stop()
     await job.wait_async(job.is_done, timeout)
+
+
+async def _subscribe(subscription: Subscription[T]) -> Subscription[T]:
+    subscription.adopt(await _start(subscription.engine, subscription.prepare()))
+    return subscription
 
 
 class _Guard:
@@ -189,28 +217,82 @@ class Client(Handle):
         return await self._call(calls.list_prefix(prefix))
 
     async def put(
-        self, key: Data, value: Data, *, cas: int | None = None, create: bool = False, ttl: float | None = None
+        self,
+        key: Data,
+        value: Data,
+        *,
+        cas: int | None = None,
+        create: bool = False,
+        ttl: float | None = None,
+        lease: Lease | str | None = None,
+        keep_ttl: bool = False,
     ) -> int:
         """Writes a key, and returns the write's revision. It raises `Conflict` if `cas` or `create` does not hold."""
-        return await self._call(calls.put(self._fences, key, value, cas, create, ttl))
+        return await self._call(calls.put(self._context, key, value, cas, create, encode_expiry(ttl, lease, keep_ttl)))
 
     async def delete(self, key: Data, *, cas: int | None = None) -> bool:
         """Deletes a key, and returns whether it existed."""
-        return await self._call(calls.delete(self._fences, key, cas))
+        return await self._call(calls.delete(self._context, key, cas))
 
     async def delete_prefix(self, prefix: Data) -> int:
         """Deletes all keys below a prefix, and returns how many there were."""
-        return await self._call(calls.delete_prefix(self._fences, prefix))
+        return await self._call(calls.delete_prefix(self._context, prefix))
 
-    async def add(self, key: Data, amount: int = 1) -> int:
-        """Adds to a counter, which starts at 0, and returns its new value."""
-        return await self._call(calls.add(self._fences, key, amount))
+    async def add(self, key: Data, amount: int = 1, *, ttl: float | None = None) -> int:
+        """Adds to a counter, which starts at 0, and returns its new value. It expires `ttl` after this addition."""
+        return await self._call(calls.add(self._context, key, amount, ttl))
 
     async def txn(
         self, *, when: Iterable[Compare] = (), then: Iterable[Op] = (), otherwise: Iterable[Op] = ()
     ) -> TxnResult:
         """Applies `then` if all of `when` holds, or else `otherwise`, at one revision."""
-        return await self._call(calls.txn(self._fences, when, then, otherwise))
+        return await self._call(calls.txn(self._context, when, then, otherwise))
+
+    async def update(
+        self, key: Data, function: Callable[[Entry | None], Awaitable[Data | None] | Data | None]
+    ) -> Entry | None:
+        """Replaces a key's value with what `function` makes of its entry, and returns the entry that it then has."""
+        check_function("function", function)
+        update = Update(self._context, key, self._engine.settings.timeout)
+        while True:
+            current = await self._call(update.read)
+            value: Data | None = await await_if_needed(function(current))
+            if value is None:
+                return current
+            try:
+                return await self._call(update.write(value))
+            except Conflict as conflict:
+                update.back_off(conflict)
+
+    async def ttl(self, key: Data) -> float | None:
+        """Returns the seconds until a key expires, or `None` if it does not exist or never expires."""
+        return await self._call(calls.get_ttl(key))
+
+    async def set_ttl(self, key: Data, ttl: float) -> bool:
+        """Makes a key expire `ttl` from now, without a new revision. Returns whether the key exists."""
+        return await self._call(calls.set_ttl(self._context, key, ttl))
+
+    async def rate_limit(
+        self, name: Data, limit: int, per: float, *, cost: int = 1, burst: int | None = None
+    ) -> RateLimit:
+        """Takes `cost` of `limit` permits, which refill steadily within `per`. A refusal is a result, not an error."""
+        return await self._call(calls.rate_limit(self._context, name, limit, per, cost, burst))
+
+    async def apply(
+        self, prefix: Data, values: Mapping[str, Data], *, keep_extra: bool = False, dry_run: bool = False
+    ) -> ApplyResult:
+        """Makes the keys below a prefix equal to `values`, at one revision. **Other keys there are deleted.**"""
+        return await self._call(calls.apply(self._context, prefix, values, keep_extra, dry_run))
+
+    async def set_schema(self, prefix: str, schema: Mapping[str, Any] | type) -> int:
+        """Makes the cluster refuse writes below a prefix that do not match `schema`, and returns the revision."""
+        return await self._call(calls.set_schema(self._context, prefix, schema))
+
+    def with_message(self, text: str) -> Client:
+        """Returns a client whose writes record `text` in the history. It shares this one's connections and fences."""
+        client = Client()
+        client._engine, client._context = self._engine, self._context.with_message(text)
+        return client
 
     def watch(self, prefix: Data, *, initial: bool = False, after: int | None = None) -> OpeningStream[Watch, Revision]:
         """Watches all keys below a prefix. The watch sees every change from the moment it is open."""
@@ -254,6 +336,14 @@ class Client(Handle):
 
         return Opening(open)
 
+    def lease(self, ttl: float = DEFAULT_TTL) -> Opening[Lease]:
+        """Grants a lease. Keys that you `put` with it are deleted when it ends, or `ttl` after this process dies."""
+
+        async def open() -> Lease:
+            return Lease(self, await _start(self._engine, LeaseKeeper(self._context, ttl).keep))
+
+        return Opening(open)
+
     def elect(
         self,
         name: str,
@@ -290,15 +380,15 @@ class Client(Handle):
 
     def services(self, name: str) -> OpeningStream[Live[builtins.list[Instance]], builtins.list[Instance]]:
         """Returns the instances of a service, ordered by name, and keeps the list up to date."""
-        return self._follow(follow_services(name))
+        return self._follow(name, follow_services(name))
 
     def config(self, prefix: str, schema: type[T], *, file: File | None = None) -> OpeningStream[Live[T], T]:
         """Reads the keys below a prefix into a dataclass or a pydantic 2 model, and keeps the result up to date."""
-        return self._follow(ConfigSource(prefix, schema, file).follow)
+        return self._follow(prefix, ConfigSource(prefix, schema, file).follow)
 
-    def _follow(self, body: Body[T]) -> OpeningStream[Live[T], T]:
+    def _follow(self, name: str, source: Source[T]) -> OpeningStream[Live[T], T]:
         async def open() -> Live[T]:
-            return Live(Subscription(self._engine, body, await _start(self._engine, body)))
+            return Live(await _subscribe(Subscription(self._engine, name, source)))
 
         return OpeningStream(open)
 
@@ -321,8 +411,7 @@ class Tenure(Root, Client):
             self._engine.stop()
         for campaign in campaigns:
             await campaign.stop()
-        while self._engine.is_running():
-            await asyncio.sleep(0.002)
+        await self._engine.wait_for_worker()
 
     async def __aenter__(self: Self) -> Self:
         return self
@@ -343,13 +432,15 @@ class _CancellingScope(Scope):
 
     def on_lost(self, callback: Callable[[], object]) -> None:
         """Calls `callback` once, on the running loop, when the scope is lost. A release cancels this."""
+        check_function("callback", callback)
         deadline, loop = self._deadline, asyncio.get_running_loop()
 
         def look() -> None:
             if not deadline.has_passed():
                 loop.call_later(deadline.step(), look)
-            elif deadline.is_lost():
-                callback()
+            elif deadline.is_lost() and inspect.isawaitable(result := callback()):
+                _CALLBACKS.add(task := asyncio.ensure_future(result))
+                task.add_done_callback(_CALLBACKS.discard)
 
         loop.call_soon(look)
 
@@ -462,11 +553,36 @@ class Leadership(Lock):
 
     async def publish(self, value: str) -> None:
         """Changes the value that others see."""
-        await self._call(self._claim.publish(self._fences, value))
+        await self._call(self._claim.publish(self._context, value))
 
     async def resign(self) -> None:
         """Lets the next candidate lead. It is the same as `release`."""
         await self.release()
+
+
+class Lease(LeaseScope, _CancellingScope):
+    """A lease. As for a `Lock`, its loss cancels the task inside `async with` or `run`, which then raises `Fenced`."""
+
+    async def revoke(self) -> None:
+        """Ends the lease, and waits until its keys are deleted. A lost lease is not an error."""
+        self._spare_current_task()
+        job = self._job
+        if self._begin_revoke():
+            await _start(self._engine, job.result().revoke_again)
+            job.error = None
+        await _finish(job)
+        if job.error and not job.is_inherited:
+            raise job.error
+
+    async def _leave(self) -> None:
+        try:
+            await self.revoke()
+        except TenureError as error:
+            log.warning("%r could not be revoked, and expires with its TTL: %s", self, error)
+
+    async def _acquire_if_released(self, began: float) -> None:
+        if keeper := self._plan_next_lease():
+            self._adopt(await _start(self._engine, keeper.keep))
 
 
 class Candidate(Opening[Leadership]):
@@ -487,21 +603,24 @@ class Candidate(Opening[Leadership]):
         """Awaits `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result.
 
         If the leadership is lost, `lead` is cancelled and the candidate stands again. It also stands again if `lead`
-        raises `Fenced` or `Unavailable`, and it waits out every outage. To give up the leadership, return from `lead`.
+        raises `Fenced`, `Unavailable` or `OutcomeUnknown`, and it waits out every outage. To give up the leadership,
+        return from `lead`.
         """
+        check_function("lead", lead)
         while True:
             # A candidate that was made through a lost lock could never write.
-            calls.fence_header(self._client._fences)
+            self._client._context.check_fences()
             try:
                 me = await self.acquire()
                 me._claim.is_in_use = True
                 async with me:
-                    return await lead(me)
-            except (Fenced, Unavailable) as error:
+                    return await await_if_needed(lead(me))
+            except (Fenced, Unavailable, OutcomeUnknown) as error:
                 log.info("standing again in the election %r: %s", self._plan.name, error)
             await asyncio.sleep(CAMPAIGN_PAUSE)
 
     def __call__(self, lead: Callable[[Leadership], Awaitable[T]]) -> Campaign[T]:
+        check_function("lead", lead)
         return Campaign(self, lead)
 
 
@@ -542,6 +661,7 @@ class Campaign(Generic[T]):
 
 # An event loop keeps only weak references to its tasks.
 _CAMPAIGNS: set[Campaign[Any]] = set()
+_CALLBACKS: set[asyncio.Future[Any]] = set()
 
 
 class Registration(RegistrationScope, _CancellingScope):
@@ -622,8 +742,18 @@ class Live(Generic[T]):
 
     @property
     def value(self) -> T:
-        """The current value. Reading it never waits."""
-        return self._subscription.job.result()
+        """The current value. Only the first read in a forked child waits for it, for at most 2 seconds."""
+        return self._subscription.value()
+
+    @property
+    def status(self) -> Status:
+        """Whether the value is current. The cluster is asked every 2 seconds, and gets at most 10 to answer."""
+        return self._subscription.status()
+
+    async def status_changed(self, timeout: float | None = None) -> bool:
+        """Waits until `status.connected` differs from what this last reported. False after `timeout`, or if closed."""
+        await self._subscription.freshness.wait_async(self._subscription.is_status_settled, timeout)
+        return self._subscription.report_status_change()
 
     async def changed(self, timeout: float | None = None) -> bool:
         """Waits for a change that it has not reported yet. Returns false after `timeout`, or if the value is closed."""
@@ -641,7 +771,7 @@ class Live(Generic[T]):
 
     async def __aenter__(self) -> Live[T]:
         if (old := self._subscription).is_stopped:
-            self._subscription = Subscription(old.engine, old.body, await _start(old.engine, old.body))
+            self._subscription = await _subscribe(old.copy())
         return self
 
     async def __aexit__(self, *_: object) -> None:

@@ -16,11 +16,14 @@ import pytest
 
 from tenure import Tenure
 
+pytest_plugins = ["tenure.testing"]
+
 BINARY = os.path.abspath(os.environ.get("TENURE_BIN", "target/debug/tenure"))
 PATIENCE = 40
 # The tests must not reach a cluster that the environment names.
 for name in [name for name in os.environ if name.startswith("TENURE_") and name != "TENURE_TEST_PORT"]:
     del os.environ[name]
+os.environ["TENURE_BIN"] = BINARY
 # The default is below the ports of outgoing connections, which could take one before the member has started.
 PORTS = iter(range(int(os.environ.get("TENURE_TEST_PORT", 20000 + os.getpid() % 500 * 20)), 65536))
 
@@ -60,6 +63,8 @@ class Member:
     def run(self, *arguments: str) -> str:
         """Runs the `tenure` command."""
         variables = {**os.environ, "TENURE_ENDPOINTS": self.address, "TENURE_TIMEOUT": f"{PATIENCE}s"}
+        # `auth enable` saves a login there.
+        variables["HOME"] = str(self.directory)
         return subprocess.check_output([BINARY, *arguments], cwd=self.directory, env=variables, text=True)
 
     def run_python(self, code: str) -> str:

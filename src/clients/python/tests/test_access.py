@@ -1,16 +1,19 @@
 """TLS, users, tokens, namespaces and the environment."""
 
 import gc
+import logging
+import re
+import ssl
 import warnings
 from pathlib import Path
 
 import pytest
-from conftest import Member, free_address
+from conftest import PATIENCE, Member, free_address
 
 from tenure import Denied, Invalid, Tenure, Unavailable
 
 
-def test_tls_with_a_client_certificate(tmp_path: Path) -> None:
+def test_tls_with_a_client_certificate(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     member, tls = Member(tmp_path), tmp_path / "tls"
     member.run("cert", "init")
     member.run("cert", "init", "--dir", "other")
@@ -21,6 +24,19 @@ def test_tls_with_a_client_certificate(tmp_path: Path) -> None:
     with member.serving(*flags, ca=ca, cert=cert, key=key):
         with Tenure(member.address, ca=ca, cert=cert, key=key) as t, t.lock("tls") as lock, t.watch("k") as watch:
             assert lock.put("k", "v") == next(watch).number
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.load_verify_locations(ca)
+        context.load_cert_chain(cert, key)
+        with Tenure(member.address, tls=context) as t:
+            assert t.get("k")
+        member.run("cert", "issue", "--client", "ann", "--dir", "other")
+        own_cert, own_key = tmp_path / "other/ann.crt", tmp_path / "other/ann.key"
+        with Tenure(member.address, ca=ca, cert=own_cert, key=own_key) as t, caplog.at_level(logging.INFO, "tenure"):
+            own_cert.write_bytes(cert.read_bytes())
+            own_key.write_bytes(key.read_bytes())
+            assert t.get("k") and caplog.text.count("reloaded the TLS files") == 1
+            own_key.write_text("half written")
+            assert t.get("k") and t.get("k") and caplog.text.count("keeping the previous TLS") == 1
         gc.collect()
         with warnings.catch_warnings():
             # Older versions of asyncio call a TLS transport unclosed if the other side has closed it.
@@ -55,6 +71,29 @@ def test_users_tokens_and_namespaces(tmp_path: Path, monkeypatch: pytest.MonkeyP
             assert [entry.text for entry in t.list("app/")] == ["default"]
         with Tenure(member.address) as t, pytest.raises(Denied):
             t.get("app/k")
+
+
+def test_token_function_outlasts_its_first_token(tmp_path: Path) -> None:
+    with Member(tmp_path).serving() as member:
+        member.run("role", "set", "app", "--read", "app/", "--write", "app/")
+        member.run("user", "add", "ann:secret", "--role", "app")
+        tokens = [member.run("token", "add", "first", "--as", "ann").strip()]
+        (first_id,) = re.findall(r"\b[0-9a-f]{16}\b", member.run("token", "ls"))
+        tokens.append(member.run("token", "add", "second", "--as", "ann").strip())
+        member.run("auth", "enable", "--user", "root:s3cret")
+        failures = [OSError("the issuer is down")]
+
+        def supply() -> str:
+            if failures:
+                raise failures.pop()
+            return tokens[0]
+
+        with Tenure(member.address, token=supply, timeout=PATIENCE) as t, t.watch("app/") as watch:
+            del tokens[0]
+            member.run("token", "revoke", first_id, "--user", "root:s3cret")
+            assert t.put("app/k", "v") == next(watch).number
+        with Tenure(member.address, token=lambda: "") as t, pytest.raises(Invalid, match="`token`"):
+            t.put("app/k", "v")
 
 
 def test_proxy_variables_are_ignored(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:

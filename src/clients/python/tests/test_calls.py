@@ -170,6 +170,9 @@ def test_readme_and_tour_run(member: Member) -> None:
     root = Path(__file__).parent.parent
     blocks = re.findall(r"```python\n(.*?)```", (root / "README.md").read_text(), re.DOTALL)
     outputs = [member.run_python(block) for block in blocks]
+    assert "<h1>Hello</h1>\n1\nserved\ntea,milk\n" in outputs
+    (member.directory / "test_readme.py").write_text(next(block for block in blocks if "tenure_server" in block))
+    assert "1 passed" in member.run_python("import pytest; pytest.main(['-p', 'tenure.testing', 'test_readme.py'])")
     assert re.fullmatch(r"blue\ndeploying with token \d+\n", outputs[0])
     tour = member.run_python((root / "examples/tour.py").read_text())
     assert re.fullmatch(

@@ -8,15 +8,16 @@ from collections.abc import Iterator
 from typing import Any
 
 import tenure
-from tenure import aio
+from tenure import aio, testing
 
-FIRST = ["Tenure", "Client", "Lock", "Candidate", "Leadership", "Campaign", "Registration", "Watch", "Live"]
+FIRST = ["Tenure", "Client", "Lock", "Lease", "Candidate", "Leadership", "Campaign", "Registration", "Watch", "Live"]
 
 
 def format_signature(name: str, function: Any) -> str:
     signature = inspect.signature(function)
     parameters = [each for each in signature.parameters.values() if each.name != "self"]
     text = str(signature.replace(parameters=parameters)).replace("'", "").replace("builtins.", "")
+    text = text.replace("LeaseLike", "Lease")
     return f"{'async ' if inspect.iscoroutinefunction(function) else ''}{name}{text}"
 
 
@@ -42,12 +43,12 @@ def describe_class(module: Any, name: str) -> Iterator[str]:
 def describe_package() -> Iterator[str]:
     yield "# Reference"
     yield "This file is generated from the docstrings: `python tools/reference.py > REFERENCE.md`."
-    yield "`Data` is `str` or `bytes`, and `File` is a path."
-    for module in (tenure, aio):
+    yield "`Data` is `str` or `bytes`, `File` is a path, and `Token` is a `str` or a function that returns one."
+    for module in (tenure, aio, testing):
         yield f"## {module.__name__}"
         yield inspect.cleandoc(module.__doc__ or "")
         rest = sorted(set(module.__all__) - set(FIRST), key=lambda n: (issubclass(getattr(module, n), Exception), n))
-        for name in FIRST + rest:
+        for name in [name for name in FIRST if name in module.__all__] + rest:
             if module is tenure or getattr(module, name) is not getattr(tenure, name, None):
                 yield from describe_class(module, name)
 

@@ -3,17 +3,32 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Iterable
+from collections.abc import Awaitable, Iterable, Mapping
 from dataclasses import dataclass, replace
-from typing import Callable, TypeVar
+from typing import Any, Callable, TypeVar
+from urllib.parse import quote
 
 from .._errors import Fenced, Invalid, OutcomeUnknown
-from .._values import Compare, Data, Entry, Json, Op, TxnResult, decode_entry, to_bytes
+from .._values import (
+    ApplyResult,
+    Compare,
+    Data,
+    Entry,
+    Json,
+    Op,
+    RateLimit,
+    TxnResult,
+    decode_entry,
+    encode_expiry,
+    encode_field,
+    to_bytes,
+)
 from .engine import Job
-from .failure import Failure
-from .request import Request, format_duration, key_request, named_request
-from .timing import Deadline, check_seconds
-from .transport import Transport
+from .http.failure import Failure
+from .http.request import Request, key_request, named_request
+from .http.transport import Transport
+from .json_schema import export_schema
+from .timing import Deadline, check_seconds, format_duration, format_ttl
 
 T = TypeVar("T")
 Body = Callable[[Transport, Job[T]], Awaitable[None]]
@@ -25,18 +40,34 @@ class Fence:
     deadline: Deadline
 
 
-Fences = tuple[Fence, ...]
+@dataclass(frozen=True)
+class WriteContext:
+    """What every write of a client carries."""
+
+    fences: tuple[Fence, ...] = ()
+    # The value of `Tenure-Message`.
+    message: str = ""
+
+    def with_fence(self, fence: Fence) -> WriteContext:
+        return replace(self, fences=(*self.fences, fence))
+
+    def with_message(self, text: str) -> WriteContext:
+        return replace(self, message=quote(to_bytes("text", text)))
+
+    def check_fences(self) -> None:
+        """Raises if one of the claims is known to be lost."""
+        if any(fence.deadline.has_passed() for fence in self.fences):
+            raise Fenced
+
+    def prepare(self, request: Request) -> Request:
+        if self.message:
+            request = replace(request, headers={**request.headers, "Tenure-Message": self.message})
+        return request.as_write(",".join(fence.header for fence in self.fences))
 
 
-def fence_header(fences: Fences) -> str:
-    """Returns the value of `Tenure-Fence`, or raises if one of the claims is known to be lost."""
-    if any(fence.deadline.has_passed() for fence in fences):
-        raise Fenced
-    return ",".join(fence.header for fence in fences)
-
-
-def write(fences: Fences, request: Request, decode: Callable[[Json], T]) -> Body[T]:
-    request = request.as_write(fence_header(fences))
+def write(context: WriteContext, request: Request, decode: Callable[[Json], T]) -> Body[T]:
+    context.check_fences()
+    request = context.prepare(request)
 
     async def body(transport: Transport, job: Job[T]) -> None:
         try:
@@ -46,23 +77,53 @@ def write(fences: Fences, request: Request, decode: Callable[[Json], T]) -> Body
             raise OutcomeUnknown("the client was closed during the write; the write may have happened") from None
         except Failure as failure:
             # With several fences, the next renewal finds out which one is lost.
-            if len(fences) == 1 and isinstance(failure.to_public(), Fenced):
-                fences[0].deadline.end()
+            if len(context.fences) == 1 and isinstance(failure.to_public(), Fenced):
+                context.fences[0].deadline.end()
             raise
 
     return body
+
+
+async def read_key(transport: Transport, request: Request) -> Json:
+    """Returns an empty object if the key does not exist."""
+    try:
+        return (await transport.send(request)).json
+    except Failure as failure:
+        if failure.code != "key-not-found":
+            raise
+        return {}
 
 
 def get(key: Data) -> Body[Entry | None]:
     request = key_request("GET", key).with_query(format="json")
 
     async def body(transport: Transport, job: Job[Entry | None]) -> None:
+        stored = await read_key(transport, request)
+        job.publish(decode_entry(stored) if stored else None)
+
+    return body
+
+
+def get_ttl(key: Data) -> Body[float | None]:
+    request = key_request("GET", key, "/v1/ttl/")
+
+    async def body(transport: Transport, job: Job[float | None]) -> None:
+        remaining = (await read_key(transport, request)).get("remaining_ms")
+        job.publish(None if remaining is None else remaining / 1000)
+
+    return body
+
+
+def set_ttl(context: WriteContext, key: Data, ttl: float) -> Body[bool]:
+    send = write(context, key_request("PUT", key, "/v1/ttl/").with_query(ttl=format_ttl(ttl)), lambda _: True)
+
+    async def body(transport: Transport, job: Job[bool]) -> None:
         try:
-            job.publish(decode_entry((await transport.send(request)).json))
+            await send(transport, job)
         except Failure as failure:
             if failure.code != "key-not-found":
                 raise
-            job.publish(None)
+            job.publish(False)
 
     return body
 
@@ -92,30 +153,28 @@ def with_cas(request: Request, cas: int | None) -> Request:
     return request if cas is None else request.with_query(cas=check_integer("cas", cas))
 
 
-def put(fences: Fences, key: Data, value: Data, cas: int | None, create: bool, ttl: float | None) -> Body[int]:
+def put(context: WriteContext, key: Data, value: Data, cas: int | None, create: bool, expiry: Json) -> Body[int]:
     if create and cas is not None:
         raise Invalid("give either `cas` or `create`")
     request = with_cas(replace(key_request("PUT", key), body=to_bytes("value", value)), 0 if create else cas)
-    if ttl is not None:
-        request = request.with_query(ttl=format_duration(check_seconds("ttl", ttl, 1)))
-    return write(fences, request, lambda answer: int(answer["revision"]))
+    return write(context, request.with_query(**expiry), lambda answer: int(answer["revision"]))
 
 
-def delete(fences: Fences, key: Data, cas: int | None) -> Body[bool]:
-    return write(fences, with_cas(key_request("DELETE", key), cas), lambda answer: bool(answer["deleted"]))
+def delete(context: WriteContext, key: Data, cas: int | None) -> Body[bool]:
+    return write(context, with_cas(key_request("DELETE", key), cas), lambda answer: bool(answer["deleted"]))
 
 
-def delete_prefix(fences: Fences, prefix: Data) -> Body[int]:
+def delete_prefix(context: WriteContext, prefix: Data) -> Body[int]:
     request = Request("DELETE", "/v1/kv", {"prefix": to_bytes("prefix", prefix)})
-    return write(fences, request, lambda answer: int(answer["deleted"]))
+    return write(context, request, lambda answer: int(answer["deleted"]))
 
 
-def add(fences: Fences, key: Data, amount: int) -> Body[int]:
+def add(context: WriteContext, key: Data, amount: int, ttl: float | None) -> Body[int]:
     request = key_request("POST", key, "/v1/counters/").with_query(add=check_integer("amount", amount))
-    return write(fences, request, lambda answer: int(answer["value"]))
+    return write(context, request.with_query(**encode_expiry(ttl)), lambda answer: int(answer["value"]))
 
 
-def txn(fences: Fences, when: Iterable[Compare], then: Iterable[Op], otherwise: Iterable[Op]) -> Body[TxnResult]:
+def txn(context: WriteContext, when: Iterable[Compare], then: Iterable[Op], otherwise: Iterable[Op]) -> Body[TxnResult]:
     def encode(name: str, items: Iterable[Compare | Op], kind: type) -> list[Json]:
         items = list(items) if isinstance(items, Iterable) else items
         if not isinstance(items, list) or not all(isinstance(item, kind) for item in items):
@@ -124,7 +183,45 @@ def txn(fences: Fences, when: Iterable[Compare], then: Iterable[Op], otherwise: 
 
     body = {"if": encode("when", when, Compare), "then": encode("then", then, Op)}
     request = Request("POST", "/v1/txn").with_json({**body, "else": encode("otherwise", otherwise, Op)})
-    return write(fences, request, lambda answer: TxnResult(answer["succeeded"], answer["revision"]))
+    return write(context, request, lambda answer: TxnResult(answer["succeeded"], answer["revision"]))
+
+
+def rate_limit(
+    context: WriteContext, name: Data, limit: int, per: float, cost: int, burst: int | None
+) -> Body[RateLimit]:
+    request = key_request("POST", name, "/v1/ratelimits/").with_query(
+        limit=check_integer("limit", limit),
+        per=format_duration(check_seconds("per", per, 0.001)),
+        cost=check_integer("cost", cost),
+        burst=None if burst is None else check_integer("burst", burst),
+    )
+
+    def decode(answer: Json) -> RateLimit:
+        return RateLimit(answer["allowed"], answer["remaining"], answer["retry_after_ms"] / 1000)
+
+    return write(context, request, decode)
+
+
+def apply(
+    context: WriteContext, prefix: Data, values: Mapping[str, Data], keep_extra: bool, dry_run: bool
+) -> Body[ApplyResult]:
+    raw = to_bytes("prefix", prefix)
+    # The prefix `app` also covers `apple`.
+    if raw[-1:].isalnum() and not keep_extra:
+        raise Invalid("this `prefix` would delete its neighbours: end it with `/`, or use `keep_extra`")
+    items = [
+        {**encode_field("key", raw + to_bytes("name", name)), **encode_field("value", value)}
+        for name, value in values.items()
+    ]
+    request = Request("POST", "/v1/apply", {"dry_run": bool(dry_run)}, is_like_read=dry_run)
+    request = request.with_json({**encode_field("prefix", raw), "items": items, "keep_extra": keep_extra})
+    return write(context, request, lambda answer: ApplyResult(answer["written"], answer["deleted"], answer["revision"]))
+
+
+def set_schema(context: WriteContext, prefix: str, schema: Mapping[str, Any] | type) -> Body[int]:
+    request = key_request("PUT", b"_tenure/schemas/" + to_bytes("prefix", prefix))
+    request = request.with_json(dict(schema) if isinstance(schema, Mapping) else export_schema(schema))
+    return write(context, request, lambda answer: int(answer["revision"]))
 
 
 def leader(election: str) -> Body[str | None]:

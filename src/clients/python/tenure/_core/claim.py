@@ -20,12 +20,12 @@ from urllib.parse import quote
 
 from .._errors import Held, Invalid, Unavailable
 from .._values import Json, to_bytes
-from .calls import Body, Fence, Fences, write
+from .calls import Body, Fence, WriteContext, write
 from .engine import Job
-from .failure import Failure, Kind
-from .request import Request, format_duration, named_request
-from .timing import Deadline, cancel, check_seconds, now, sleep_until
-from .transport import HEDGE_DELAY, ONE_ROUND, Patience, Transport
+from .http.failure import Failure, Kind
+from .http.request import Request, named_request
+from .http.transport import HEDGE_DELAY, ONE_ROUND, Patience, Transport
+from .timing import Deadline, cancel, check_seconds, format_duration, now, sleep_until
 
 # How long the last request of a wait may be late.
 WAIT_GRACE = 1.0
@@ -85,8 +85,8 @@ class Claim:
     def fence(self) -> Fence:
         return Fence(f"{FENCE_PREFIXES[self.plan.kind]}{quote(self.plan.name, safe='')}={self.token}", self.deadline)
 
-    def publish(self, fences: Fences, value: str) -> Body[None]:
-        return write(fences, replace(self._request("PUT"), body=to_bytes("value", value)), lambda _: None)
+    def publish(self, context: WriteContext, value: str) -> Body[None]:
+        return write(context, replace(self._request("PUT"), body=to_bytes("value", value)), lambda _: None)
 
     async def keep(self, job: Job[Claim]) -> None:
         try:

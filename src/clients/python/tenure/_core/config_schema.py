@@ -5,6 +5,8 @@ Invariant: an error names the key but never shows its value, which may be a secr
 
 from __future__ import annotations
 
+import contextlib
+import copy
 import dataclasses
 import enum
 import json
@@ -12,6 +14,7 @@ import pathlib
 import types
 import typing
 from collections import abc
+from decimal import Decimal
 from typing import Any, Literal, TypeVar, Union
 
 from .._errors import Invalid
@@ -26,6 +29,18 @@ SEQUENCES = {list: list, set: set, frozenset: frozenset, tuple: tuple, abc.Seque
 
 class Leaf(str):
     """The value of a key, which has not been read as text or as JSON yet."""
+
+
+class Fraction(Leaf):
+    """A JSON number with all its digits, which a float would lose."""
+
+
+def has_default(field: dataclasses.Field[Any]) -> bool:
+    return field.default is not dataclasses.MISSING or field.default_factory is not dataclasses.MISSING
+
+
+def is_optional(kind: Any) -> bool:
+    return typing.get_origin(kind) in UNIONS and type(None) in typing.get_args(kind)
 
 
 def is_model(kind: Any) -> bool:
@@ -93,7 +108,7 @@ def convert(kind: Any, node: Any, path: str) -> Any:
         return kind(node)
     value = to_json(node) if isinstance(node, Leaf) else node
     if is_model(kind):
-        return convert_model(kind, value, path)
+        return convert_model(kind, node, path)
     if origin is Literal or isinstance(kind, enum.EnumMeta):
         for option in arguments or kind:
             wanted = option.value if isinstance(option, enum.Enum) else option
@@ -127,8 +142,8 @@ def convert_dataclass(kind: Any, node: dict[str, Any], path: str) -> Any:
         wanted, key = kinds[field.name], f"{path}/{field.name}"
         if field.name in node:
             arguments[field.name] = convert(wanted, node[field.name], key)
-        elif field.default is dataclasses.MISSING and field.default_factory is dataclasses.MISSING:
-            if typing.get_origin(wanted) not in UNIONS or type(None) not in typing.get_args(wanted):
+        elif not has_default(field):
+            if not is_optional(wanted):
                 raise Invalid(f"{key} is missing")
             arguments[field.name] = None
     try:
@@ -139,7 +154,7 @@ def convert_dataclass(kind: Any, node: dict[str, Any], path: str) -> Any:
 
 def convert_model(kind: Any, node: Any, path: str) -> Any:
     try:
-        return kind.model_validate(prepare_for_model(kind, node))
+        return validate_model(kind, node)
     except Exception as error:
         # Pydantic's own message shows the values.
         found = error.errors() if hasattr(error, "errors") else [{"loc": (), "type": type(error).__name__}]
@@ -147,21 +162,95 @@ def convert_model(kind: Any, node: Any, path: str) -> Any:
     raise Invalid("; ".join(problems))
 
 
+def validate_model(kind: Any, node: Any) -> Any:
+    """Offers a value as text if pydantic refuses it as JSON. A custom type does not show which one it takes."""
+    try:
+        return kind.model_validate(prepare_for_model(kind, node))
+    except ValueError as error:
+        node, problems = copy.deepcopy(node), error.errors() if hasattr(error, "errors") else []
+        if not sum(mark_as_text(node, problem) for problem in problems):
+            raise
+    return kind.model_validate(prepare_for_model(kind, node))
+
+
+def mark_as_text(node: Any, problem: dict[str, Any]) -> bool:
+    # The location also names the options of unions, which are not keys.
+    for name in problem["loc"]:
+        if isinstance(node, dict) and name in node:
+            if isinstance(leaf := node[name], Leaf) and leaf != to_json(leaf) == problem["input"]:
+                node[name] = str(leaf)
+                return True
+            node = leaf
+    return False
+
+
 def prepare_for_model(kind: Any, node: Any) -> Any:
     """Reads each value as text or as JSON, and leaves all checks to pydantic."""
-    origin, arguments = typing.get_origin(kind), typing.get_args(kind)
-    if origin is typing.Annotated:
-        return prepare_for_model(arguments[0], node)
-    if origin in UNIONS:
-        return prepare_for_model(str if str in arguments and isinstance(node, Leaf) else arguments[0], node)
+    if typing.get_origin(kind) is typing.Annotated:
+        return prepare_for_model(typing.get_args(kind)[0], node)
+    options = list_options(kind)
+    if isinstance(node, Fraction):
+        numeric = next((option for option in options if option in (float, Decimal)), float)
+        return numeric(str(node))
     if isinstance(node, Leaf):
-        is_text = isinstance(kind, type) and not origin and issubclass(kind, (str, bytes, pathlib.PurePath))
-        is_secret = hasattr(kind, "get_secret_value")
-        return str(node) if is_text or is_secret or (origin is Literal and node in arguments) else to_json(node)
-    if not isinstance(node, dict):
-        return node
-    kinds = field_types(kind) if dataclasses.is_dataclass(kind) else {}
-    if is_model(kind):
-        kinds = {field.alias or name: field.annotation for name, field in kind.model_fields.items()}
-    rest = arguments[1] if origin in (dict, abc.Mapping) and arguments else Any
-    return {name: prepare_for_model(kinds.get(name, rest), child) for name, child in node.items()}
+        # In a union without `str`, the first type decides. If pydantic refuses that, it gets the text.
+        has_str = typing.get_origin(kind) in UNIONS and str in typing.get_args(kind)
+        if not has_str and not takes_text(options[0], node):
+            with contextlib.suppress(ValueError, RecursionError):
+                return prepare_for_model(kind, json.loads(node, parse_float=Fraction))
+        return str(node)
+    if isinstance(node, dict):
+        return {name: prepare_for_model(find_child_type(options, name), child) for name, child in node.items()}
+    if isinstance(node, list):
+        return [prepare_for_model(find_child_type(options, index), child) for index, child in enumerate(node)]
+    return node
+
+
+def list_options(kind: Any) -> list[Any]:
+    """Flattens unions, and removes what only wraps a type."""
+    origin, arguments = typing.get_origin(kind), typing.get_args(kind)
+    if origin in UNIONS:
+        return [option for argument in arguments for option in list_options(argument)]
+    if origin is typing.Annotated:
+        return list_options(arguments[0])
+    if getattr(kind, "__pydantic_root_model__", False):
+        return list_options(kind.model_fields["root"].annotation)
+    wrapped = getattr(kind, "__supertype__", None) or getattr(kind, "__value__", None)
+    return list_options(wrapped) if wrapped else [kind]
+
+
+def takes_text(kind: Any, text: str) -> bool:
+    origin = typing.get_origin(kind)
+    if origin is Literal:
+        return text in typing.get_args(kind)
+    if isinstance(kind, enum.EnumMeta):
+        return any(option.value == text for option in typing.cast(Any, kind))
+    is_text = isinstance(kind, type) and not origin and issubclass(kind, (str, bytes, pathlib.PurePath))
+    return is_text or hasattr(kind, "get_secret_value")
+
+
+def find_child_type(options: list[Any], name: str | int) -> Any:
+    for kind in options:
+        origin, arguments = typing.get_origin(kind), typing.get_args(kind)
+        if isinstance(name, int):
+            if origin in SEQUENCES and arguments:
+                return arguments[name if name < len(arguments) and arguments[-1] is not ... else 0]
+        elif origin in (dict, abc.Mapping) and arguments:
+            return arguments[1]
+        elif name in (kinds := find_named_types(kind)):
+            return kinds[name]
+    return Any
+
+
+def find_named_types(kind: Any) -> dict[str, Any]:
+    """Returns the type for each name and alias of a model, a dataclass or a `TypedDict`."""
+    if not is_model(kind):
+        with contextlib.suppress(Invalid):  # Pydantic can also resolve local names.
+            if dataclasses.is_dataclass(kind) or hasattr(kind, "__total__"):
+                return field_types(kind)
+        return {}
+    kinds = {name: field.annotation for name, field in kind.model_fields.items()}
+    for field in kind.model_fields.values():
+        alias = field.validation_alias or field.alias
+        kinds.update({each: field.annotation for each in getattr(alias, "choices", [alias]) if isinstance(each, str)})
+    return kinds

@@ -14,7 +14,6 @@ import atexit
 import contextlib
 import logging
 import os
-import selectors
 import socket
 import threading
 import weakref
@@ -22,10 +21,12 @@ from collections.abc import Awaitable
 from typing import Any, Callable, Generic, TypeVar
 
 from .._errors import Invalid
-from .failure import Failure
-from .settings import Settings
+from .http.failure import Failure
+from .http.settings import Settings
+from .http.transport import Transport
+from .loop import BackgroundCall, Loop
+from .native import create_mutex
 from .timing import Signal, cancel
-from .transport import Transport
 
 T = TypeVar("T")
 
@@ -34,24 +35,6 @@ CLOSE_TIMEOUT = 5.0
 CLOSED = "the client is closed"
 
 log = logging.getLogger("tenure")
-
-
-async def run_blocking(function: Callable[[], T]) -> T:
-    try:
-        result = asyncio.get_running_loop().run_in_executor(None, function)
-    except RuntimeError:
-        # Executors refuse work once the main thread has ended, but other threads and the last releases still run.
-        return function()
-    return await result
-
-
-class Loop(asyncio.SelectorEventLoop):
-    def __init__(self) -> None:
-        # A forked child would share an epoll instance with its parent, and could change it.
-        super().__init__(getattr(selectors, "PollSelector", selectors.SelectSelector)())
-
-    async def getaddrinfo(self, host: Any, port: Any, **options: Any) -> Any:
-        return await run_blocking(lambda: socket.getaddrinfo(host, port, **options))
 
 
 class Job(Signal, Generic[T]):
@@ -122,8 +105,7 @@ class Worker:
         self._sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
         self._transport: Transport | None = None
         self._closing: asyncio.Future[None] = self._loop.create_future()
-        self.thread = threading.Thread(target=self._run, name="tenure-client", daemon=True)
-        self.thread.start()
+        self.thread = BackgroundCall("tenure-client", self._run)
         WORKERS.add(self)
 
     def call_soon(self, callback: Callable[[], object]) -> None:
@@ -144,8 +126,13 @@ class Worker:
         self.call_soon(lambda: None if self._closing.done() else self._closing.set_result(None))
 
     def _run(self) -> None:
-        with contextlib.closing(self._loop):
-            self._loop.run_until_complete(self._serve())
+        try:
+            with contextlib.closing(self._loop):
+                self._loop.run_until_complete(self._serve())
+        except BaseException:
+            log.exception("the client's thread has failed")
+        for call in self._loop.blocking_calls:
+            call.join(CLOSE_TIMEOUT)
         WORKERS.discard(self)
 
     async def _serve(self) -> None:
@@ -166,8 +153,6 @@ class Worker:
             if all(each.fileno() < 0 for each in self._sockets):
                 break
             await asyncio.sleep(0.005)
-        with contextlib.suppress(RuntimeError):  # No thread can be started while the interpreter exits.
-            await self._loop.shutdown_default_executor()
 
     def disown(self) -> None:
         """Closes a child's copies of the connections. They would keep a dead parent's instances registered."""
@@ -180,15 +165,22 @@ class Engine:
     """Starts a worker when one is needed, and stops it when the client is closed or collected."""
 
     def __init__(self, settings: Settings) -> None:
+        reset_if_forked()
         self.settings, self.is_closed = settings, False
         self._worker: Worker | None = None
         self._threads: weakref.WeakSet[threading.Thread] = weakref.WeakSet()
-        self._mutex = threading.RLock()
+        self._mutex = create_mutex()
         ENGINES.add(self)
+
+    @property
+    def mutex(self) -> threading.RLock:
+        """Every use of the worker begins here, so this also notices a fork that ran no hooks, as those of uWSGI."""
+        reset_if_forked()
+        return self._mutex
 
     def start(self, body: Callable[[Transport, Job[T]], Awaitable[None]], first: tuple[T] | None = None) -> Job[T]:
         """Starts a job. `first` is a value that it has from the start."""
-        with self._mutex:
+        with self.mutex:
             if self.is_closed:
                 raise Invalid(CLOSED)
             if self._worker is None:
@@ -203,48 +195,59 @@ class Engine:
     def start_thread(self, name: str, target: Callable[[], None]) -> None:
         """Runs a function of the program in a thread that `join` waits for."""
         thread = threading.Thread(target=target, name=name, daemon=True)
-        with self._mutex:
+        with self.mutex:
             thread.start()
             self._threads.add(thread)
 
     def stop(self) -> None:
-        with self._mutex:
+        with self.mutex:
             self.is_closed = True
             if self._worker:
                 self._worker.stop()
 
-    def is_running(self) -> bool:
-        return self._worker is not None and self._worker.thread.is_alive()
+    async def wait_for_worker(self) -> None:
+        if self._worker:
+            await self._worker.thread.result()
 
     def join(self) -> None:
         if self._worker:
             self._worker.thread.join()
-        with self._mutex:
+        with self.mutex:
             threads = set(self._threads) - {threading.current_thread()}
         for thread in threads:
             thread.join(CLOSE_TIMEOUT)
 
     def reset_in_child(self) -> None:
-        self._worker, self._mutex, self._threads = None, threading.RLock(), weakref.WeakSet()
+        self._worker, self._mutex, self._threads = None, create_mutex(), weakref.WeakSet()
 
 
 ENGINES: weakref.WeakSet[Engine] = weakref.WeakSet()
 WORKERS: set[Worker] = set()
 # Collecting a parent's worker would run the clean-up code of its jobs.
 INHERITED: list[object] = []
+# Each process has its own mutex, because a fork may leave the parent's locked.
+RESET_MUTEXES: dict[int, threading.RLock] = {}
+owner_pid = os.getpid()
 
 
-def reset_after_fork() -> None:
-    for worker in WORKERS:
-        worker.disown()
-    INHERITED.extend(WORKERS)
-    WORKERS.clear()
-    for engine in ENGINES:
-        engine.reset_in_child()
+def reset_if_forked() -> None:
+    global owner_pid
+    if owner_pid == (pid := os.getpid()):
+        return
+    with RESET_MUTEXES.setdefault(pid, create_mutex()):
+        if owner_pid != pid:
+            for worker in WORKERS:
+                worker.disown()
+            INHERITED.extend(WORKERS)
+            WORKERS.clear()
+            for engine in ENGINES:
+                engine.reset_in_child()
+            owner_pid = pid
 
 
 @atexit.register
 def close_at_exit() -> None:
+    reset_if_forked()
     for engine in list(ENGINES):
         engine.stop()
     for worker in WORKERS.copy():
@@ -252,4 +255,4 @@ def close_at_exit() -> None:
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=reset_after_fork)
+    os.register_at_fork(after_in_child=reset_if_forked)

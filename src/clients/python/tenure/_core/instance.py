@@ -11,7 +11,7 @@ import re
 
 from .._errors import Invalid
 from .._values import Instance
-from .transport import parse_object
+from .http.transport import parse_object
 
 PREFIX = "services/"
 NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._:-]{1,200}")

@@ -13,40 +13,48 @@ import json
 import os
 import tempfile
 import weakref
+from collections.abc import Awaitable
 from pathlib import Path
-from typing import Generic, TypeVar
+from typing import Callable, Generic, TypeVar
 
 from .._errors import Invalid
-from .._values import Instance, Revision, to_bytes
+from .._values import Instance, Revision, Status, to_bytes
 from .calls import Body
 from .config_schema import check_schema, read_tree
-from .engine import Engine, Job, log, run_blocking
-from .failure import Failure, Kind
+from .engine import Engine, Job, log
+from .freshness import Freshness
+from .http.failure import Failure, Kind
+from .http.settings import File
+from .http.transport import Transport, parse_object
 from .instance import decode_instance, service_prefix
-from .settings import File
-from .timing import race
-from .transport import Transport, parse_object
+from .loop import run_blocking
+from .timing import now, race
 from .watch import Deliver, Follower
 
 T = TypeVar("T")
+Source = Callable[[Freshness, Transport, Job[T]], Awaitable[None]]
 
 RETRY_DELAY = 1.0
+# How long the first read in a forked child waits for the current value.
+CATCH_UP_TIMEOUT = 2.0
 
 
-async def follow_prefix(transport: Transport, prefix: bytes, deliver: Deliver, job: Job[T]) -> None:
+async def follow_prefix(
+    freshness: Freshness, transport: Transport, prefix: bytes, deliver: Deliver, job: Job[T]
+) -> None:
     """Raises if there is no first value within the timeout. After that, only a lost permission ends it."""
 
     async def follow() -> None:
         while True:
             try:
-                await Follower(transport, "prefix", prefix, True, None).run(deliver)
+                await Follower(transport, "prefix", prefix, True, None, freshness).run(deliver)
             except Failure as failure:
                 if not job.is_ready():
                     raise
                 if failure.kind is Kind.DENIED:
                     log.error("the keys below %r are no longer followed: %s", prefix, failure)
                     raise
-                log.warning("keeping the last known keys below %r: %s", prefix, failure)
+                freshness.record_outage(failure)
             await asyncio.sleep(RETRY_DELAY)
 
     async def limit_first_value() -> None:
@@ -55,13 +63,16 @@ async def follow_prefix(transport: Transport, prefix: bytes, deliver: Deliver, j
             raise Failure.from_silence("the members", True, "timed out")
         await asyncio.Event().wait()
 
-    await race(follow(), limit_first_value())
+    try:
+        await race(follow(), limit_first_value())
+    finally:
+        freshness.set_connected(False)
 
 
-def follow_services(name: str) -> Body[list[Instance]]:
+def follow_services(name: str) -> Source[list[Instance]]:
     prefix = service_prefix(name).encode()
 
-    async def body(transport: Transport, job: Job[list[Instance]]) -> None:
+    async def body(freshness: Freshness, transport: Transport, job: Job[list[Instance]]) -> None:
         instances: dict[bytes, Instance] = {}
 
         async def deliver(revision: Revision) -> None:
@@ -76,7 +87,7 @@ def follow_services(name: str) -> Body[list[Instance]]:
                         log.warning("ignoring %r: %s", change.name, error)
             publish_if_new(job, [instances[key] for key in sorted(instances)])
 
-        await follow_prefix(transport, prefix, deliver, job)
+        await follow_prefix(freshness, transport, prefix, deliver, job)
 
     return body
 
@@ -92,7 +103,7 @@ class ConfigSource(Generic[T]):
         self._prefix, self._raw_prefix, self._schema = prefix, to_bytes("prefix", prefix), schema
         self._file = None if file is None else Path(file).absolute()
 
-    async def follow(self, transport: Transport, job: Job[T]) -> None:
+    async def follow(self, freshness: Freshness, transport: Transport, job: Job[T]) -> None:
         values: dict[str, str] = {}
 
         async def deliver(revision: Revision) -> None:
@@ -107,19 +118,21 @@ class ConfigSource(Generic[T]):
             try:
                 # The program's validators and the disk must not delay renewals.
                 publish_if_new(job, await run_blocking(functools.partial(self._read_and_save, dict(values))))
+                freshness.is_rejecting = False
             except Invalid as error:
+                freshness.is_rejecting = True
                 if job.is_ready():
                     log.warning("keeping the last good configuration: %s", error)
                 else:
                     await self._start_from_file(job, error)
 
         try:
-            await follow_prefix(transport, self._raw_prefix, deliver, job)
+            await follow_prefix(freshness, transport, self._raw_prefix, deliver, job)
         except Failure as failure:
             if failure.kind is not Kind.UNAVAILABLE:
                 raise
             await self._start_from_file(job, failure)
-            await follow_prefix(transport, self._raw_prefix, deliver, job)
+            await follow_prefix(freshness, transport, self._raw_prefix, deliver, job)
 
     async def _start_from_file(self, job: Job[T], error: Exception) -> None:
         saved = await run_blocking(self._load)
@@ -162,10 +175,27 @@ def save(file: Path, values: dict[str, str]) -> None:
 class Subscription(Generic[T]):
     """The program's side of a live value. It stops the job when it is collected, and starts another after a fork."""
 
-    def __init__(self, engine: Engine, body: Body[T], job: Job[T]) -> None:
-        self.engine, self.body, self._job = engine, body, job
+    def __init__(self, engine: Engine, name: str, source: Source[T]) -> None:
+        self.engine, self._name, self._source = engine, name, source
+        self.freshness = Freshness(name)
+
+    def prepare(self) -> Body[T]:
+        """Returns the body of the next job, which the caller starts and passes to `adopt`."""
+        self.freshness = Freshness(self._name, self.freshness.confirmed_at)
+        return functools.partial(self._source, self.freshness)
+
+    def adopt(self, job: Job[T]) -> None:
+        self._follow(job)
         self._seen = job.result()
-        self._stop = weakref.finalize(self, job.stop)
+        # A job that has a value and no outage is about to confirm that value.
+        self._was_connected = self.freshness.is_connected is not False
+
+    def copy(self) -> Subscription[T]:
+        return Subscription(self.engine, self._name, self._source)
+
+    def _follow(self, job: Job[T]) -> None:
+        self._catch_up_until = now() + min(CATCH_UP_TIMEOUT, self.engine.settings.timeout)
+        self._job, self._stop = job, weakref.finalize(self, job.stop)
 
     @property
     def is_stopped(self) -> bool:
@@ -174,12 +204,34 @@ class Subscription(Generic[T]):
     @property
     def job(self) -> Job[T]:
         if self._job.is_inherited and self._stop.alive and not self.engine.is_closed:
-            self._job = self.engine.start(self.body, first=(self._job.result(),))
-            self._stop = weakref.finalize(self, self._job.stop)
+            with self.engine.mutex:
+                if self._job.is_inherited:
+                    self._follow(self.engine.start(self.prepare(), first=(self._job.result(),)))
         return self._job
 
+    def _catch_up(self) -> Job[T]:
+        """An inherited value is as old as the fork, so it is used only if no member answers in time."""
+        job, freshness = self.job, self.freshness
+        if freshness.is_connected is None:
+            freshness.wait(lambda: freshness.is_connected is not None, self._catch_up_until - now())
+        return job
+
+    def value(self) -> T:
+        return self._catch_up().result()
+
+    def status(self) -> Status:
+        self._catch_up()
+        return self.freshness.status()
+
+    def is_status_settled(self) -> bool:
+        return self.status().connected != self._was_connected or self.job.is_done()
+
+    def report_status_change(self) -> bool:
+        was_connected, self._was_connected = self._was_connected, self.status().connected
+        return was_connected != self._was_connected
+
     def take(self) -> T:
-        self._seen = self.job.result()
+        self._seen = self.value()
         return self._seen
 
     def has_changed(self) -> bool:

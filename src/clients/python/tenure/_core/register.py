@@ -18,15 +18,15 @@ from dataclasses import dataclass, replace
 
 from .._errors import Fenced, Held
 from .._values import Compare, Json, Op, TxnResult, decode_field
-from .calls import Body, Fences, fence_header, txn
+from .calls import Body, WriteContext, txn
 from .claim import before_expiry
 from .engine import Job, log
-from .failure import Failure, Kind, Redirected
+from .http.failure import Failure, Kind, Redirected
+from .http.request import Request, key_request
+from .http.transport import ONE_ROUND, Patience, Stream, Transport, parse_object
 from .instance import PREFIX, split_address, split_name
 from .process_identity import describe_process, is_alive
-from .request import Request, format_duration, key_request
-from .timing import Deadline, check_seconds, now, race, sleep_until, time_limit
-from .transport import ONE_ROUND, Patience, Stream, Transport, parse_object
+from .timing import Deadline, check_seconds, format_duration, now, race, sleep_until, time_limit
 
 # A member that renews a lease notices within this time that the holder's host has vanished.
 DEAD_HOST_TIMEOUT = 15.0
@@ -61,13 +61,20 @@ class Registrar:
     _transport: Transport
 
     def __init__(
-        self, fences: Fences, name: str, address: str, meta: Mapping[str, str] | None, ttl: float, wait: float | None
+        self,
+        context: WriteContext,
+        name: str,
+        address: str,
+        meta: Mapping[str, str] | None,
+        ttl: float,
+        wait: float | None,
     ) -> None:
         split_name(name)
         split_address(address)
         self._name, self._key, self._ttl = name, PREFIX + name, check_seconds("ttl", ttl, 1)
         self._wait = None if wait is None else check_seconds("wait", wait, 0)
-        self._fences, self._fence = fences, fence_header(fences)
+        context.check_fences()
+        self._context = context
         fields = {"address": address, "node": socket.gethostname(), **({"meta": dict(meta)} if meta else {})}
         self._value = json.dumps(fields, separators=(",", ":")).encode()
         self._own_leases: deque[str] = deque(maxlen=OWN_LEASES_MAX)
@@ -78,7 +85,7 @@ class Registrar:
         if presence.deadline.has_passed():
             raise Fenced
         when = [Compare.create_revision(self._key, presence.create_revision), Compare.value(self._key, self._value)]
-        return txn(self._fences, when, [op], [])
+        return txn(self._context, when, [op], [])
 
     async def keep(self, transport: Transport, job: Job[None]) -> None:
         """Registers the instance, and does so again after every gap. Stopping the job removes it."""
@@ -155,14 +162,14 @@ class Registrar:
         if process := describe_process():
             grant = grant.with_json({"metadata": process})
         sent = now()
-        lease = (await self._send(grant.as_write(self._fence)))["id"]
+        lease = (await self._send(self._context.prepare(grant)))["id"]
         self._own_leases.append(lease)
         put = replace(key_request("PUT", self._key), headers={"Content-Type": "application/json"}, body=self._value)
         replaced: Json = {}
         while True:
             try:
                 request = put.with_query(lease=lease, cas=replaced.get("mod_revision", 0))
-                revision = (await self._send(request.as_write(self._fence)))["revision"]
+                revision = (await self._send(self._context.prepare(request)))["revision"]
             except Failure as failure:
                 if failure.code != "precondition-failed":
                     raise

@@ -8,16 +8,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import math
 import os
 import sys
-import threading
 import time
 import weakref
 from collections.abc import AsyncIterator, Coroutine, Iterator
 from typing import Any, Callable, TypeVar
 
 from .._errors import Invalid
+from .native import Wakeup, create_mutex
 
 if sys.version_info >= (3, 11):
     from asyncio import timeout as cancel_after
@@ -31,21 +32,29 @@ TICK = 0.25
 # How often `cancel` was called for each task.
 CANCELLATIONS: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
 
-
-def now() -> float:
-    """Reads a monotonic clock that also counts while the machine is suspended."""
-    if sys.platform == "linux":
-        return time.clock_gettime(time.CLOCK_BOOTTIME)
-    elif sys.platform == "darwin":
-        return time.clock_gettime(time.CLOCK_MONOTONIC)
-    else:
-        return time.monotonic()
+# `now` reads a monotonic clock that also counts while the machine is suspended. `partial` hides the real function from
+# tools that fake the clock, which replace it in `time` and in every module that has imported it.
+if sys.platform == "linux":
+    now = functools.partial(time.clock_gettime, time.CLOCK_BOOTTIME)
+elif sys.platform == "darwin":
+    now = functools.partial(time.clock_gettime, time.CLOCK_MONOTONIC)
+else:
+    now = functools.partial(time.monotonic)
 
 
 def check_seconds(name: str, seconds: object, least: float) -> float:
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not least <= seconds < math.inf:
         raise Invalid(f"`{name}` must be a number of seconds, at least {least}, not {seconds!r}")
     return seconds
+
+
+def format_duration(seconds: float) -> str:
+    milliseconds = round(seconds * 1000)
+    return f"{milliseconds}ms" if milliseconds % 1000 else f"{milliseconds // 1000}s"
+
+
+def format_ttl(ttl: float) -> str:
+    return format_duration(check_seconds("ttl", ttl, 1))
 
 
 def cancel(task: asyncio.Future[Any]) -> None:
@@ -119,13 +128,12 @@ class Signal:
         return TICK
 
     def wait(self, condition: Callable[[], bool], timeout: float | None = None) -> bool:
-        until, woken = math.inf if timeout is None else now() + timeout, threading.Event()
+        until, woken = math.inf if timeout is None else now() + timeout, Wakeup()
         with self._listening(woken.set):
             while not condition():
                 if (left := until - now()) <= 0:
                     return False
-                woken.wait(min(left, self.step()))
-                woken.clear()
+                woken.wait_and_clear(min(left, self.step()))
         return True
 
     async def wait_async(self, condition: Callable[[], bool], timeout: float | None = None) -> bool:
@@ -148,7 +156,7 @@ class Deadline(Signal):
 
     def __init__(self, at: float = -math.inf) -> None:
         super().__init__()
-        self._at, self._pid, self._mutex = at, os.getpid(), threading.RLock()
+        self._at, self._pid, self._mutex = at, os.getpid(), create_mutex()
         self.is_released = False
 
     def has_passed(self) -> bool:

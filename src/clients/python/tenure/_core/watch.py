@@ -10,7 +10,6 @@ delivered once and whole, however often the connection breaks. Compaction gives 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections import deque
 from collections.abc import Awaitable
 from typing import Callable
@@ -18,13 +17,15 @@ from typing import Callable
 from .._errors import Invalid
 from .._values import Change, Revision, decode_field
 from .engine import Job
-from .failure import Failure, Kind
-from .request import Request
+from .freshness import Freshness
+from .http.failure import Failure, Kind
+from .http.request import Request
+from .http.transport import ONE_ROUND, Answer, Stream, Transport
 from .timing import Signal, now, race, time_limit
-from .transport import ONE_ROUND, Stream, Transport
 
 # A member sends a bookmark twice in this time.
 PROBE_INTERVAL = 2.0
+PROBE_TIMEOUT = 10.0
 SILENCE_MAX = 20.0
 OPEN_TIMEOUT_FIRST, OPEN_TIMEOUT_MAX = 2.0, 10.0
 PAUSE_FIRST, PAUSE_MAX = 0.1, 2.0
@@ -35,8 +36,18 @@ Deliver = Callable[[Revision], Awaitable[None]]
 
 
 class Follower:
-    def __init__(self, transport: Transport, parameter: str, target: bytes, initial: bool, after: int | None) -> None:
-        self._transport, self._initial = transport, initial
+    def __init__(
+        self,
+        transport: Transport,
+        parameter: str,
+        target: bytes,
+        initial: bool,
+        after: int | None,
+        freshness: Freshness | None = None,
+    ) -> None:
+        self._transport, self._initial, self._freshness = transport, initial, freshness
+        # The oldest probe whose revision has not been delivered yet.
+        self._unreached: Answer | None = None
         self._request = Request("GET", "/v1/watch", {"bookmarks": "1s", parameter: target})
         # The cheapest linearizable read that the right to watch the target allows.
         start = target or b"-"
@@ -59,8 +70,8 @@ class Follower:
     async def _open(self) -> None:
         patience = self._transport.patience()
         while True:
-            revision = (await self._transport.send(self._probe_request, patience)).json["revision"]
-            self._request = self._request.with_query(min_revision=revision)
+            self._unreached = await self._transport.send(self._probe_request, patience)
+            self._request = self._request.with_query(min_revision=self._unreached.json["revision"])
             try:
                 return await self._connect()
             except Failure as failure:
@@ -95,8 +106,10 @@ class Follower:
                 self._disconnect()
                 self._transport.leave(self._transport.current)
             except Failure as failure:
+                # An open stream ends when its token expires. The next one gets a fresh token.
+                can_renew = self._stream and failure.status == 401 and self._transport.authorization.is_renewable
                 self._disconnect()
-                if failure.kind is not Kind.UNAVAILABLE and not failure.problem.get("retryable"):
+                if failure.kind is not Kind.UNAVAILABLE and not failure.problem.get("retryable") and not can_renew:
                     raise
 
     async def _read(self, stream: Stream, deliver: Deliver) -> None:
@@ -122,14 +135,32 @@ class Follower:
                 self._after, self._is_delivering = whole.number, True
                 await deliver(whole)
                 self._is_delivering = False
+            self._confirm_if_reached()
+
+    def _confirm_if_reached(self) -> None:
+        """A bookmark alone confirms nothing, because a member that is cut off sends them too."""
+        probe, position = self._unreached, None if self._is_delivering else self._after
+        if self._freshness and probe and position is not None and position >= probe.json["revision"]:
+            self._unreached = None
+            self._freshness.confirm(probe.sent)
 
     async def _probe(self) -> None:
         """Reconnects if the watch was behind the cluster at the last probe, and has not moved since."""
         lagged_at = None
         while True:
             await asyncio.sleep(PROBE_INTERVAL)
-            with contextlib.suppress(Failure):
-                revision = (await self._transport.send(self._probe_request, ONE_ROUND)).json["revision"]
+            try:
+                async with time_limit(PROBE_TIMEOUT):
+                    probe = await self._transport.send(self._probe_request, ONE_ROUND)
+            except (Failure, asyncio.TimeoutError) as error:
+                self._unreached = None
+                if self._freshness:
+                    self._freshness.record_outage(str(error) or "timed out")
+            else:
+                revision = probe.json["revision"]
+                if not self._unreached or revision <= self._unreached.json["revision"]:
+                    self._unreached = probe
+                self._confirm_if_reached()
                 # A slow reader must not look like a lagging member.
                 position = None if self._is_delivering else self._after
                 if position is not None and position == lagged_at:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 
-from .._errors import (
+from ..._errors import (
     Compacted,
     Conflict,
     Denied,
@@ -16,7 +16,7 @@ from .._errors import (
     TenureError,
     Unavailable,
 )
-from .._values import Json, decode_entry
+from ..._values import Json, decode_entry
 
 
 class Kind(enum.Enum):

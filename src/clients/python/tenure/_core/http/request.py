@@ -9,7 +9,7 @@ import secrets
 from dataclasses import dataclass, field, replace
 from urllib.parse import quote
 
-from .._values import Data, to_bytes
+from ..._values import Data, to_bytes
 
 # URL libraries and proxies resolve `.` and `..` and merge slashes even when these are percent-encoded. Some also turn
 # backslashes into slashes, or refuse control bytes. Such keys are sent as base64url.
@@ -74,8 +74,3 @@ def named_request(method: str, root: str, name: str, rest: str = "") -> Request:
         return Request(method, path)
     encoded = f"{root}/{encode_base64url(raw)}{rest}"
     return Request(method, encoded, {"name_encoding": "base64url"}, legacy_path=None if name in (".", "..") else path)
-
-
-def format_duration(seconds: float) -> str:
-    milliseconds = round(seconds * 1000)
-    return f"{milliseconds}ms" if milliseconds % 1000 else f"{milliseconds // 1000}s"

@@ -12,14 +12,17 @@ import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Union
+from typing import Callable, Union
 
 from yarl import URL
 
-from .._errors import Invalid
-from .timing import check_seconds
+from ..._errors import Invalid
+from ..callbacks import check_blocking_function
+from ..timing import check_seconds
+from .tls import TlsFiles
 
 File = Union[str, "os.PathLike[str]"]
+Token = Union[str, Callable[[], str]]
 
 DEFAULT_PORT = 2379
 # The cluster remembers an `Idempotency-Key` for ten minutes, so a write must not be repeated for that long.
@@ -32,21 +35,25 @@ class Settings:
     endpoints: list[str]
     timeout: float
     namespace: str | None
-    tls: ssl.SSLContext | None
-    authorization: str | None = field(repr=False)
+    tls: ssl.SSLContext | TlsFiles | None
+    authorization: Token | None = field(repr=False)
 
 
 def load_settings(
     endpoints: str | Sequence[str] | None,
     user: str | None,
     password: str | None,
-    token: str | None,
+    token: Token | None,
     namespace: str | None,
     ca: File | None,
     cert: File | None,
     key: File | None,
+    tls: ssl.SSLContext | None,
     timeout: float,
 ) -> Settings:
+    # gevent replaces the class `SSLContext`, so `isinstance` could refuse a real one.
+    if tls is not None and (ca or cert or key or not hasattr(tls, "wrap_bio")):
+        raise Invalid("`tls` must be an ssl.SSLContext, and cannot be combined with `ca`, `cert` or `key`")
     if check_seconds("timeout", timeout, 0.001) > TIMEOUT_MAX:
         raise Invalid(f"`timeout` must be at most {TIMEOUT_MAX} seconds")
     # The environment describes one cluster. Its credentials must not go to another one that the program names.
@@ -62,11 +69,15 @@ def load_settings(
     # A password may contain a comma, so this comes before any error that quotes an endpoint.
     if any("@" in text for text in texts):
         raise Invalid("an endpoint cannot name a user: use `user` or TENURE_USER")
-    urls = [parse_endpoint(text.strip(), "https" if ca or cert or key else "http") for text in texts if text.strip()]
+    scheme = "https" if ca or cert or key or tls else "http"
+    urls = [parse_endpoint(text.strip(), scheme) for text in texts if text.strip()]
     if not urls:
         raise Invalid("`endpoints` is empty: name at least one member")
-    tls = load_tls(ca, cert, key) if any(url.startswith("https:") for url in urls) else None
-    return Settings(urls, timeout, namespace, tls, build_authorization(user, password, token))
+    files = None
+    if tls is None and any(url.startswith("https:") for url in urls):
+        # The program may change its directory before the files are renewed.
+        files = TlsFiles(*(str(Path(os.fsdecode(file)).absolute()) if file else None for file in (ca, cert, key)))
+    return Settings(urls, timeout, namespace, tls or files, build_authorization(user, password, token))
 
 
 def read_variable(name: str) -> str | None:
@@ -97,11 +108,12 @@ def parse_endpoint(text: str, default_scheme: str) -> str:
         raise wrong from None
 
 
-def build_authorization(user: str | None, password: str | None, token: str | None) -> str | None:
+def build_authorization(user: str | None, password: str | None, token: Token | None) -> Token | None:
     if user is None and password is None:
-        if token is not None and not re.fullmatch(r"[!-~]+", token):
-            raise Invalid("`token` must not be empty, and has only visible ASCII characters")
-        return token and f"Bearer {token}"
+        if callable(token):
+            check_blocking_function("token", token)
+            return token
+        return None if token is None else format_bearer(token)
     if token is not None or not user or user.startswith(":") or (":" in user) == (password is not None):
         raise Invalid(
             "give only one of: `token` (TENURE_TOKEN); `user` as NAME:PASSWORD (TENURE_USER); "
@@ -110,19 +122,7 @@ def build_authorization(user: str | None, password: str | None, token: str | Non
     return "Basic " + base64.b64encode((user if password is None else f"{user}:{password}").encode()).decode()
 
 
-def load_tls(ca: File | None, cert: File | None, key: File | None) -> ssl.SSLContext:
-    try:
-        context = ssl.create_default_context(cafile=ca)
-    except OSError as error:
-        raise Invalid(f"`ca`: cannot use {ca}: {error}") from None
-    # Python 3.13 turns this on. It refuses certificates that earlier versions and the other clients accept.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    if cert:
-        try:
-            # Without a password, OpenSSL would ask for one on the terminal.
-            context.load_cert_chain(cert, key, password="")
-        except OSError as error:
-            raise Invalid(f"`cert` and `key`: cannot use {cert} with {key or 'the key in it'}: {error}") from None
-    elif key:
-        raise Invalid("`key` needs `cert`")
-    return context
+def format_bearer(token: object) -> str:
+    if not isinstance(token, str) or not re.fullmatch(r"[!-~]+", token):
+        raise Invalid("`token` must not be empty, and has only visible ASCII characters")
+    return f"Bearer {token}"

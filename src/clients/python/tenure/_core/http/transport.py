@@ -23,11 +23,14 @@ from typing import Any, Callable
 import aiohttp
 from yarl import URL
 
-from .._values import Json
+from ..._values import Json
+from ..native import get_original
+from ..timing import cancel, now, time_limit
+from .authorization import Authorization
 from .failure import Failure, Kind, Redirected
 from .request import Request
 from .settings import Settings
-from .timing import cancel, now, time_limit
+from .tls import TlsFiles
 
 HEDGE_DELAY = 1.0
 # The pause after every endpoint has failed once. It doubles up to the hedge delay.
@@ -124,7 +127,7 @@ class Stream:
 class Transport:
     def __init__(self, settings: Settings, on_socket: Callable[[socket.socket], None]) -> None:
         def create_socket(address: Any) -> socket.socket:
-            created = socket.socket(*address[:3])
+            created: socket.socket = get_original("socket", "socket")(*address[:3])
             on_socket(created)
             return created
 
@@ -132,12 +135,10 @@ class Transport:
         # The index of the endpoint to try first, normally the last one that answered.
         self.current = 0
         self._warned_endpoints: set[str] = set()
-        connector = aiohttp.TCPConnector(
-            limit=0, ssl=settings.tls or True, socket_factory=create_socket, resolver=aiohttp.ThreadedResolver()
-        )
+        self.authorization = Authorization(settings.authorization)
+        connector = aiohttp.TCPConnector(limit=0, socket_factory=create_socket, resolver=aiohttp.ThreadedResolver())
         self._session = aiohttp.ClientSession(
             connector=connector,
-            headers={"Authorization": settings.authorization} if settings.authorization else None,
             skip_auto_headers=("Content-Type", "Accept-Encoding"),
             cookie_jar=aiohttp.DummyCookieJar(),
             timeout=aiohttp.ClientTimeout(connect=min(self.timeout, CONNECT_TIMEOUT)),
@@ -163,10 +164,12 @@ class Transport:
             with classifying_errors(endpoint, request.is_read):
                 return await send(sent)
 
+        tls = self._settings.tls
         response = await self._session.request(
             request.method,
             URL(endpoint + request.with_query(ns=self._settings.namespace).target(), encoded=True),
-            headers=request.headers,
+            headers={**request.headers, **await self.authorization.headers()},
+            ssl=tls.current_context() if isinstance(tls, TlsFiles) else tls or True,
             data=io.BytesIO(request.body) if request.body and len(request.body) > INLINE_BYTES_MAX else request.body,
             allow_redirects=False,
             middlewares=(send_once,),

@@ -1,0 +1,1 @@
+"""Requests, credentials and failover. These modules must not know what a request is for."""

@@ -1,0 +1,56 @@
+"""Loads TLS files, and loads them again when they are renewed. It must not know how connections are made."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import ssl
+
+from ..._errors import Invalid
+
+log = logging.getLogger("tenure")
+
+
+class TlsFiles:
+    def __init__(self, ca: str | None, cert: str | None, key: str | None) -> None:
+        self._files = (ca, cert, key)
+        self._versions = self._read_versions()
+        self._context = load_tls(*self._files)
+
+    def _read_versions(self) -> dict[str, object]:
+        versions: dict[str, object] = {}
+        for file in filter(None, self._files):
+            with contextlib.suppress(OSError):
+                status = os.stat(file)
+                versions[file] = (status.st_ino, status.st_ctime_ns, status.st_mtime_ns, status.st_size)
+        return versions
+
+    def current_context(self) -> ssl.SSLContext:
+        """Keeps the last good context while the files are unusable, as they are halfway through a renewal."""
+        if (versions := self._read_versions()) != self._versions:
+            self._versions = versions
+            try:
+                self._context = load_tls(*self._files)
+                log.info("reloaded the TLS files %s", ", ".join(versions))
+            except Invalid as error:
+                log.warning("keeping the previous TLS certificates: %s", error)
+        return self._context
+
+
+def load_tls(ca: str | None, cert: str | None, key: str | None) -> ssl.SSLContext:
+    try:
+        context = ssl.create_default_context(cafile=ca)
+    except OSError as error:
+        raise Invalid(f"`ca`: cannot use {ca}: {error}") from None
+    # Python 3.13 turns this on. It refuses certificates that earlier versions and the other clients accept.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    if cert:
+        try:
+            # Without a password, OpenSSL would ask for one on the terminal.
+            context.load_cert_chain(cert, key, password="")
+        except OSError as error:
+            raise Invalid(f"`cert` and `key`: cannot use {cert} with {key or 'the key in it'}: {error}") from None
+    elif key:
+        raise Invalid("`key` needs `cert`")
+    return context

@@ -1,0 +1,83 @@
+"""What `config` makes of stored text, and that the exported schema accepts it. It must not know how either works."""
+
+import datetime
+import uuid
+from dataclasses import dataclass, field, make_dataclass
+from decimal import Decimal
+from typing import Annotated, Any, Literal, Optional, Union
+
+import pytest
+from pydantic import AliasChoices, BaseModel, Field, SecretStr, StrictInt, create_model
+
+from tenure import Tenure, TenureError
+
+
+@dataclass
+class Tree:
+    size: int
+    label: Optional[str]
+    children: "list[Tree]" = field(default_factory=list)
+
+
+class Price(BaseModel):
+    rate: Decimal
+
+
+class Shop(BaseModel):
+    price: Price
+
+
+BOTH: list[Any] = [
+    (str, "1.10", "1.10"),
+    (Optional[str], "1.10", "1.10"),
+    (Optional[int], "null", None),
+    (float, "1", 1.0),
+    (bool, "true", True),
+    (Any, "[1.5]", [1.5]),
+    (Literal["1", "2"], "1", "1"),
+    (set[int], "[1, 1]", {1}),
+    (tuple[int, str], '[1, "a"]', (1, "a")),
+    (Shop, '{"price": {"rate": 1.10}}', Shop(price=Price(rate=Decimal("1.10")))),
+]
+PYDANTIC: list[Any] = [
+    (Decimal, "1.000000000000000001", Decimal("1.000000000000000001")),
+    (Optional[list[Decimal]], "[1.10]", [Decimal("1.10")]),
+    (Union[None, list[str], Annotated[str, Field(min_length=1)]], "1.10", "1.10"),
+    (Union[list[str], SecretStr], '["a"]', ["a"]),
+    (Optional[SecretStr], "null", SecretStr("null")),
+    (uuid.UUID, "1" * 32, uuid.UUID("1" * 32)),
+    (StrictInt, "7", 7),
+    (bool, "yes", True),
+    (datetime.datetime, "2020-01-02 03:04", datetime.datetime(2020, 1, 2, 3, 4)),
+]
+
+
+def store_and_read(t: Tenure, schema: Any, values: dict[str, str]) -> Any:
+    prefix = f"typed/{uuid.uuid4()}/"
+    t.set_schema(prefix, schema)
+    t.apply(prefix, values)
+    return t.config(prefix, schema).value
+
+
+@pytest.mark.parametrize(("kind", "text", "value"), BOTH)
+def test_dataclass_field(t: Tenure, kind: Any, text: str, value: Any) -> None:
+    assert repr(store_and_read(t, make_dataclass("Settings", [("it", kind)]), {"it": text}).it) == repr(value)
+
+
+@pytest.mark.parametrize(("kind", "text", "value"), BOTH + PYDANTIC)
+def test_model_field(t: Tenure, kind: Any, text: str, value: Any) -> None:
+    assert repr(store_and_read(t, create_model("Settings", it=(kind, ...)), {"it": text}).it) == repr(value)
+
+
+@pytest.mark.parametrize("alias", ["PASSWORD", AliasChoices("other", "PASSWORD")])
+def test_alias(t: Tenure, alias: Any) -> None:
+    model = create_model("Login", password=(str, Field(validation_alias=alias)))
+    assert store_and_read(t, model, {"PASSWORD": "1.10"}).password == "1.10"
+
+
+def test_schema_refuses_what_does_not_fit(t: Tenure) -> None:
+    assert store_and_read(t, Tree, {"size": "1", "children": '[{"size": 2}]', "extra": ""}).children == [Tree(2, None)]
+    t.set_schema("tree/", Tree)
+    for values in ({"size": "big"}, {"label": "no size"}, {"size": "1", "children": "[{}]"}):
+        with pytest.raises(TenureError, match="size"):
+            t.apply("tree/", values)
