@@ -26,6 +26,7 @@ metadata.cargo-fuzz = true
 [workspace]
 
 [dependencies]
+clap = { version = "4", features = ["derive"] }
 form_urlencoded = "1"
 libfuzzer-sys = "0.4"
 serde_json = { version = "1", features = ["raw_value"] }

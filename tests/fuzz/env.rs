@@ -3,18 +3,17 @@
 
 #![no_main]
 
-mod converted;
-#[expect(dead_code, reason = "the file also has the properties reader")]
-#[path = "../../src/cli/formats/lines.rs"]
-mod lines;
+mod formats;
+
+use formats::client;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    converted::check_lines(text, lines::parse_env);
+    formats::check_lines(text, formats::parse_env);
     let single = format!("'{}'", text.replace('\'', r"'\''"));
     let double = format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""));
     for quoted in [single, double] {
         let file = format!("A={quoted}\nB={quoted}\n");
-        let pairs = lines::parse_env(&file).expect("a valid file").pairs;
-        assert_eq!(pairs.iter().map(|pair| &pair.value).collect::<Vec<_>>(), [text, text], "{file}");
+        let pairs = formats::parse_env(&file).expect("a valid file").pairs;
+        assert_eq!(pairs.iter().map(|pair| &pair.value).collect::<Vec<_>>(), [text.as_bytes(); 2], "{file}");
     }
 });

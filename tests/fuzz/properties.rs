@@ -3,10 +3,9 @@
 
 #![no_main]
 
-mod converted;
-#[expect(dead_code, reason = "the file also has the `.env` reader")]
-#[path = "../../src/cli/formats/lines.rs"]
-mod lines;
+mod formats;
+
+use formats::client;
 
 /// Escapes text as `java.util.Properties` does when it stores a name.
 fn escape(text: &str) -> String {
@@ -19,9 +18,8 @@ fn escape(text: &str) -> String {
 }
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    let parse = |text: &str| lines::parse_properties(text, ".");
-    converted::check_lines(text, parse);
+    formats::check_lines(text, formats::parse_properties);
     let escaped = escape(text);
-    let pairs = parse(&format!("{escaped}={escaped}\n")).expect("a valid file").pairs;
-    assert_eq!(pairs, [converted::Pair::new(1, text, text)]);
+    let pairs = formats::parse_properties(&format!("{escaped}={escaped}\n")).expect("a valid file").pairs;
+    assert!(matches!(&pairs[..], [only] if only.key == text.as_bytes() && only.value == only.key), "{pairs:?}");
 });
