@@ -10506,10 +10506,10 @@ components:
       type: string
       pattern: '^([0-9]{1,9}(\.[0-9]+)?|([0-9]{1,9}(\.[0-9]+)?(ms|s|m|h|d))+)$'
     DurationOrSeconds:
-      description: The same as `Duration`, except that seconds can also be a JSON number.
+      description: The same as `Duration`, except that seconds can also be a JSON number. Members accept a fraction too.
       oneOf:
         - $ref: '#/components/schemas/Duration'
-        - { type: number, minimum: 0, maximum: 999999999 }
+        - { type: integer, minimum: 0, maximum: 999999999 }
     LeaseId:
       description: A lease's id, as it appears in responses.
       type: string

@@ -1,6 +1,8 @@
 //! Keeps secret values out of plans, diffs, history and errors. The member decides which keys are secret.
 //!
 //! Invariant: JSON output has `"secret": true` in place of a value, and never a stand-in that a script could store.
+//!
+//! This module must not know the patterns of secrets.
 
 use crate::args::Reveal;
 use crate::client::{Entry, Error, Method, Problem, Request};

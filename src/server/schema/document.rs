@@ -3,6 +3,8 @@
 //!
 //! Invariant: every value is in the document, or is reported. The clients let a folder hide a key of the same name, but a
 //! program that reads that key would get a value that nobody has checked.
+//!
+//! This module must not know how keys are stored.
 
 use super::cost::TOO_COMPLEX;
 use super::findings::{Finding, Path};

@@ -2,6 +2,8 @@
 //! meant.
 //!
 //! Invariant: a flaw's text comes only from the schema. The value is kept apart, so that it can be left out.
+//!
+//! This module must not know how keys are stored.
 
 use jsonschema::error::{TypeKind, ValidationErrorKind as Kind};
 use jsonschema::{JsonType, ValidationError};

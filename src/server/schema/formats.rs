@@ -2,6 +2,8 @@
 //!
 //! Invariants: an error gives a line and never any text, because the value may be secret. YAML's aliases can make a value
 //! only a few times larger.
+//!
+//! This module must not know what a schema says.
 
 use serde_json::Value;
 

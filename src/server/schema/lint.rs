@@ -1,4 +1,6 @@
 //! Finds probable typos in a schema. JSON Schema ignores what it does not know, so a mistyped rule checks nothing.
+//!
+//! This module must not know any stored value.
 
 use super::findings::shorten;
 use crate::model::key::spelling::find_closest_name;

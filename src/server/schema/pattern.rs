@@ -3,6 +3,8 @@
 //! Invariant: a match takes time that is linear in the text. Most patterns run on an engine that never backtracks. zod and
 //! pydantic also generate lookarounds, which need backtracking. Those get a fixed number of attempts, and no attempt can
 //! run a lookaround twice.
+//!
+//! This module must not know which keys a pattern applies to.
 
 use super::findings::shorten;
 use jsonschema::{FancyRegex, PatternOptions, Validator};

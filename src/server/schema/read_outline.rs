@@ -1,6 +1,8 @@
 //! Builds a schema's `Outline`, and refuses a schema that is past the limits.
 //!
 //! Invariant: references are resolved by the validator's own resolver, so both see the same subschemas.
+//!
+//! This module must not know any stored value.
 
 use super::findings::shorten;
 use super::outline::{Link, Node, NodeId, Outline};

@@ -1,6 +1,8 @@
 //! Violations as users read them: a key, a place in its value, and a reason.
 //!
 //! Invariant: of a value that may not be shown, a violation has neither text nor names, except names that are in the schema.
+//!
+//! This module must not know which API reports them.
 
 use super::document::{Document, Holder};
 use super::findings::{Finding, Flaw, join_options, shorten};

@@ -1,6 +1,7 @@
 //! A member as a process on a machine: its signals, its files, its supervisor, and the files in `deploy/`.
 
 mod deploy;
+mod etcd_flags;
 mod private_files;
 mod reload;
 mod systemd;

@@ -144,7 +144,7 @@ fn is_rewritten_constant(old: &Value, at: &str) -> bool {
     (at.ends_with("/not") && *old == json!({})) || (at.ends_with("/enum") && old[0].is_boolean())
 }
 
-/// Returns what `old` has and `new` lacks. Additions and higher limits are allowed.
+/// Returns what `old` has and `new` lacks. Additions are allowed, and so is raising or lifting a limit.
 fn find_breaking_changes(old: &Value, new: &Value, at: &str) -> Vec<String> {
     match (old, new) {
         _ if old != new && is_rewritten_constant(old, at) => vec![format!("{at} was {old} and is {new}")],
@@ -161,6 +161,7 @@ fn find_breaking_changes(old: &Value, new: &Value, at: &str) -> Vec<String> {
             old.iter().filter(is_gone).map(|item| format!("{at} has no {item}")).collect()
         }
         (Value::Number(old), Value::Number(new)) if at.contains("/max") && new.as_f64() >= old.as_f64() => Vec::new(),
+        (Value::Number(_), Value::Null) if at.ends_with("/maxLength") || at.ends_with("/maxItems") => Vec::new(),
         _ if old == new => Vec::new(),
         _ => vec![format!("{at} was {old} and is {new}")],
     }

@@ -2,6 +2,8 @@
 //!
 //! Invariant: it succeeds only if every member reports that it has finished this erasure or a later one. It keeps no
 //! state, so it can be run again at any time.
+//!
+//! This module must not know which files a member has.
 
 use crate::client::{Error, Kind, Method, Request};
 use crate::commands::listing::{array_items, format_cell};

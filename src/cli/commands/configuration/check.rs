@@ -1,4 +1,6 @@
 //! `schema check`: tests files without a member. It reads them as `apply` does, and checks them as a member does.
+//!
+//! This module must not know a cluster.
 
 use super::sources::{Keys, read_files, read_schema};
 use crate::args::SchemaCheck;

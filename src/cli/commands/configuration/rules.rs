@@ -1,4 +1,6 @@
 //! `tenure schema` and `tenure secret`. Schemas and secret patterns are ordinary keys (`model::key::rules`).
+//!
+//! This module must not know how a write is validated.
 
 use super::sources::read_schema;
 use crate::args::{History, RawBytes, Reveal, SchemaCommand, SchemaSet, SecretCommand};

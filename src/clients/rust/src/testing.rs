@@ -82,11 +82,12 @@ impl TestServer {
         Ok(self.client()?.read(&ClaimKind::Lock.request(Method::Delete, name, "")).await.map(drop)?)
     }
 
-    /// Takes the leadership away from an election's leader, if it has one.
+    /// Takes the leadership away from an election's leader. Fails if it has none.
     pub async fn depose(&self, election: &str) -> Result<()> {
         let client = self.client()?;
         let state: Value = client.read(&ClaimKind::Election.request(Method::Get, election, "")).await?.json()?;
-        let Some(lease) = state["leader"]["lease"].as_str() else { return Ok(()) };
+        let lease =
+            state["leader"]["lease"].as_str().ok_or_else(|| Error::invalid(format!("nobody leads {election}")))?;
         let request = ClaimKind::Election.request(Method::Delete, election, &format!("/claims/{lease}"));
         Ok(client.read(&request).await.map(drop)?)
     }

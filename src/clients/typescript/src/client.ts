@@ -241,6 +241,10 @@ export abstract class Client {
     options: ApplyOptions = {},
   ): Promise<ApplyResult> {
     this.#cluster.checkOptions('apply', options);
+    // The prefix `app` also covers `apple`.
+    if (/[a-z0-9]$/i.test(prefix) && !options.keepExtra) {
+      throw new Invalid('this `prefix` would delete its neighbours: end it with `/`, or use `keepExtra`');
+    }
     const pairs = Symbol.iterator in values ? [...values] : Object.entries(values);
     const items = pairs.map(([name, value]) => ({
       ...toJsonField('key', prefix + name),

@@ -171,6 +171,7 @@ test('an exported schema accepts what config accepts', async () => {
   assert.equal((await t.apply('shop/', {}, { keepExtra: true })).deleted, 0);
   await assert.rejects(t.apply('shop/', values, { dry_run: true } as never), Invalid);
   await assert.rejects(t.apply('shop/', {}), Invalid);
+  await assert.rejects(t.apply('shop', values), /neighbours/);
   assert.deepEqual(await t.apply('shop/', values), { written: 0, deleted: 1, revision: revision + 1 });
   await assert.rejects(t.setSchema('shop/', String), Invalid);
 });

@@ -1,4 +1,6 @@
 //! `GET /v1/schemas`: lists schemas, and describes one key. Schemas are written as keys (`model::key::rules`).
+//!
+//! This module must not know how a schema is compiled.
 
 use super::codec::keys::validate_key;
 use super::codec::query::AllowedParams;

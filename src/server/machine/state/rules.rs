@@ -2,6 +2,8 @@
 //!
 //! Invariant: nothing here is hashed or stored in an image. `RuleIndex` is derived from the keys, and apply decides
 //! nothing by `WriterQueue`.
+//!
+//! This module must not know what a schema says.
 
 use super::index::{Direction, Index};
 use super::root::Root;

@@ -1,4 +1,6 @@
 //! Finds the name that a mistyped one was meant to be.
+//!
+//! This module must not know what the names stand for.
 
 pub(crate) fn find_closest_name<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     // Edit distance is quadratic, so skip very long names.

@@ -1,4 +1,6 @@
 //! What a group's continuous backup is doing on this replica, so that an erasure can wait for it.
+//!
+//! This module must not know where backups are stored.
 
 use parking_lot::Mutex;
 

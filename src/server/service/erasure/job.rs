@@ -2,6 +2,8 @@
 //!
 //! Invariants: a problem in one group does not keep the others from being erased. A lost replica is deleted only while
 //! its group has a leader and all its voters, because otherwise it may be the only copy of acknowledged writes.
+//!
+//! This module must not know who asked for the erasure.
 
 use super::{EraseOrder, LooseFiles, OtherReplica};
 use crate::model::group::{GROUP_0, GroupId};

@@ -1,4 +1,6 @@
 //! Compiled schemas, by their source. No entry can be out of date, and namespaces with the same schema share one.
+//!
+//! This module must not know which keys a schema covers.
 
 use crate::schema::Schema;
 use bytes::Bytes;

@@ -3,6 +3,8 @@
 //!
 //! Invariants: an attempt is repeated only after a rejection that left no trace. Writers of one scope take turns, on this
 //! member through a lock and between members through `View::is_turn_of`. Both are only for progress; apply decides.
+//!
+//! This module must not know the rules of JSON Schema.
 
 use crate::machine::{FEATURE_LEVEL_0_4, View};
 use crate::model::key::rules::Scope;

@@ -3,6 +3,8 @@
 //! Invariants: today's rules decide, also for the history. A deleted key also stays secret by the schema that it last had,
 //! or renaming a password would show it. Being secret changes no right and no value.
 //! Without an audit log, a read does not look at the rules.
+//!
+//! This module must not know how a value is masked.
 
 use super::cache::SchemaCache;
 use crate::machine::View;

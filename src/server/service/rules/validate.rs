@@ -2,6 +2,8 @@
 //!
 //! Invariants: validation runs off the async workers, and each namespace runs one at a time. A violation quotes a value
 //! only if the caller may read it, and it is secret neither before nor after the write.
+//!
+//! This module must not know how the write is proposed.
 
 use super::cache::SchemaCache;
 use super::secrets::Secrets;

@@ -2,6 +2,8 @@
 //!
 //! Each history first rewrites its blocks that have a dead record. Then a new engine is started, and the others are
 //! drained into it. Invariant: the caller keeps that order, because draining copies blocks as they are.
+//!
+//! This module must not know why a record is dead.
 
 use super::BlockStore;
 use super::read::next_place;

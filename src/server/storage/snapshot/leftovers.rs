@@ -1,4 +1,6 @@
 //! Finds the files in the snapshot directory that may hold an earlier state.
+//!
+//! This module must not know what that state contains.
 
 use super::{STAGED_SUFFIX, SnapshotId, SnapshotStore, TEMPORARY_SUFFIX};
 use crate::model::Fault;

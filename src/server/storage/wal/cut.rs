@@ -1,4 +1,6 @@
 //! Ends a segment early, so that a purge can delete all that the log holds now.
+//!
+//! This module must not know what the entries mean.
 
 use super::{Wal, segment};
 use crate::model::Fault;

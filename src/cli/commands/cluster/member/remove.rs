@@ -1,4 +1,6 @@
 //! `member remove`, which first says what `--force` would cost the member's groups.
+//!
+//! This module must not know how a group replaces a replica.
 
 use super::replace::MEMBERS;
 use crate::args::MemberRemove;

@@ -1,4 +1,6 @@
 //! `/v1/erase`: starts an erasure, and shows how far each member is.
+//!
+//! This module must not know the steps of an erasure.
 
 use crate::api::call::{ALWAYS, Call, Outcome};
 use crate::api::json::Writer;

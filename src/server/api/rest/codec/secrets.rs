@@ -2,6 +2,8 @@
 //!
 //! Invariants: without the header, a response is the same whether or not a key is secret. A masked value has no stand-in
 //! that a program could store. A secret value that is written to a response is audited.
+//!
+//! This module must not know how secret patterns are stored.
 
 use super::response::ValueDisplay;
 use crate::api::call::Call;
