@@ -66,6 +66,8 @@ async fn lease_outlives_its_ttl_and_ends_with_its_last_clone() -> Result<()> {
     t.txn().then(Op::put("held", "").lease(&lease)).then(Op::add("clock", 1).ttl(Duration::from_secs(7))).await?;
     eventually("the TTL has passed", TIMEOUT, async || t.get("clock").await.unwrap().is_none()).await;
     assert!(lease.is_held() && t.get("held").await?.is_some());
+    lease.clone().revoke().await?;
+    assert!(matches!(t.put("held", "").lease(&lease).await, Err(Error::Fenced)));
     let long = t.lease(60 * MINUTE).await?;
     t.put("held", "").lease(&long).await?;
     drop(long);
@@ -82,6 +84,8 @@ async fn apply_replaces_a_prefix_with_a_message_and_within_its_schema() -> Resul
     assert_eq!(t.apply("app/", [("port", "80")]).keep_extra().dry_run().await?.deleted, 0);
     let applied = t.with_message("f\u{fc}r 42").apply("app/", [("port", "80")]).await?;
     assert_eq!((applied.written, applied.deleted), (1, 1));
+    t.put("brief/a", "1").ttl(MINUTE).await?;
+    assert_eq!(t.apply("brief/", [("a", "2")]).await?.blocked, 1);
     let log = Api::new(server.url().trim_start_matches("http://")).get("/v1/log?prefix=app/").await;
     assert!(log.to_string().contains("f\u{fc}r 42"), "{log}");
     Ok(())
@@ -120,9 +124,17 @@ async fn token_function_is_asked_for_each_request() -> Result<()> {
     let t =
         Tenure::builder(server.url()).token_fn(move || std::future::ready(source.lock().unwrap().clone())).build()?;
     assert!(matches!(t.put("k", "").await, Err(Error::Denied(_))));
-    let login = api.expect_status(200, "POST /v1/auth/login", r#"{"user":"root","password":"long enough"}"#).await;
+    let log_in = || api.expect_status(200, "POST /v1/auth/login", r#"{"user":"root","password":"long enough"}"#);
+    let login = log_in().await;
     *token.lock().unwrap() = Ok(login["token"].as_str().unwrap().to_owned());
-    t.put("k", "").await.map(drop)
+    let mut config = t.config::<BTreeMap<String, u8>>("app/").live().await?;
+    let bearer = format!("Bearer {}", login["token"].as_str().unwrap());
+    api.with_header("authorization", &bearer).expect_status(200, "POST /v1/auth/logout", "").await;
+    assert!(!config.status_changed().await?.connected);
+    *token.lock().unwrap() = Ok(log_in().await["token"].as_str().unwrap().to_owned());
+    t.put("app/workers", "3").await?;
+    config.changed().await.expect("the watch has waited for a new token");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

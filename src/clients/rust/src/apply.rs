@@ -4,7 +4,8 @@ use crate::internal::http::{Method, Request};
 use crate::txn::to_json_object;
 use crate::{Error, Result, Tenure};
 use futures_util::future::BoxFuture;
-use serde::{Deserialize, Serialize};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 /// What an apply has changed, or would change.
@@ -15,8 +16,15 @@ pub struct ApplyResult {
     pub written: u64,
     /// How many keys were deleted.
     pub deleted: u64,
+    /// How many of your values were not written, because their keys have a TTL or a lease.
+    #[serde(default, rename = "blocked_keys", deserialize_with = "count_items")]
+    pub blocked: u64,
     /// The revision of the change, or the store's if nothing has changed.
     pub revision: i64,
+}
+
+fn count_items<'de, D: Deserializer<'de>>(list: D) -> Result<u64, D::Error> {
+    Ok(Vec::<IgnoredAny>::deserialize(list)?.len() as u64)
 }
 
 impl Tenure {
@@ -38,7 +46,8 @@ impl Tenure {
     }
 
     /// Makes the cluster refuse writes below a prefix that do not match this JSON Schema, and returns the revision. For
-    /// the type of a [`config`](Self::config), pass `&schemars::schema_for!(Settings)`.
+    /// the type of a [`config`](Self::config), pass `&schemars::schema_for!(Settings)`. End the prefix with `/`:
+    /// otherwise the schema is for the value of that one key.
     pub async fn set_schema(&self, prefix: &str, schema: &impl Serialize) -> Result<i64> {
         let schema = serde_json::to_vec(schema).map_err(|error| Error::invalid(format!("`schema`: {error}")))?;
         self.put(format!("_tenure/schemas/{prefix}"), schema).content_type(Some("application/json".to_owned())).await
@@ -60,6 +69,7 @@ impl ApplyBuilder {
     /// Deletes nothing.
     pub fn keep_extra(mut self) -> Self {
         self.body["keep_extra"] = true.into();
+        self.body["allow_empty"] = true.into();
         Self { spares_neighbours: true, ..self }
     }
 
@@ -82,6 +92,9 @@ impl IntoFuture for ApplyBuilder {
                 return Err(Error::invalid(
                     "this prefix would delete its neighbours: end it with `/`, or use `keep_extra`",
                 ));
+            }
+            if self.body["items"][0].is_null() && self.body["keep_extra"].is_null() {
+                return Err(Error::invalid("`values` is empty: to delete all keys, use `delete_prefix`"));
             }
             Ok(self.tenure.write(request).await?.json()?)
         })

@@ -93,7 +93,10 @@ impl Tenure {
         if let (Err(Error::Fenced), [only]) = (&written, self.fences.as_slice()) {
             only.deadline.end();
         }
-        written
+        match written {
+            Err(Error::Other(cause)) if cause.code() == Some("lease-not-found") => Err(Error::Fenced),
+            written => written,
+        }
     }
 }
 

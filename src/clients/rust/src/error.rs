@@ -29,8 +29,8 @@ pub enum Error {
     /// Somebody else has the lock, the permits, the leadership or the instance's name.
     #[error("{}", .0.message)]
     Held(Holder),
-    /// The lock, leadership or registration is lost or released. Stop the work that depends on it.
-    #[error("the lock, leadership or registration is no longer held")]
+    /// The lease, lock, leadership or registration is lost or released. Stop the work that depends on it.
+    #[error("the lease, lock, leadership or registration is no longer held")]
     Fenced,
     /// No member served the call in time. Nothing has changed, so you can try again.
     #[error("{0}")]

@@ -15,7 +15,7 @@ impl Tenure {
     /// Replaces a key's value with what `change` makes of its current entry, and returns the entry that it then has.
     ///
     /// If somebody else writes first, `change` is called again, so it must have no other effects. It can return `None` to
-    /// leave the key alone. The key keeps its TTL, lease and content type.
+    /// leave the key alone. The key keeps its TTL, lease and content type. A key that is created here has no TTL.
     ///
     /// # Errors
     /// [`Error::Conflict`] if others keep writing first for the client's whole timeout.

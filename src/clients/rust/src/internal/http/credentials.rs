@@ -100,6 +100,10 @@ impl Credentials {
         Self { token_source: Some(Arc::new(AssertUnwindSafe(source))), ..Self::default() }
     }
 
+    pub(super) fn has_token_source(&self) -> bool {
+        self.token_source.is_some()
+    }
+
     pub(super) async fn fetch_authorization(&self, timeout: Duration) -> Result<Option<HeaderValue>, String> {
         let Some(source) = &self.token_source else { return Ok(self.authorization_header().cloned()) };
         let token = tokio::time::timeout(timeout, (source.0)()).await.unwrap_or_else(|_| Err("timed out".to_owned()));

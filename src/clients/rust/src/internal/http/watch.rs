@@ -207,6 +207,8 @@ impl<'a> ReconnectingWatch<'a> {
         self.reset_connection();
         let passing = match (&error, error.kind()) {
             (Error::Refused(problem), _) if problem.retryable => true,
+            // The token function may soon supply a valid token.
+            (Error::Refused(problem), _) if problem.status == 401 => self.client.credentials().has_token_source(),
             (_, kind) => kind == Kind::Unavailable,
         };
         if !passing {
