@@ -33,7 +33,7 @@ class Held(TenureError, TimeoutError):
 
 
 class Fenced(TenureError):
-    """The lock, leadership or registration is lost or released. Stop the work that depends on it."""
+    """The lock, lease, leadership or registration is lost or released. Stop the work that depends on it."""
 
     def __init__(self, message: str = "the lock, leadership or registration is no longer held") -> None:
         super().__init__(message)

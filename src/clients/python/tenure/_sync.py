@@ -163,7 +163,7 @@ class Client(Handle):
     def rate_limit(self, name: Data, limit: int, per: float, *, cost: int = 1, burst: int | None = None) -> RateLimit:
         """Takes `cost` of `limit` permits, which refill steadily within `per`. A refusal is a result, not an error.
 
-        `burst` is how many permits can be saved up, by default `limit`. The state is stored in the key `name`.
+        `burst` is how many permits can be saved up, by default `limit`. The state is in `_tenure/ratelimits/NAME`.
         """
         return self._call(calls.rate_limit(self._context, name, limit, per, cost, burst))
 
@@ -173,7 +173,8 @@ class Client(Handle):
         """Makes the keys below a prefix equal to `values`, at one revision. **Other keys there are deleted.**
 
         Each key is the prefix followed by a name. `keep_extra` deletes nothing, and `dry_run` only counts. Keys with a
-        TTL or a lease are left alone.
+        TTL or a lease are left alone: check the result's `blocked`. Without `keep_extra`, empty `values` raise
+        `Invalid`. So does a prefix that ends with a letter or digit, so end it with `/`.
         """
         return self._call(calls.apply(self._context, prefix, values, keep_extra, dry_run))
 
@@ -322,7 +323,8 @@ class BlockingScope(Scope):
     def on_lost(self, callback: Callable[[], object]) -> None:
         """Calls `callback` once, in a thread of its own, when the scope is lost. A release cancels this.
 
-        An `async def` runs on a new event loop in that thread.
+        Closing the client while the scope is held counts as a loss, and so does a normal exit. An `async def` runs on a
+        new event loop in that thread.
         """
         check_function("callback", callback)
         deadline = self._deadline

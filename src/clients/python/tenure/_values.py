@@ -116,11 +116,15 @@ class TxnResult:
 
 @dataclass(frozen=True)
 class ApplyResult:
-    """How many keys `apply` has written and deleted, or would in a dry run, and the store's revision after it."""
+    """How many keys `apply` has written and deleted, or would in a dry run, and the store's revision after it.
+
+    `blocked` is how many of your values were not written, because their keys have a TTL or a lease.
+    """
 
     written: int
     deleted: int
     revision: int
+    blocked: int
 
 
 @dataclass(frozen=True)

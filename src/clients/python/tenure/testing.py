@@ -93,9 +93,11 @@ class TestServer:
         self._send(named_request("DELETE", "/v1/locks", name))
 
     def depose(self, election: str) -> None:
-        """Takes the leadership away from an election's leader, if it has one."""
-        if leader := self._send(named_request("GET", "/v1/elections", election)).get("leader"):
-            self._send(named_request("DELETE", "/v1/elections", election, f"/claims/{leader['lease']}"))
+        """Takes the leadership away from an election's leader. Raises `Invalid` if it has none."""
+        leader = self._send(named_request("GET", "/v1/elections", election)).get("leader")
+        if not leader:
+            raise Invalid(f"the election {election!r} has no leader")
+        self._send(named_request("DELETE", "/v1/elections", election, f"/claims/{leader['lease']}"))
 
     def close(self) -> None:
         """Closes the clients from `client`, ends the server and deletes its data."""

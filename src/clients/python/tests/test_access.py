@@ -5,10 +5,11 @@ import logging
 import re
 import ssl
 import warnings
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from conftest import PATIENCE, Member, free_address
+from conftest import PATIENCE, Member, free_address, wait_until
 
 from tenure import Denied, Invalid, Tenure, Unavailable
 
@@ -73,7 +74,12 @@ def test_users_tokens_and_namespaces(tmp_path: Path, monkeypatch: pytest.MonkeyP
             t.get("app/k")
 
 
-def test_token_function_outlasts_its_first_token(tmp_path: Path) -> None:
+@dataclass
+class Settings:
+    k: str = ""
+
+
+def test_token_function_outlasts_its_first_token(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     with Member(tmp_path).serving() as member:
         member.run("role", "set", "app", "--read", "app/", "--write", "app/")
         member.run("user", "add", "ann:secret", "--role", "app")
@@ -86,14 +92,24 @@ def test_token_function_outlasts_its_first_token(tmp_path: Path) -> None:
         def supply() -> str:
             if failures:
                 raise failures.pop()
-            return tokens[0]
+            return f" {tokens[0]}\n"
 
         with Tenure(member.address, token=supply, timeout=PATIENCE) as t, t.watch("app/") as watch:
+            config = t.config("app/", Settings)
+            with Tenure(member.address, token=tokens[0], timeout=PATIENCE) as fixed:
+                ended = fixed.config("app/", Settings)
+                member.run("token", "revoke", first_id, "--user", "root:s3cret")
+                with pytest.raises(Denied):
+                    ended.changed()
+            assert "below 'app/' are no longer" in caplog.text
+            wait_until(lambda: not config.status.connected)
+            with pytest.raises(Denied):
+                t.watch("app/")
             del tokens[0]
-            member.run("token", "revoke", first_id, "--user", "root:s3cret")
             assert t.put("app/k", "v") == next(watch).number
-        with Tenure(member.address, token=lambda: "") as t, pytest.raises(Invalid, match="`token`"):
-            t.put("app/k", "v")
+            wait_until(lambda: config.value.k == "v")
+        with Tenure(member.address, token=lambda: "\n", timeout=2) as t, pytest.raises(Unavailable, match="empty"):
+            t.get("app/k")
 
 
 def test_proxy_variables_are_ignored(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -39,6 +39,10 @@ def test_lease(t: Tenure, member: Member) -> None:
         t.txn(then=[Op.put("leased/b", "", lease=lease)])
         assert t.update("leased/a", lambda _: "still leased")
     assert not lease.is_held and t.list("leased/") == []
+    with t.lock("outlasts") as lock:
+        with pytest.raises(Fenced):
+            lock.put("leased/a", "", lease=lease)
+        assert lock.is_held
     with lease:
         t.put("leased/a", "", lease=lease.id)
     with pytest.raises(Fenced), t.lease(6) as lease:
@@ -61,7 +65,7 @@ def test_update(t: Tenure, member: Member) -> None:
 def test_apply_with_a_message(t: Tenure, member: Member) -> None:
     revision = t.put("applied/old", "")
     assert t.apply("applied/", {"a": "1"}, dry_run=True).deleted == 1
-    assert t.apply("applied/", {"a": "1"}, keep_extra=True) == ApplyResult(1, 0, revision + 1)
+    assert t.apply("applied/", {"a": "1"}, keep_extra=True) == ApplyResult(1, 0, revision + 1, 0)
     with t.lock("applied") as lock:
         noted = lock.with_message("Größe +100%")
         assert noted.apply("applied/", {"a": "2"}).deleted == 1
@@ -70,6 +74,11 @@ def test_apply_with_a_message(t: Tenure, member: Member) -> None:
         noted.put("applied/a", "3")
     with pytest.raises(Invalid, match="neighbours"):
         t.apply("applied", {"a": "1"})
+    with pytest.raises(Invalid, match="`values` is empty"):
+        t.apply("applied/", {})
+    assert t.apply("applied/", {}, keep_extra=True).deleted == 0
+    t.set_ttl("applied/a", 600)
+    assert t.apply("applied/", {"a": "3"}).blocked == 1
 
 
 def test_asyncio_calls(member: Member) -> None:
@@ -171,7 +180,8 @@ def test_server_outlives_the_thread_that_started_it(monkeypatch: pytest.MonkeyPa
     with ThreadPoolExecutor(1) as pool:
         server = pool.submit(TestServer).result()
     with server:
-        server.depose("vacant")
+        with pytest.raises(Invalid, match="no leader"):
+            server.depose("vacant")
         assert server.client().put("k", "v")
     monkeypatch.setenv("TENURE_BIN", "no-such-program")
     with pytest.raises(Invalid, match="TENURE_BIN"):

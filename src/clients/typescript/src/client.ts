@@ -233,7 +233,7 @@ export abstract class Client {
 
   /**
    * Makes the keys below a prefix equal to `values` at one revision. Each name is appended to the prefix. Keys with a
-   * TTL or lease are left alone. Empty `values` are refused, unless you set `keepExtra`.
+   * TTL or lease are left alone: check the result's `blocked`. Empty `values` are refused, unless you set `keepExtra`.
    */
   async apply(
     prefix: string,
@@ -246,6 +246,9 @@ export abstract class Client {
       throw new Invalid('this `prefix` would delete its neighbours: end it with `/`, or use `keepExtra`');
     }
     const pairs = Symbol.iterator in values ? [...values] : Object.entries(values);
+    if (pairs.length === 0 && !options.keepExtra) {
+      throw new Invalid('`values` is empty: to delete all keys, use `deletePrefix`');
+    }
     const items = pairs.map(([name, value]) => ({
       ...toJsonField('key', prefix + name),
       ...toJsonField('value', value),
@@ -257,8 +260,9 @@ export abstract class Client {
       query: { dry_run: options.dryRun },
       isRead: options.dryRun === true,
     };
-    const { written, deleted, revision } = (await this.#writeJson(withJsonBody(request, body), options)) as ApplyResult;
-    return { written, deleted, revision };
+    const json = await this.#writeJson(withJsonBody(request, body), options);
+    const { written, deleted, revision, blocked_keys } = json as ApplyResult & { blocked_keys?: string[] };
+    return { written, deleted, blocked: blocked_keys?.length ?? 0, revision };
   }
 
   /**

@@ -139,6 +139,8 @@ export interface ApplyResult {
   readonly written: number;
   /** How many keys were deleted. */
   readonly deleted: number;
+  /** How many of your values were not written, because their keys have a TTL or a lease. */
+  readonly blocked: number;
   /** The revision of the change, or the store's revision if nothing has changed. */
   readonly revision: number;
 }

@@ -106,9 +106,10 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
           live.#changes.notify();
         } catch (error) {
           if (task.signal.aborted) return;
-          if (error instanceof Denied) live.#failure = error;
+          const needsToken = cluster.hasTokenFunction && error instanceof Denied && error.code === 'unauthenticated';
+          if (error instanceof Denied && !needsToken) live.#failure = error;
           // `freshness` reports an outage once, however many attempts fail.
-          if (!(error instanceof Unavailable)) {
+          if (!(error instanceof Unavailable) && !needsToken) {
             cluster.warn(
               `${source.prefix} ${live.#failure ? 'is no longer updated' : 'keeps its last good value'}`,
               error,

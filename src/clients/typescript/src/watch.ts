@@ -6,7 +6,7 @@
 
 import { type Cluster, ONE_ROUND, parseAnswer, type Patience, patienceFor, type Stream } from './internal/cluster.js';
 import { formatInteger, fromJsonField, toText } from './internal/encoding.js';
-import { Failure, hasKind, isTransient, problemOf, toPublicError } from './internal/failure.js';
+import { Failure, isTransient, problemOf, toPublicError } from './internal/failure.js';
 import {
   abortable,
   ignore,
@@ -240,8 +240,8 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
           const revision = this.#process(line);
           if (revision) return revision;
         } catch (error) {
-          // A member ends a stream when its token expires. Only the refusal of a fresh token is final.
-          const needsToken = this.#stream !== undefined && this.#cluster.hasTokenFunction && hasKind(error, 'denied');
+          // A member ends a stream when its token expires. The function may take a while to supply another.
+          const needsToken = this.#cluster.hasTokenFunction && problemOf(error)?.status === 401;
           const canRetry = needsToken || isTransient(error) || problemOf(error)?.retryable;
           if (!this.#connection?.signal.aborted && !canRetry) throw error;
           this.#stream = undefined;

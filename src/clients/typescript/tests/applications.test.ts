@@ -170,9 +170,11 @@ test('an exported schema accepts what config accepts', async () => {
   const { revision } = await t.apply('shop/', new Map([['db/pool', '5']]), { keepExtra: true });
   assert.equal((await t.apply('shop/', {}, { keepExtra: true })).deleted, 0);
   await assert.rejects(t.apply('shop/', values, { dry_run: true } as never), Invalid);
-  await assert.rejects(t.apply('shop/', {}), Invalid);
+  await assert.rejects(t.apply('shop/', {}), /Invalid: `values` is empty/);
   await assert.rejects(t.apply('shop', values), /neighbours/);
-  assert.deepEqual(await t.apply('shop/', values), { written: 0, deleted: 1, revision: revision + 1 });
+  assert.deepEqual(await t.apply('shop/', values), { written: 0, deleted: 1, blocked: 0, revision: revision + 1 });
+  await t.put('blocked/a', '1', { ttl: '1h' });
+  assert.equal((await t.apply('blocked/', { a: '2' })).blocked, 1);
   await assert.rejects(t.setSchema('shop/', String), Invalid);
 });
 
@@ -210,15 +212,22 @@ test('a token function outlasts its own failure and the end of a token', async (
   let [token, calls] = [first, 0];
   await using client = new Tenure(own.endpoint, {
     timeout: '60s',
-    token: () => (calls++ === 0 ? Promise.reject(new Error('the issuer is down')) : token),
+    token: () => (calls++ === 0 ? Promise.reject(new Error('the issuer is down')) : ` ${token}\n`),
+    onWarning: () => undefined,
   });
   await using watch = await client.watch('k').open();
-  token = await addToken('second');
+  await using live = await client.config('app/', (tree) => tree.n);
+  await using fixed = new Tenure(own.endpoint, { timeout: '60s', token });
+  await using ended = await fixed.watch('k').open();
   await asRoot(`token revoke ${first}`);
+  await assert.rejects(ended.next({ wait: '60s' }), Denied);
+  await assert.rejects(client.watch('k').open(), Denied);
+  assert.equal(await watch.next({ wait: '2s' }), undefined);
+  token = await addToken('second');
   const revision = await client.put('k', 'v');
   assert.equal((await watch.next())?.number, revision);
-  await asRoot(`token revoke ${token}`);
-  await assert.rejects(watch.next({ wait: '60s' }), Denied);
+  await client.put('app/n', '1');
+  await until(() => live.value === 1);
 });
 
 test('TLS files are reloaded, and TLS data needs no files', async () => {

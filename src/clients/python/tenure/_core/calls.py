@@ -79,6 +79,8 @@ def write(context: WriteContext, request: Request, decode: Callable[[Json], T]) 
             # With several fences, the next renewal finds out which one is lost.
             if len(context.fences) == 1 and isinstance(failure.to_public(), Fenced):
                 context.fences[0].deadline.end()
+            if failure.code == "lease-not-found":
+                raise Fenced("the lease has ended") from None
             raise
 
     return body
@@ -209,13 +211,20 @@ def apply(
     # The prefix `app` also covers `apple`.
     if raw[-1:].isalnum() and not keep_extra:
         raise Invalid("this `prefix` would delete its neighbours: end it with `/`, or use `keep_extra`")
+    if not values and not keep_extra:
+        raise Invalid("`values` is empty: to delete all keys, use `delete_prefix`")
     items = [
         {**encode_field("key", raw + to_bytes("name", name)), **encode_field("value", value)}
         for name, value in values.items()
     ]
     request = Request("POST", "/v1/apply", {"dry_run": bool(dry_run)}, is_like_read=dry_run)
-    request = request.with_json({**encode_field("prefix", raw), "items": items, "keep_extra": keep_extra})
-    return write(context, request, lambda answer: ApplyResult(answer["written"], answer["deleted"], answer["revision"]))
+    fields = {**encode_field("prefix", raw), "items": items, "keep_extra": keep_extra, "allow_empty": keep_extra}
+
+    def decode(answer: Json) -> ApplyResult:
+        blocked = len(answer.get("blocked_keys", ()))
+        return ApplyResult(answer["written"], answer["deleted"], answer["revision"], blocked)
+
+    return write(context, request.with_json(fields), decode)
 
 
 def set_schema(context: WriteContext, prefix: str, schema: Mapping[str, Any] | type) -> Body[int]:

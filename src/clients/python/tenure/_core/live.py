@@ -51,8 +51,8 @@ async def follow_prefix(
             except Failure as failure:
                 if not job.is_ready():
                     raise
-                if failure.kind is Kind.DENIED:
-                    log.error("the keys below %r are no longer followed: %s", prefix, failure)
+                if failure.kind is Kind.DENIED and not transport.authorization.can_recover_from(failure):
+                    log.error("the keys below %r are no longer followed: %s", prefix.decode(errors="replace"), failure)
                     raise
                 freshness.record_outage(failure)
             await asyncio.sleep(RETRY_DELAY)

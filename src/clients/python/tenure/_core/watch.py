@@ -106,8 +106,7 @@ class Follower:
                 self._disconnect()
                 self._transport.leave(self._transport.current)
             except Failure as failure:
-                # An open stream ends when its token expires. The next one gets a fresh token.
-                can_renew = self._stream and failure.status == 401 and self._transport.authorization.is_renewable
+                can_renew = self._transport.authorization.can_recover_from(failure)
                 self._disconnect()
                 if failure.kind is not Kind.UNAVAILABLE and not failure.problem.get("retryable") and not can_renew:
                     raise

@@ -55,7 +55,10 @@ export function parseAuthorization({ user, password, token }: Settings): Authori
     if (user !== undefined) throw new Invalid('set only one of `token` and `user`');
     if (typeof token !== 'function') return formatBearer(token);
     checkCallback('token', token);
-    return async () => formatBearer(await token());
+    return async () => {
+      const supplied: unknown = await token();
+      return formatBearer(typeof supplied === 'string' ? supplied.trim() : supplied);
+    };
   }
   if (user === undefined && password === undefined) return undefined;
   if (user === undefined || password === undefined) throw new Invalid('set both `user` and `password`');

@@ -15,8 +15,12 @@ from .settings import Token, format_bearer
 class Authorization:
     def __init__(self, source: Token | None) -> None:
         """`source` is the header's value, or the program's function that supplies tokens."""
-        self._source, self.is_renewable = source, callable(source)
+        self._source = source
         self._asking: asyncio.Future[str] | None = None
+
+    def can_recover_from(self, failure: Failure) -> bool:
+        """Whether a token was refused that the program's function may yet replace."""
+        return failure.status == 401 and callable(self._source)
 
     async def headers(self) -> dict[str, str]:
         if not callable(source := self._source):
@@ -34,6 +38,8 @@ def ask_for_token(supply: Callable[[], str]) -> str:
     except Exception as error:
         # An outage of the token's issuer is retried like any other. The error's text may contain a secret.
         raise Failure(Kind.UNAVAILABLE, f"the `token` function has raised {type(error).__name__}") from None
+    if isinstance(token, str) and not (token := token.strip()):
+        raise Failure(Kind.UNAVAILABLE, "the `token` function has returned an empty token")
     try:
         return format_bearer(refuse_coroutine("token", token))
     except Invalid as error:
