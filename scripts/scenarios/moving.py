@@ -10,6 +10,8 @@ from cluster import MEMBERS, RETRY_DELAY, Answer, Cluster, Json, ScenarioError, 
 NAMESPACE = "moving"
 # A move restarts the time of all leases, so one pause must be long enough for a lease to expire.
 PAUSES = [0.2, 1.0, 1.0, 1.0, 15.0]
+# The time for streams to continue after a move, and for a disconnect to take effect before the next.
+SETTLE_SECONDS = 1.0
 
 
 class MovingCluster(Cluster):
@@ -17,9 +19,11 @@ class MovingCluster(Cluster):
 
     holders = MEMBERS
     mover: asyncio.Task[None] | None = None
+    move_lock: asyncio.Lock
     moves = 0
 
     async def start(self, leader: str | None) -> None:
+        self.move_lock = asyncio.Lock()
         await super().start(leader)
         await self.create("/v1/groups", "1", {"members": self.holders})
         await self.create("/v1/namespaces", NAMESPACE, {"name": NAMESPACE, "group": 1})
@@ -45,9 +49,20 @@ class MovingCluster(Cluster):
             await asyncio.sleep(pause)
             for member in self.healthy_members()[:1]:
                 # The target changes only after a success, so a repeated request is not counted as another move.
-                answer = await self.post(member, f"/v1/namespaces/{NAMESPACE}/move", {"group": self.moves % 2})
+                async with self.move_lock:
+                    answer = await self.post(member, f"/v1/namespaces/{NAMESPACE}/move", {"group": self.moves % 2})
                 if answer.status == 200:
                     self.moves += 1
+
+    async def kill(self, name: str) -> None:
+        """Kills a program between two moves, because a disconnect during a copy does not end a lease."""
+        if name in MEMBERS:
+            await super().kill(name)
+            return
+        async with self.move_lock:
+            await asyncio.sleep(SETTLE_SECONDS)
+            await super().kill(name)
+            await asyncio.sleep(SETTLE_SECONDS)
 
     async def start_program(self, name: str, command: list[str], output: Path, **variables: str) -> None:
         await super().start_program(name, command, output, TENURE_NAMESPACE=NAMESPACE, **variables)
