@@ -57,7 +57,8 @@ keep_moving() {
             failures=$((failures + 1))
             [ "$failures" -lt 5 ] || { echo "$failures moves in a row have failed" >&2; return 1; }
         fi
-        sleep 0.3
+        # A move restarts the time of all leases, so some pauses must be long enough for a lease to expire.
+        if ((moves % 16 == 15)); then sleep 4; else sleep 0.3; fi
     done
     echo "the namespace moved $moves times"
     [ "$moves" -gt 0 ]
