@@ -763,6 +763,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
 
   /v1/ttl/{key}:
     parameters:
@@ -10042,9 +10043,10 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     StorageFull:
       description: |
-        The store has reached its quota, the namespace has reached a limit, or free disk space is down to the reserve.
+        The store has reached its quota, the namespace has reached a limit, or disk space or memory is nearly used up.
         Reads, deletes and compaction still work.
-        `code` is `storage-full` or `limit-reached`, or `memory-full` if a member cannot hold a namespace that you move.
+        `code` is `storage-full`, `limit-reached` or `memory-full`. The last also refuses a move, or a delete of more than
+        1,000 keys, that would need more memory than a member has left.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -12364,7 +12366,7 @@ components:
           format: date-time
         alarms:
           type: array
-          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster] }
+          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster, memory-low, memory-full, values-damaged] }
         missing:
           description: The voters that cannot be reached, while there is no quorum.
           type: array

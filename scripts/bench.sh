@@ -6,6 +6,7 @@ usage() {
     cat <<'HELP'
 usage: scripts/bench.sh [--members COUNT] [--against-etcd] [--grpc-only] [--busy] [SECONDS]
        scripts/bench.sh --join [--members COUNT] [KEYS]
+       scripts/bench.sh --large [--against-etcd]
 
 Builds a binary with the profile `dist`, starts fresh members on this machine (one, or COUNT as one
 cluster) and runs `tenure bench` through fixed scenarios, SECONDS (10) each, with the connections spread over all members.
@@ -15,8 +16,11 @@ all servers together.
   --against-etcd  starts as many etcd members beside it (see ETCD_BIN) and runs each scenario against
                   both in turn: Tenure by REST and by the JSON gateway, etcd by its JSON gateway, then both by
                   gRPC. The last column: how many times the processor time of that row etcd took for the
-                  same through its own API. A second table sums up the gRPC rows of all rounds
+                  same through its own API. A second table sums up the gRPC rows of all rounds.
+                  With one member, a third compares a store of 200,000 values of 8 KiB
   --grpc-only     with --against-etcd: skips the scenarios over REST and JSON
+  --large         with --against-etcd: runs only that third comparison. Without it: loads 8 GiB into a member
+                  with 3 GiB of memory, and lets another join. That needs root, and 30 GiB below TMPDIR
   --busy          keeps one core busy with a loop, as other programs on a shared machine do
   --join          what a new member costs those who are served: KEYS (1000000) are written, then a member
                   joins that gets them as a snapshot, while clients write at a steady rate
@@ -32,6 +36,7 @@ HELP
 members=1
 against_etcd=
 join=
+large=
 while [ $# -gt 0 ]; do
     case "$1" in
         -h | --help) usage; exit 0 ;;
@@ -40,6 +45,7 @@ while [ $# -gt 0 ]; do
         --grpc-only) export BENCH_GRPC_ONLY=1 ;;
         --busy) export BENCH_BUSY=1 ;;
         --join) join=1 ;;
+        --large) large=1 ;;
         -* | '' | *[!0-9]*) usage >&2; exit 2 ;;
         *) break ;;
     esac
@@ -51,6 +57,13 @@ cd "$root"
 if [ -z "${TENURE_BIN:-}" ]; then
     cargo build --quiet --locked --profile dist --bin tenure
     export TENURE_BIN=${CARGO_TARGET_DIR:-$root/target}/dist/tenure
+fi
+if [ -n "$large" ] && [ -z "$against_etcd" ]; then
+    exec scripts/bench-large.py limited "$TENURE_BIN"
+fi
+if [ -n "$against_etcd" ] && { [ -n "$large" ] || [ "$members$join" = 1 ]; }; then
+    [ -n "$large" ] || scripts/bench-cluster.sh etcd 1 "${1:-}"
+    exec scripts/bench-large.py etcd "$TENURE_BIN" "${ETCD_BIN:-etcd}" "${ROUNDS:-1}"
 fi
 if [ "$members$against_etcd$join${BENCH_BUSY:-}" != 1 ]; then
     exec scripts/bench-cluster.sh "${join:+join}${against_etcd:+etcd}" "$members" "${1:-}"

@@ -61,6 +61,7 @@ planted storage::wal::tests::mutants:: 4
 planted raft::tests::order::apply_waits_for_the_log_on_this_disk 1
 planted raft::tests::order::publication_waits_for_the_log_on_this_disk 1
 caught NoFsyncOnAppend powercut::
+caught ValueFileNotSynced powercut::
 caught FsyncErrorIgnored disk::a_failed_sync_ends_the_process
 caught DamagedMiddleCut damage::damage_in_the_middle
 caught RelayForgetsNamespace groups::relay:: it
@@ -69,6 +70,8 @@ caught_by_unit FormerLeaderExpires former_leader_cannot_expire_or_shorten_leases
 caught_by_unit TermBeginsUnasked first_entry_of_a_term_waits_for_a_quorum_of_clocks
 caught_by_unit ClaimNotConfirmed waiter_on_a_stale_member_is_not_reported_as_holder
 caught_by_unit AppliesToNeighbour each_namespace_behaves_like_a_standalone_store
+caught_by_unit ValueFileNotSynced power_cut_after_any_operation_leaves_whole_snapshots
+caught_by_unit ValueFileRemovedEarly power_cut_after_any_operation_leaves_whole_snapshots
 export TENURE_SIM_SEEDS=1..40
 simulated BlankReplicaKeepsNumber 'replica number' groups_keep_every_invariant
 simulated RightsAnsweredEarly rights groups_keep_every_invariant
@@ -98,6 +101,7 @@ simulated NewLeaderCutsLeases leases
 simulated KeepAliveWithoutQuorum leases
 simulated SnapshotForgetsRequests
 simulated SnapshotForgetsLeases
+simulated ValueFileNotSynced
 # One in some forty of such runs finds it.
 export TENURE_SIM_FAULTS=Late
 simulated LateAnswersConfirm "$stale"

@@ -245,6 +245,25 @@ groups:
             The cluster still accepts writes, through this member too. The member ends if its disk fills up. Make
             room, or enlarge the volume.
 
+      - alert: TenureMemoryLow
+        expr: tenure_memory_used_bytes / (tenure_memory_limit_bytes > 0) >= 0.8
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
+          description: >-
+            Writes that add data are refused when most voters reach 85 %. Give the members more memory, or delete
+            keys and compact.
+
+      - alert: TenureMemoryFull
+        expr: max without (instance, pod) (tenure_alarm{alarm="memory-full"}) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} refuses writes that add data, because memory is nearly used up"
+          description: >-
+            Reads, deletes and compaction still work. Give the members that `tenure doctor` names more memory, or
+            delete keys and compact. The alarm then clears by itself.
+
       - alert: TenureStorageFull
         expr: max without (instance, pod) (tenure_alarm{alarm="storage-full"}) == 1
         labels: { severity: critical }
@@ -253,6 +272,13 @@ groups:
           description: >-
             The quota is reached, or too few voters have disk space; `tenure doctor` says which. Reads, deletes and
             compaction go on. Delete or compact, raise `--quota-bytes`, or make room; the alarm then goes by itself.
+
+      - alert: TenureValuesDamaged
+        expr: tenure_alarm{alarm="values-damaged"} == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has a damaged value file"
+          description: It cannot send a snapshot or start again. Replace the member. Its log names the file.
 
       - alert: TenureSnapshotFailed
         expr: tenure_alarm{alarm="snapshot-failed"} == 1

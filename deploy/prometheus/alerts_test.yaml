@@ -242,6 +242,7 @@ tests:
       - { series: 'tenure_alarm{instance="n1", alarm="storage-full"}', values: 0x20 1x40 }
       - { series: 'tenure_alarm{instance="n2", alarm="storage-full"}', values: 0x60 }
       - { series: 'tenure_alarm{instance="n1", alarm="snapshot-failed"}', values: 1x60 }
+      - { series: 'tenure_alarm{instance="n3", alarm="values-damaged"}', values: 0x20 1x40 }
       # The alarm on n2 clears, because its next snapshot succeeds.
       - { series: 'tenure_alarm{instance="n2", alarm="snapshot-failed"}', values: 0x13 1x8 0x40 }
     promql_expr_test:
@@ -254,6 +255,27 @@ tests:
           - { labels: '{alertname="TenureDiskLow", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureStorageFull", severity="critical"}', value: 1 }
           - { labels: '{alertname="TenureSnapshotFailed", severity="warning", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureValuesDamaged", severity="critical", instance="n3"}', value: 1 }
+
+  - name: Memory runs out
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'tenure_memory_used_bytes{instance="n1"}', values: 80x60 }
+      - { series: 'tenure_memory_limit_bytes{instance="n1"}', values: 100x60 }
+      - { series: 'tenure_memory_used_bytes{instance="n2"}', values: 79x60 }
+      - { series: 'tenure_memory_limit_bytes{instance="n2"}', values: 100x60 }
+      # n3 has no limit.
+      - { series: 'tenure_memory_used_bytes{instance="n3"}', values: 0x60 }
+      - { series: 'tenure_memory_limit_bytes{instance="n3"}', values: 0x60 }
+      - { series: 'tenure_alarm{instance="n1", alarm="memory-full"}', values: 0x10 1x50 }
+    promql_expr_test:
+      - { eval_time: 1m, expr: *firing }
+      - eval_time: 20m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TenureMemoryLow", severity="warning", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureMemoryFull", severity="critical"}', value: 1 }
 
   - name: Namespaces fill up
     interval: 1m

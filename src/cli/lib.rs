@@ -5,6 +5,7 @@
 //! `curl` line. This crate must not know the state machine, storage or Raft. It uses only the server modules that are
 //! imported here, and `client` must not know the rest of the crate.
 
+mod allocator;
 mod args;
 mod bench;
 pub mod client;

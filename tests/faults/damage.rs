@@ -3,15 +3,8 @@
 
 use super::eventually;
 use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
-
-fn list_files_with_suffix(dir: &Path, suffix: &str) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut files: Vec<PathBuf> = entries.filter(|path| path.to_string_lossy().ends_with(suffix)).collect();
-    files.sort();
-    files
-}
 
 fn flip_bit(path: &Path, at: usize) {
     let mut bytes = std::fs::read(path).unwrap();
@@ -31,7 +24,7 @@ fn damage_in_the_middle_of_the_log_fails_the_start_with_a_hint() {
     let server = setup.start();
     let acknowledged = put_numbered_keys(&mut setup.client(), "key", 100, 2_000);
     server.kill();
-    let log = list_files_with_suffix(&setup.data_dir.join("wal"), ".wal").pop().expect("a log");
+    let log = setup.list_files("wal", ".wal").pop().expect("a log");
     let middle = written_len(&log) / 2;
     flip_bit(&log, middle);
     let before = std::fs::read(&log).unwrap();
@@ -55,7 +48,7 @@ fn torn_log_tail_is_truncated() {
     let server = setup.start();
     let acknowledged = put_numbered_keys(&mut setup.client(), "key", 20, 200);
     server.kill();
-    let log = list_files_with_suffix(&setup.data_dir.join("wal"), ".wal").pop().expect("a log");
+    let log = setup.list_files("wal", ".wal").pop().expect("a log");
     let mut bytes = std::fs::read(&log).unwrap();
     let end = written_len(&log).next_multiple_of(512);
     bytes[end..end + 300].fill(0xA5);
@@ -72,17 +65,16 @@ fn a_damaged_newest_snapshot_is_replaced_by_the_older_one_and_the_log() {
     let scratch = tempfile::tempdir().unwrap();
     let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=64KiB"]);
     let server = setup.start();
-    let snapshots = setup.data_dir.join("snapshot");
     let mut acknowledged = Vec::new();
     let mut round = 0;
     eventually("two snapshots", Duration::from_secs(60), || {
         round += 1;
         acknowledged.extend(put_numbered_keys(&mut setup.client(), &format!("round/{round}"), 40, 2_000));
-        (list_files_with_suffix(&snapshots, ".snap").len() >= 2).then_some(())
+        (setup.list_files("snapshot", ".snap").len() >= 2).then_some(())
     });
     acknowledged.extend(put_numbered_keys(&mut setup.client(), "last", 5, 100));
     server.stop();
-    let newest = list_files_with_suffix(&snapshots, ".snap").pop().expect("a snapshot");
+    let newest = setup.list_files("snapshot", ".snap").pop().expect("a snapshot");
     flip_bit(&newest, written_len(&newest) / 2);
     setup.clear_output();
     let server = setup.start();
@@ -93,6 +85,29 @@ fn a_damaged_newest_snapshot_is_replaced_by_the_older_one_and_the_log() {
     assert!(warned, "no warning names {name}:\n{said}");
     put_numbered_keys(&mut setup.client(), "after", 5, 10);
     server.stop();
+    let server = setup.start();
+    assert_writes_present(&mut setup.client(), &acknowledged);
+    server.stop();
+}
+
+#[test]
+fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file() {
+    let scratch = tempfile::tempdir().unwrap();
+    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=64KiB"]);
+    let server = setup.start();
+    let (mut acknowledged, mut round) = (Vec::new(), 0);
+    eventually("several value files", Duration::from_secs(60), || {
+        round += 1;
+        acknowledged.extend(put_numbered_keys(&mut setup.client(), &format!("round/{round}"), 20, 8_000));
+        (setup.list_files("snapshot", ".values").len() >= 6).then_some(())
+    });
+    server.kill();
+    let file = setup.list_files("snapshot", ".values").remove(0);
+    flip_bit(&file, 1_000);
+    let said = setup.start_expecting_failure();
+    assert!(said.contains(&*file.file_name().unwrap().to_string_lossy()), "it does not name the file:\n{said}");
+    assert!(said.contains("backup"), "it does not say what to do:\n{said}");
+    flip_bit(&file, 1_000);
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &acknowledged);
     server.stop();

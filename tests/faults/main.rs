@@ -1,5 +1,5 @@
-//! Tests one member's guarantees under faults, with the real binary: kills, power cuts, failing and full disks, and
-//! damaged files. Also tests that each history checker can fail.
+//! Tests one member's guarantees under faults, with the real binary: kills, power cuts, failing and full disks, memory
+//! limits and damaged files. Also tests that each history checker can fail.
 //!
 //! Seeds are printed, and `TENURE_SEED=…` repeats one (the operations, not the thread timing). A test that cannot run
 //! on this machine (no root, no loop device, no strace) prints `SKIPPED` and the reason; `TENURE_FAULTS_REQUIRED=1`
@@ -16,6 +16,8 @@ mod crash;
 mod damage;
 mod disk;
 mod fuzz;
+#[cfg(target_os = "linux")]
+mod memory;
 mod powercut;
 mod refusal;
 mod self_test;

@@ -20,7 +20,7 @@ fn power_cuts_lose_no_acknowledged_write() {
         Ok(mount) => mount,
         Err(why) => return super::report_skipped("powercut", &why),
     };
-    let flags = ["--snapshot-bytes=128KiB", "--disk-reserve-bytes=1MiB"];
+    let flags = ["--snapshot-bytes=32KiB", "--disk-reserve-bytes=1MiB"];
     let setup = LaunchConfig::new(&mount.path().join("data"), mount.scratch_dir(), &flags);
     let mut campaign = Campaign::new(setup, seed);
     let mut server = Some(campaign.setup.start());
@@ -42,6 +42,7 @@ fn power_cuts_lose_no_acknowledged_write() {
         campaign.verify_fault_window(ops);
     }
     campaign.run_final_checks(server.take().expect("a member is running"), "powercut");
+    assert!(!campaign.setup.list_files("snapshot", ".values").is_empty(), "no value file was used: the run is void");
 }
 
 #[test]

@@ -19,6 +19,8 @@ pub(crate) struct LaunchConfig {
     pub(crate) address: SocketAddr,
     /// Additional flags, as `--name=value`.
     pub(crate) flags: Vec<String>,
+    /// A shell command that runs in the process before it becomes the member.
+    pub(crate) prelude: Option<String>,
     output: PathBuf,
 }
 
@@ -31,6 +33,7 @@ impl LaunchConfig {
             data_dir: data_dir.to_owned(),
             address: (Ipv4Addr::LOCALHOST, free_port()).into(),
             flags: all,
+            prelude: None,
             output: scratch.join("output.log"),
         }
     }
@@ -54,6 +57,15 @@ impl LaunchConfig {
         File::create(&self.output).expect("the output file");
     }
 
+    /// Returns the files in a folder of the data directory whose names end in `suffix`, in order.
+    pub(crate) fn list_files(&self, folder: &str, suffix: &str) -> Vec<PathBuf> {
+        let entries = std::fs::read_dir(self.data_dir.join(folder)).into_iter().flatten().flatten();
+        let mut files: Vec<_> = entries.map(|entry| entry.path()).collect();
+        files.retain(|path| path.to_string_lossy().ends_with(suffix));
+        files.sort();
+        files
+    }
+
     fn output_tail(&self) -> String {
         let output = self.output();
         let lines: Vec<&str> = output.lines().collect();
@@ -63,7 +75,11 @@ impl LaunchConfig {
     /// Starts the process without waiting for it.
     pub(crate) fn launch(&self) -> Server {
         let output = File::options().create(true).append(true).open(&self.output).expect("the output file");
-        let child = Command::new(binary_path())
+        let mut command = Command::new(if self.prelude.is_some() { "sh".into() } else { binary_path() });
+        if let Some(prelude) = &self.prelude {
+            command.args(["-c", &format!(r#"{prelude} && exec "$0" "$@""#)]).arg(binary_path());
+        }
+        let child = command
             .arg("serve")
             .arg(format!("--data-dir={}", self.data_dir.display()))
             .arg(format!("--listen-client={}", self.address))
@@ -105,7 +121,7 @@ impl LaunchConfig {
     }
 }
 
-fn binary_path() -> PathBuf {
+pub(crate) fn binary_path() -> PathBuf {
     std::env::var_os("TENURE_TEST_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_tenure").into(), PathBuf::from)
 }
 

@@ -152,9 +152,9 @@ impl Worker {
         }
     }
 
-    /// Returns a unique value, occasionally long enough to cross a page boundary in the log.
+    /// Returns a unique value, sometimes long enough to cross a page boundary in the log and to go to a value file.
     fn unique_value(&mut self) -> String {
-        let padding = if self.rng.random_ratio(1, 20) { self.rng.random_range(1..6_000) } else { 0 };
+        let padding = if self.rng.random_ratio(1, 5) { self.rng.random_range(1..6_000) } else { 0 };
         format!("v{}{}", self.pool.next_unique_number(), "-".repeat(padding))
     }
 

@@ -25,6 +25,7 @@ pub(crate) struct Client {
     pub(crate) rng: Rng,
     pub(crate) is_stopping: Arc<AtomicBool>,
     pub(crate) caller: Caller,
+    pub(crate) writes_large_values: bool,
     name_counter: u64,
 }
 
@@ -45,6 +46,7 @@ impl Client {
             rng,
             is_stopping: ending.clone(),
             caller: Caller::Anonymous,
+            writes_large_values: false,
             name_counter: 0,
         }
     }

@@ -79,6 +79,8 @@ pub(crate) struct RunParameters {
     pub(crate) compactions: bool,
     /// Whether clients use namespaces. If not, the cluster stays below the feature level that introduced them.
     pub(crate) namespaces: bool,
+    /// Whether some values are large enough for value files, which need the feature level that namespaces bring.
+    pub(crate) large_values: bool,
     /// Whether the members run replicas of other groups.
     pub(crate) groups: bool,
     pub(crate) backups: Option<Arc<BackupSetup>>,
@@ -121,6 +123,7 @@ impl RunParameters {
             snapshots: rng.percent_chance(60),
             compactions: rng.percent_chance(60),
             namespaces: rng.percent_chance(50),
+            large_values: rng.percent_chance(50),
             groups: false,
             backups: None,
         }

@@ -29,7 +29,9 @@ impl Client {
 
     fn unique_value(&mut self) -> (String, Bytes) {
         let who = self.unique_name("write");
-        (who.clone(), format!("{who} {}", "x".repeat(usize::try_from(self.rng.below(80)).unwrap_or(0))).into())
+        let is_large = self.writes_large_values && self.rng.percent_chance(40);
+        let padding = if is_large { self.rng.between(1_000, 8_000) } else { self.rng.below(80) };
+        (who.clone(), format!("{who} {}", "x".repeat(usize::try_from(padding).unwrap_or(0))).into())
     }
 
     /// Writes and reads until the run ends.

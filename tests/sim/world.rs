@@ -242,7 +242,9 @@ impl World {
         let mut client = |name: String| Client::new(name, (&parts.0, &parts.1), self.rng.fork(), &self.is_stopping);
         let mut tasks: Vec<futures_util::future::BoxFuture<'static, ()>> = Vec::new();
         for at in 0..self.setting.swarm.workers {
-            tasks.push(Box::pin(client(format!("w{at}")).run_key_workload()));
+            let mut worker = client(format!("w{at}"));
+            worker.writes_large_values = self.setting.swarm.large_values;
+            tasks.push(Box::pin(worker.run_key_workload()));
         }
         for id in 1..=self.setting.swarm.members {
             tasks.push(Box::pin(client(format!("r{id}")).read_continuously(id)));

@@ -6,10 +6,16 @@ use std::path::PathBuf;
 
 /// Reports that `what` is not tested. With `TENURE_FAULTS_REQUIRED` set, the test fails instead.
 pub fn report_skipped(what: &str, why: &str) {
+    print_skipped(what, why);
+    let is_required = std::env::var_os("TENURE_FAULTS_REQUIRED").is_some();
+    assert!(!is_required, "TENURE_FAULTS_REQUIRED forbids skips: {what}: {why}");
+}
+
+/// Like `report_skipped`, for what even root with all tools may be unable to do. It never fails the test.
+pub fn print_skipped(what: &str, why: &str) {
     let line = format!("SKIPPED {what}: {why} ({})\n", std::thread::current().name().unwrap_or("a test"));
     // The test runner hides what a passing test prints with `eprintln!`, but not what it writes to the handle.
     std::io::stderr().write_all(line.as_bytes()).expect("standard error is open");
-    assert!(std::env::var_os("TENURE_FAULTS_REQUIRED").is_none(), "TENURE_FAULTS_REQUIRED forbids skips: {line}");
 }
 
 pub fn is_installed(program: &str) -> bool {

@@ -234,6 +234,9 @@ pub(crate) struct BenchLoad {
     /// Size of each value in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = clap::value_parser!(u64).range(0..=1_048_576))]
     pub(crate) value_size: u64,
+    /// With --grpc: write different random bytes in each value, instead of repeating one value
+    #[arg(long, requires = "grpc")]
+    pub(crate) random_values: bool,
     /// Number of distinct keys
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) key_space: u64,

@@ -128,7 +128,7 @@ const RULES: &[Rule] = &[
     rule(&["restore"], &["--without-auth"], &[With("--prefix")]),
     rule(&["bench put", "bench mixed"], &["--clients"], &[Without("--grpc")]),
     rule(READ_BENCHES, &["--clients"], &[Without("--grpc")]),
-    rule(READ_BENCHES, &["--value-size"], &[With("--no-fill")]),
+    rule(READ_BENCHES, &["--value-size", "--random-values"], &[With("--no-fill")]),
     rule(&["bench lease"], &["--bystanders"], &[Without("--expire")]),
     rule(&["bench lease"], &["--duration"], &[With("--expire")]),
 ];

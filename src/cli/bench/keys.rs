@@ -1,4 +1,4 @@
-//! Chooses the key for each benchmark operation.
+//! Chooses the key and the value for each benchmark operation.
 
 use crate::exit::CliError;
 use crate::model::KeyRange;
@@ -70,6 +70,37 @@ impl Keyspace {
     pub(super) fn write_key(&self, number: u64, out: &mut Vec<u8>) {
         // Writing to a Vec cannot fail.
         write!(out, "{}{number:0width$}", self.prefix, width = self.digits).ok();
+    }
+}
+
+/// The values that one client writes: windows into a buffer that all clients share.
+#[derive(Debug, Clone)]
+pub(super) struct Values {
+    buffer: Bytes,
+    size: usize,
+    rng: Rng,
+}
+
+impl Values {
+    /// How far the windows of random values are spread.
+    const SPREAD_BYTES: usize = 16 << 20;
+
+    pub(super) fn from_one(value: &[u8]) -> Self {
+        Self { buffer: Bytes::copy_from_slice(value), size: value.len(), rng: Rng::new(0) }
+    }
+
+    pub(super) fn random(size: usize, mut rng: Rng) -> Self {
+        let buffer = std::iter::repeat_with(|| rng.next().to_le_bytes()).flatten().take(size + Self::SPREAD_BYTES);
+        Self { buffer: buffer.collect(), size, rng }
+    }
+
+    pub(super) fn with_seed(&self, seed: u64) -> Self {
+        Self { rng: Rng::new(seed), ..self.clone() }
+    }
+
+    pub(super) fn next_value(&mut self) -> Bytes {
+        let start = usize::try_from(self.rng.next() >> 32).unwrap_or(0) % (self.buffer.len() - self.size + 1);
+        self.buffer.slice(start..start + self.size)
     }
 }
 

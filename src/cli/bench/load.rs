@@ -1,7 +1,7 @@
 //! Runs one phase of a benchmark: the request loop of each client, and the state that the clients share.
 
 use super::http::{self, HttpConnection};
-use super::keys::{Keyspace, Rng};
+use super::keys::{Keyspace, Rng, Values};
 use super::request::{self, Operation, RequestEncoder};
 use super::tally::{LATENCY_US_MAX, new_histogram, per_second};
 use super::transport::{self, Api, ClientConnection, ConnectionPlan, RequestFailure};
@@ -11,7 +11,6 @@ use crate::client::{Client, Credentials, Endpoint};
 use crate::env::{Clock, SystemClock, TaskSet};
 use crate::exit::CliError;
 use crate::session::print_note;
-use bytes::Bytes;
 use futures_util::future::join_all;
 use hdrhistogram::Histogram;
 use indicatif::ProgressBar;
@@ -95,6 +94,7 @@ pub(super) struct Plan {
     connection_plan: ConnectionPlan,
     keys: Arc<Keyspace>,
     value: Arc<str>,
+    grpc_values: Values,
     seed: u64,
 }
 
@@ -153,6 +153,11 @@ impl Plan {
             credentials: client.credentials().clone(),
             connection_plan: reach,
             keys: Arc::new(Keyspace::new(&load.key_prefix, load.key_size, load.key_space)?),
+            grpc_values: if load.random_values {
+                Values::random(size, rng)
+            } else {
+                Values::from_one(value.as_bytes())
+            },
             value: request::encode_value(reach.api == Api::Gateway, value),
             seed,
         })
@@ -165,13 +170,12 @@ impl Plan {
             let dialled = transport::connect_grpc(&self.endpoints, &self.credentials, self.connection_plan.connections)
                 .await
                 .map_err(CliError::unavailable)?;
-            let value = Bytes::copy_from_slice(self.value.as_bytes());
-            let link = |etcd: &Etcd| ClientConnection::Grpc {
+            let link = |(client, etcd): (u64, &Etcd)| ClientConnection::Grpc {
                 etcd: Box::new(etcd.clone()),
                 keys: Arc::clone(&self.keys),
-                value: value.clone(),
+                values: self.grpc_values.with_seed(self.seed.wrapping_add(client)),
             };
-            return Ok((0..clients).zip(dialled.iter().cycle()).map(|(_, etcd)| link(etcd)).collect());
+            return Ok((0..clients).zip(dialled.iter().cycle()).map(link).collect());
         }
         let lanes = || (0..clients).zip(self.endpoints.iter().cycle()).map(|(_, endpoint)| endpoint);
         // If a connection fails here, its client retries it and counts the error.

@@ -2,13 +2,12 @@
 //! etcd's gRPC, clients share a few HTTP/2 connections, as in etcd's own `benchmark`.
 
 use super::http::HttpConnection;
-use super::keys::Keyspace;
+use super::keys::{Keyspace, Values};
 use super::request::{Operation, RequestEncoder};
 use crate::args::BenchLoad;
 use crate::client::etcd::{Etcd, EtcdError, Login, RangeQuery, Write, range_end};
 use crate::client::{Credentials, Endpoint};
 use crate::model::KeyRange;
-use bytes::Bytes;
 use futures_util::future::try_join_all;
 use std::sync::Arc;
 
@@ -94,7 +93,7 @@ pub(super) async fn connect_grpc(
 /// One client's connection, with the state it needs to build requests.
 pub(super) enum ClientConnection {
     Http { endpoint: Endpoint, requests: Box<RequestEncoder>, request: Vec<u8>, wire: Option<HttpConnection> },
-    Grpc { etcd: Box<Etcd>, keys: Arc<Keyspace>, value: Bytes },
+    Grpc { etcd: Box<Etcd>, keys: Arc<Keyspace>, values: Values },
 }
 
 impl ClientConnection {
@@ -117,7 +116,7 @@ impl ClientConnection {
                     Err(error) => Err(RequestFailure { reason: error.to_string(), is_connection_lost: true }),
                 }
             }
-            Self::Grpc { etcd, keys, value } => send_grpc_request(etcd, keys, value, ask).await,
+            Self::Grpc { etcd, keys, values } => send_grpc_request(etcd, keys, values, ask).await,
         }
     }
 }
@@ -141,15 +140,15 @@ async fn send_http_request(
 async fn send_grpc_request(
     etcd: &Etcd,
     keys: &Keyspace,
-    value: &Bytes,
+    values: &mut Values,
     ask: Operation<'_>,
 ) -> Result<(), RequestFailure> {
     let (span, wanted) = match ask {
         Operation::Put { key } => {
-            return Ok(etcd.put(keys.key_bytes(key), value.clone()).await?);
+            return Ok(etcd.put(keys.key_bytes(key), values.next_value()).await?);
         }
         Operation::Txn { keys: numbers } => {
-            let put = |number: &u64| Write::Put { key: keys.key_bytes(*number), value: value.clone(), lease: 0 };
+            let put = |number: &u64| Write::Put { key: keys.key_bytes(*number), value: values.next_value(), lease: 0 };
             etcd.write_in_txn(numbers.iter().map(put).collect()).await?;
             return Ok(());
         }

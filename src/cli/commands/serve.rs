@@ -1,5 +1,6 @@
 //! `serve`: turns the settings into a checked configuration and runs the node.
 
+use crate::allocator;
 use crate::exit::CliError;
 use crate::internal::{Settings, run_member};
 use crate::server_flags::ServerFlags;
@@ -9,22 +10,10 @@ pub(crate) fn run(flags: ServerFlags) -> Result<(), CliError> {
     if let Some(parent) = flags.parent_pid() {
         exit_with_parent(parent)?;
     }
-    disable_huge_pages();
+    allocator::prepare_for_member()?;
     let read_settings = move || Settings::from_config(&flags.clone().into_config()?);
     run_member(read_settings()?, read_settings).map_err(|error| CliError::other(error.to_string()))
 }
-
-/// Disables transparent huge pages. The allocator requests them, but the store's small objects fill them only partly,
-/// and the rest counts as used memory: 90 to 150 bytes per key with a million keys. Zeroing them also costs writes more
-/// than it saves.
-#[cfg(target_os = "linux")]
-fn disable_huge_pages() {
-    // A kernel without huge pages returns an error, which is fine.
-    rustix::thread::disable_transparent_huge_pages(true).ok();
-}
-
-#[cfg(not(target_os = "linux"))]
-fn disable_huge_pages() {}
 
 /// Asks the kernel to kill this process when its parent exits, even if the parent is killed.
 #[cfg(target_os = "linux")]

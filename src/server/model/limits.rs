@@ -116,7 +116,7 @@ pub const SNAPSHOT_META_BYTES_MAX: usize = 1 << 20;
 /// How long an engine call may take before the process ends.
 pub const ENGINE_WATCHDOG_S: u64 = 10;
 /// The cache size of each history engine. There are at most about sixteen engines. In addition, an engine holds on to
-/// the data written to it until it is full, and to recently read pages. The writer thread releases those pages once
+/// up to eight times as much that was written to it, and to recently read pages. The writer thread releases those pages once
 /// they exceed the cache size, and the reader does at four times that size.
 pub const ENGINE_CACHE_BYTES: u64 = 4 << 20;
 /// Idempotency records: retention, maximum count, and maximum sizes of the stored reply and the key. The retention

@@ -2,12 +2,13 @@
 
 use crate::raft::Consensus;
 use crate::service::{
-    BACKUP, CERTIFICATE, DISK_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE, Service, WRONG_CLUSTER,
+    BACKUP, CERTIFICATE, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE, Service,
+    VALUES_DAMAGED, WRONG_CLUSTER,
 };
 use crate::telemetry::member::{MemberSample, ReplicationStatus};
 
 /// Every alarm that `Status::alarms` can contain.
-const ALARMS: [&str; 10] = [
+const ALARMS: [&str; 13] = [
     "storage-full",
     "corrupt",
     "slow-disk",
@@ -18,6 +19,9 @@ const ALARMS: [&str; 10] = [
     SPLIT_RESTORE,
     DISK_LOW,
     WRONG_CLUSTER,
+    MEMORY_LOW,
+    MEMORY_FULL,
+    VALUES_DAMAGED,
 ];
 
 pub(super) fn collect_for_metrics(service: &Service, consensus: &Consensus) -> MemberSample {

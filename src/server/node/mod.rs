@@ -81,7 +81,7 @@ pub(crate) fn run_with_settings(config: Settings, reread: ReadSettings) -> Resul
         .thread_name("tenure")
         .build()
         .map_err(io_error("start the runtime".to_owned(), ""))?;
-    let result = runtime.block_on(serve(config, reread, logs));
+    let result = runtime.block_on(serve(config.fit_into_memory(), reread, logs));
     runtime.shutdown_timeout(Duration::from_secs(1));
     result
 }

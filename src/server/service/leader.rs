@@ -4,6 +4,7 @@
 //! Invariant: a keep-alive is answered by the member that tracks the lease's deadline, after it has confirmed its
 //! leadership.
 
+use super::cluster::disk_space::Resource;
 use super::questions::Question;
 use super::{Context, Service};
 use crate::model::log::LeasePolicy;
@@ -47,6 +48,7 @@ pub(super) fn register_handlers(service: &Service) {
                 }
                 Question::Watched(_)
                 | Question::Room { .. }
+                | Question::MemoryRoom { .. }
                 | Question::NamespacePorts
                 | Question::Report(_)
                 | Question::Erase(_)
@@ -70,7 +72,11 @@ pub(super) fn register_handlers(service: &Service) {
         }
         match question {
             Question::Room { member, room } => {
-                service.inspect(|service| service.disk().record_member_report(member, room));
+                service.inspect(|service| service.disk().record_member_report(Resource::Disk, member, room));
+                Ok(Bytes::new())
+            }
+            Question::MemoryRoom { member, room } => {
+                service.inspect(|service| service.disk().record_member_report(Resource::Memory, member, room));
                 Ok(Bytes::new())
             }
             Question::NamespacePorts => {

@@ -37,7 +37,7 @@ pub use crate::compat::renamed::service::*;
 pub use crate::compat::service::{NamespaceInfo, NamespaceSettings};
 pub(crate) use crate::machine::{Coverage, NarrowRight, RequiredRights, UserResources};
 pub use crate::machine::{NamedTokenInfo, UserInfo};
-pub(crate) use crate::storage::mutant::GroupMutant;
+pub(crate) use crate::storage::mutant::LaterMutant;
 pub use crate::watch::{SlowWatch, Watched};
 pub use admission::Admission;
 pub use auth::{Admits, AuthStatus, KeyHolder, Password, PresentedCredentials, RoleInfo, StoredRole, Token, Verdict};
@@ -59,7 +59,7 @@ pub(crate) use namespaces::request_limit::{CountedRequest, Sender};
 pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails};
 pub use observe::certificates::{CERTIFICATE, CertificateEnd, Certificates};
 pub use observe::health::{BACKUP, NAMESPACE_STOPPED, SLOW_DISK, SNAPSHOT_FAILED};
-pub(crate) use observe::health::{DISK_LOW, SPLIT_RESTORE, WRONG_CLUSTER};
+pub(crate) use observe::health::{DISK_LOW, MEMORY_FULL, MEMORY_LOW, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER};
 pub use observe::top;
 pub use observe::top::{PrefixSize, Top};
 pub(crate) use rules::secrets::Secrets;
@@ -76,6 +76,7 @@ use auth::{AuthState, PasswordState, PlanLock, TokenState};
 use backup::BackupState;
 use backup::continuous::ContinuousBackupState;
 use cluster::disk_space::DiskState;
+use cluster::memory::MemoryState;
 use erasure::ErasureState;
 use groups::LocalGroups;
 use leases::renewals::Renewals;
@@ -147,7 +148,7 @@ macro_rules! topics {
 topics! {
     /// Admits requests by the bytes that they hold in flight.
     pub admission => Admitter { admission: Arc<Budget> };
-    /// Tracks disk space on this member and in the cluster.
+    /// Tracks disk space on this member, and whether enough members have disk space and memory.
     pub disk => Disk { disk: Arc<DiskState> };
     /// Changes the replicated settings and the feature level.
     pub settings => ClusterSettings(service);
@@ -156,6 +157,8 @@ topics! {
     /// Finds the Raft groups and their replicas, and changes the table of groups.
     #[doc(hidden)]
     pub groups => Groups(service) { groups: Arc<LocalGroups> };
+    /// Tracks this member's use of memory.
+    pub(crate) memory => Memory(service) { memory: Arc<MemoryState> };
     /// Looks up and manages namespaces.
     pub namespace_table => NamespaceTable(service) { shares: Shares };
     /// Lists and changes the members of the cluster.
@@ -220,6 +223,7 @@ impl Service {
             erasure: Arc::default(),
             groups: Arc::default(),
             health: Arc::new(HealthState::new(started)),
+            memory: Arc::default(),
             passwords: Arc::new(PasswordState::new(&parts)),
             ports: Arc::default(),
             renewals: Renewals::default(),
@@ -247,6 +251,7 @@ impl Service {
             erasure: Arc::clone(&member.erasure),
             groups: Arc::clone(&member.groups),
             health: Arc::clone(&member.health),
+            memory: Arc::clone(&member.memory),
             passwords: Arc::clone(&member.passwords),
             ports: Arc::clone(&member.ports),
             renewals: Renewals::default(),

@@ -11,11 +11,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// What a member reports about disk space.
+/// What a member reports about disk space or memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Room {
     Enough,
-    /// The reporting member's disk is low, but the cluster can do without it.
+    /// The reporting member is low on it, but the cluster can do without it.
     LowHere,
     TooFewVoters,
 }
@@ -51,6 +51,8 @@ pub(super) enum Question {
     TakeOver { namespace: NamespaceId, from: GroupId, digest: [u8; 32], keep_leases: bool },
     /// Asks any member how far its erasure is, after giving it this order. The answer is an `EraseReport`.
     Erase(Option<EraseOrder>),
+    /// Like `Room`, from a member that is or was low on memory.
+    MemoryRoom { member: u64, room: Room },
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

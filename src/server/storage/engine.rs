@@ -20,7 +20,7 @@ pub trait Engine: Debug + Send + Sync + 'static {
     fn let_go(&self) -> Result<(), Fault> {
         Ok(())
     }
-    /// Returns whether so much has been read since the last `let_go` that another is due.
+    /// Returns whether so much has been read or written since the last `let_go` that another is due.
     fn is_crowded(&self) -> bool {
         false
     }

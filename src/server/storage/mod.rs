@@ -1,9 +1,9 @@
-//! On-disk storage (rank 1): the write-ahead log, snapshot files, the ordered key-value engine, and the block store for
-//! history records on top of that engine.
+//! On-disk storage (rank 1): the write-ahead log, snapshot files and the value files that they refer to, the ordered
+//! key-value engine, and the block store for history records on top of that engine.
 //!
-//! Invariants: the log and the snapshots are the source of truth. The engine's files are a cache that is rebuilt at
-//! every start. All log and snapshot I/O goes through `disk::Disk`. It must not know Raft, what a transaction means,
-//! async, or any clock.
+//! Invariants: the log, the snapshots and their value files are the source of truth, and all their I/O goes through
+//! `disk::Disk`. The engine's files are a cache that is rebuilt at every start. It must not know Raft, what a
+//! transaction means, async, or any clock.
 
 pub mod blocks;
 pub mod disk;
@@ -17,6 +17,7 @@ pub mod record;
 pub mod simdisk;
 pub mod sled;
 pub mod snapshot;
+pub(crate) mod value_files;
 pub mod wal;
 pub mod watched;
 

@@ -96,9 +96,9 @@ impl Mutant {
     }
 }
 
-/// The planted bugs of Raft groups and their backups. `Mutant` is a released type, so it cannot get more variants.
+/// The planted bugs that were added after `Mutant` was released, which cannot get more variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum GroupMutant {
+pub(crate) enum LaterMutant {
     /// A replica that has lost its directory comes back under its old id.
     BlankReplicaKeepsNumber,
     /// A change to who is root is answered before every group has applied it.
@@ -121,9 +121,13 @@ pub(crate) enum GroupMutant {
     BackupMissesLeaderWithoutLocation,
     /// Only the leader that ships a move knows that the backup needs an image.
     BackupForgetsMove,
+    /// A snapshot refers to a value file that was not synced.
+    ValueFileNotSynced,
+    /// A value file is removed although the older snapshot refers to it.
+    ValueFileRemovedEarly,
 }
 
-impl GroupMutant {
+impl LaterMutant {
     const ALL: &[Self] = &[
         Self::BlankReplicaKeepsNumber,
         Self::RightsAnsweredEarly,
@@ -136,6 +140,8 @@ impl GroupMutant {
         Self::BackupUploadsPlainText,
         Self::BackupMissesLeaderWithoutLocation,
         Self::BackupForgetsMove,
+        Self::ValueFileNotSynced,
+        Self::ValueFileRemovedEarly,
     ];
 
     fn from_name(name: &str) -> Option<Self> {
@@ -144,7 +150,7 @@ impl GroupMutant {
 
     /// Returns whether this process was started with this bug. That is never so in a release build.
     pub(crate) fn is_active(self) -> bool {
-        static ACTIVE: std::sync::OnceLock<Option<GroupMutant>> = std::sync::OnceLock::new();
+        static ACTIVE: std::sync::OnceLock<Option<LaterMutant>> = std::sync::OnceLock::new();
         cfg!(debug_assertions) && *ACTIVE.get_or_init(|| Self::from_name(&read_selected_name()?)) == Some(self)
     }
 }
@@ -162,7 +168,7 @@ fn read_selected_name() -> Option<String> {
 pub fn active() -> Option<Mutant> {
     static ACTIVE: std::sync::OnceLock<Option<Mutant>> = std::sync::OnceLock::new();
     *ACTIVE.get_or_init(|| {
-        let name = read_selected_name().filter(|name| GroupMutant::from_name(name).is_none())?;
+        let name = read_selected_name().filter(|name| LaterMutant::from_name(name).is_none())?;
         let mutant = Mutant::from_name(&name);
         assert!(mutant.is_some(), "TENURE_MUTANT={name} names no mutant");
         mutant

@@ -35,6 +35,9 @@ const CACHES_READ_MAX: u64 = 4;
 /// The name that sled gives its data file.
 const DB_FILE_NAME: &str = "db";
 const SYNC_INTERVAL_BYTES: u64 = 2 * SYNC_STEP_BYTES;
+/// An engine asks for `let_go` after this many times the cache size has been written to it. Doing that more often makes
+/// sled's file grow faster.
+const CACHES_WRITTEN_MAX: u64 = 8;
 
 #[derive(Debug)]
 pub struct SledEngine {
@@ -42,6 +45,9 @@ pub struct SledEngine {
     decoys: OnceLock<::sled::Tree>,
     /// Bytes read since the last `let_go`.
     bytes_read: AtomicU64,
+    /// Bytes committed since the last `let_go`. sled keeps them all in memory.
+    held_bytes: AtomicU64,
+    cache_bytes: u64,
     /// Bytes committed since the file was last synced.
     unsynced_bytes: AtomicU64,
     file: File,
@@ -68,10 +74,10 @@ impl SledEngine {
     /// A fault if the directory cannot be wiped or sled cannot open.
     pub fn wipe_and_open(dir: &Path) -> Result<Self, Fault> {
         wipe_dir(dir)?;
-        Self::open_in_new_subdir(dir)
+        Self::open_in_new_subdir(dir, limits::ENGINE_CACHE_BYTES)
     }
 
-    fn open_in_new_subdir(dir: &Path) -> Result<Self, Fault> {
+    fn open_in_new_subdir(dir: &Path, cache_bytes: u64) -> Result<Self, Fault> {
         let path = dir.join(NEXT_DB_NUMBER.fetch_add(1, Ordering::Relaxed).to_string());
         create_private_dir(&path)?;
         // `temporary` avoids an fsync of the whole file when the database is dropped.
@@ -79,13 +85,22 @@ impl SledEngine {
             .path(&path)
             .temporary(true)
             .segment_size(SEGMENT_BYTES)
-            .cache_capacity(limits::ENGINE_CACHE_BYTES)
+            .cache_capacity(cache_bytes)
             .flush_every_ms(None)
             .open()
             .map_err(|error| sled_error_to_fault("open the engine", &error))?;
         let file = File::open(path.join(DB_FILE_NAME)).map_err(|error| Fault::io("open the engine's file", &error))?;
-        let (read, dirty) = (AtomicU64::new(0), AtomicU64::new(0));
-        Ok(Self { db, decoys: OnceLock::new(), bytes_read: read, unsynced_bytes: dirty, file, _files: DirGuard(path) })
+        let [bytes_read, held_bytes, unsynced_bytes] = [0; 3].map(AtomicU64::new);
+        Ok(Self {
+            db,
+            decoys: OnceLock::new(),
+            bytes_read,
+            held_bytes,
+            cache_bytes,
+            unsynced_bytes,
+            file,
+            _files: DirGuard(path),
+        })
     }
 }
 
@@ -139,8 +154,7 @@ impl Engine for SledEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         let found = self.db.get(key).map_err(|error| sled_error_to_fault("read from the engine", &error))?;
         let length = found.as_ref().map_or(0, |value| value.len() as u64);
-        if self.bytes_read.fetch_add(length, Ordering::Relaxed) + length > CACHES_READ_MAX * limits::ENGINE_CACHE_BYTES
-        {
+        if self.bytes_read.fetch_add(length, Ordering::Relaxed) + length > CACHES_READ_MAX * self.cache_bytes {
             self.let_go()?;
         }
         Ok(found.map(ivec_to_bytes))
@@ -158,6 +172,7 @@ impl Engine for SledEngine {
         // sled hands them to a pool that stays at seven threads, and deadlocks when all seven wait for a lock whose
         // holder waits for an eighth task.
         self.db.flush().map_err(|error| sled_error_to_fault("flush the engine", &error))?;
+        self.held_bytes.fetch_add(length, Ordering::Relaxed);
         // This sync is not for durability either. Without it, the kernel writes back hundreds of megabytes at once, and
         // the log's syncs have to wait for that.
         if self.unsynced_bytes.fetch_add(length, Ordering::Relaxed) + length >= SYNC_INTERVAL_BYTES {
@@ -173,11 +188,13 @@ impl Engine for SledEngine {
 
     fn let_go(&self) -> Result<(), Fault> {
         self.bytes_read.store(0, Ordering::Relaxed);
+        self.held_bytes.store(0, Ordering::Relaxed);
         self.evict_cached_pages().map_err(|error| sled_error_to_fault("empty the engine's cache", &error))
     }
 
     fn is_crowded(&self) -> bool {
-        self.bytes_read.load(Ordering::Relaxed) > limits::ENGINE_CACHE_BYTES
+        self.bytes_read.load(Ordering::Relaxed) > self.cache_bytes
+            || self.held_bytes.load(Ordering::Relaxed) > CACHES_WRITTEN_MAX * self.cache_bytes
     }
 }
 
@@ -185,6 +202,7 @@ impl Engine for SledEngine {
 #[derive(Debug)]
 pub struct SledFactory {
     dir: PathBuf,
+    cache_bytes: u64,
 }
 
 impl SledFactory {
@@ -196,13 +214,17 @@ impl SledFactory {
         let dir = dir.into();
         wipe_dir(&dir)?;
         create_private_dir(&dir)?;
-        Ok(Self { dir })
+        Ok(Self { dir, cache_bytes: limits::ENGINE_CACHE_BYTES })
+    }
+
+    pub(crate) fn with_cache_bytes(self, cache_bytes: u64) -> Self {
+        Self { cache_bytes, ..self }
     }
 
     /// # Errors
     /// A fault if the database cannot be opened.
     pub fn create_engine(&self) -> Result<SledEngine, Fault> {
-        SledEngine::open_in_new_subdir(&self.dir)
+        SledEngine::open_in_new_subdir(&self.dir, self.cache_bytes)
     }
 }
 

@@ -1,21 +1,133 @@
-//! How much more memory this process can get. It is read from `/proc` and the cgroup's files, and is unknown on systems
-//! without them. This module must not know what the memory is needed for.
+//! How much memory this process uses, and how much it may. Both are read from `/proc`, the cgroup's files and the
+//! resource limits, and are unknown on systems without `/proc`. This module must not know what the memory is needed for.
 
-use super::process::resident_bytes;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::{Registry, Unit};
+use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::path::Path;
 
-/// Returns what the host has available, or what is left of the cgroup's limit if that is less.
-pub(crate) fn read_free_bytes() -> Option<u64> {
-    let on_host = parse_available_bytes(&fs::read_to_string("/proc/meminfo").ok()?)?;
-    let memberships = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let limit = read_cgroup_limit(Path::new("/sys/fs/cgroup"), &memberships).unwrap_or(u64::MAX);
-    Some(on_host.min(limit.saturating_sub(resident_bytes()?)))
+/// Up to this limit on the address space, the allocator is set to map only what it uses. That costs CPU time, and one
+/// mapping for every few pages.
+const TIGHT_ADDRESS_BYTES_MAX: u64 = 8 << 30;
+/// Of a larger limit, one part in this many is left to what the allocator reserves.
+const RESERVED_ADDRESS_SHARE: u64 = 4;
+/// The line of `/proc/self/status` with the memory that the kernel cannot drop.
+const RESIDENT: &str = "RssAnon:";
+/// What a member needs besides what is measured: in a cgroup its program, unwritten pages and the kernel's buffers, and
+/// under `ulimit` the stacks of new threads and the mappings of new engines.
+const UNMEASURED_BYTES: u64 = 32 << 20;
+/// The limits on the address space, and the lines of `/proc/self/status` that count towards them.
+const ADDRESS_LIMITS: [(Resource, &str); 2] = [(Resource::As, "VmSize:"), (Resource::Data, "VmData:")];
+
+/// The memory that counts towards a limit, and that limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct MemoryUse {
+    pub(crate) used_bytes: u64,
+    pub(crate) limit_bytes: u64,
 }
 
-fn parse_available_bytes(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
+impl MemoryUse {
+    pub(crate) fn percent(self) -> u64 {
+        self.used_bytes.saturating_mul(100) / self.limit_bytes.max(1)
+    }
+
+    pub(crate) fn free_bytes(self) -> u64 {
+        self.limit_bytes.saturating_sub(self.used_bytes)
+    }
+}
+
+/// The limits that apply to this process.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct MemoryLimits {
+    /// Each limit, with the line of `/proc/self/status` that counts towards it.
+    limits: Vec<(u64, &'static str)>,
+}
+
+impl MemoryLimits {
+    /// Reads the limits of the host, the cgroup and `ulimit`. A `configured` limit replaces the first two, and 0 all.
+    pub(crate) fn read(configured: Option<u64>) -> Self {
+        if configured == Some(0) {
+            return Self::default();
+        }
+        let memberships = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+        let detected = || {
+            let of_cgroup = read_cgroup_limit(Path::new("/sys/fs/cgroup"), &memberships);
+            read_host_bytes("MemTotal:").into_iter().chain(of_cgroup).min()
+        };
+        let mut limits = Vec::from_iter(configured.or_else(detected).map(|bytes| (bytes, RESIDENT)));
+        for (resource, line) in ADDRESS_LIMITS {
+            limits.extend(getrlimit(resource).current.map(|bytes| match bytes {
+                ..=TIGHT_ADDRESS_BYTES_MAX => (bytes, line),
+                _ => (bytes - bytes / RESERVED_ADDRESS_SHARE, RESIDENT),
+            }));
+        }
+        Self { limits }
+    }
+
+    pub(crate) fn lowest_bytes(&self) -> Option<u64> {
+        self.limits.iter().map(|(bytes, _)| *bytes).min()
+    }
+
+    /// Returns the use of the limit that is closest to being reached.
+    pub(crate) fn measure_use(&self) -> Option<MemoryUse> {
+        self.find_highest_use(&fs::read_to_string("/proc/self/status").ok()?)
+    }
+
+    fn find_highest_use(&self, status: &str) -> Option<MemoryUse> {
+        let measure = |(limit_bytes, line): &(u64, &str)| {
+            Some(MemoryUse { used_bytes: parse_kib_line(status, line)? + UNMEASURED_BYTES, limit_bytes: *limit_bytes })
+        };
+        self.limits.iter().filter_map(measure).max_by_key(|memory| memory.percent())
+    }
+}
+
+/// Returns whether `ulimit` leaves too little address space for the allocator's usual reservations.
+#[must_use]
+pub fn has_tight_address_limit() -> bool {
+    let is_tight = |(resource, _): &(Resource, _)| {
+        getrlimit(*resource).current.is_some_and(|bytes| bytes <= TIGHT_ADDRESS_BYTES_MAX)
+    };
+    cfg!(target_os = "linux") && ADDRESS_LIMITS.iter().any(is_tight)
+}
+
+/// Returns how much memory the host has available for all its processes.
+pub(crate) fn read_available_bytes() -> Option<u64> {
+    read_host_bytes("MemAvailable:")
+}
+
+fn read_host_bytes(name: &str) -> Option<u64> {
+    parse_kib_line(&fs::read_to_string("/proc/meminfo").ok()?, name)
+}
+
+/// Returns the value of a line such as `MemTotal: 2048 kB`, in bytes.
+fn parse_kib_line(text: &str, name: &str) -> Option<u64> {
+    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
+}
+
+/// The metrics of the latest `MemoryUse`. Both are 0 while no limit is known.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct MemoryGauges {
+    used: Gauge,
+    limit: Gauge,
+}
+
+impl MemoryGauges {
+    pub(super) fn register(registry: &mut Registry) -> Self {
+        let gauges = Self::default();
+        let help = "Memory that counts towards the member's limit";
+        registry.register_with_unit("memory_used", help, Unit::Bytes, gauges.used.clone());
+        let help = "The member's memory limit, or 0 if it has none";
+        registry.register_with_unit("memory_limit", help, Unit::Bytes, gauges.limit.clone());
+        gauges
+    }
+
+    pub(crate) fn set(&self, memory: Option<MemoryUse>) {
+        let to_gauge = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
+        self.used.set(memory.map_or(0, |memory| to_gauge(memory.used_bytes)));
+        self.limit.set(memory.map_or(0, |memory| to_gauge(memory.limit_bytes)));
+    }
 }
 
 /// Returns the lowest limit of the process's cgroup and its parents, in version 1 or 2.
@@ -38,8 +150,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn available_memory_is_read_in_bytes() {
-        assert_eq!(parse_available_bytes("MemFree:  1 kB\nMemAvailable:   2048 kB\n"), Some(2 << 20));
+    fn limit_that_is_closest_to_being_reached_counts() {
+        let limits = MemoryLimits { limits: vec![(1 << 30, RESIDENT), (4 << 30, "VmSize:")] };
+        let find = |status| limits.find_highest_use(status).map(|memory| (memory.percent(), memory.limit_bytes));
+        assert_eq!(find("VmSize:\t1048576 kB\nRssAnon:\t491520 kB\n"), Some((50, 1 << 30)));
+        assert_eq!(find("VmSize:\t3112960 kB\nRssAnon:\t491520 kB\n"), Some((75, 4 << 30)));
+        assert_eq!(find("Name:\ttenure\n"), None);
+        assert_eq!(MemoryLimits::read(Some(0)).lowest_bytes(), None);
     }
 
     #[test]

@@ -224,6 +224,45 @@ async fn writes_succeed_only_while_a_quorum_has_disk_space() {
     cluster.stop().await;
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_succeed_only_while_a_quorum_has_memory() {
+    let mut cluster = Cluster::start(3, &["--value-cache-bytes=1GiB"]).await;
+    let restart_with_limit = async |cluster: &mut Cluster, member, limit: &str| {
+        cluster.terminate(member).await;
+        cluster.set_member_arguments(member, &[format!("--memory-limit={limit}")]);
+        cluster.restart(member).await;
+    };
+    restart_with_limit(&mut cluster, 1, "128MiB").await;
+    restart_with_limit(&mut cluster, 2, "128MiB").await;
+    let (unlimited, value) = (cluster.client(0), "x".repeat(1 << 20));
+    for number in 0.. {
+        assert!(number < 200, "the writes are not refused");
+        let answer = unlimited.request("PUT", &format!("/v1/kv/{number}"), &value).await;
+        if answer.status() == 507 {
+            assert_eq!(answer.json::<Value>().await.unwrap()["code"], "memory-full");
+            break;
+        }
+    }
+    // The members can be so near the mark that freed buffers take them below it again.
+    eventually("every way in refuses writes, and doctor says why", TIMEOUT, async || {
+        let key = format!("/v1/kv/{}", rand::random::<u64>());
+        let is_refused = unlimited.request("PUT", &key, &value).await.status() == 507;
+        let of_etcd = unlimited.request("POST", "/v3/kv/put", r#"{"key":"YQ=="}"#).await.text().await.unwrap();
+        let doctor = run_tenure(&format!("http://{}", cluster.client_address(0)), &["doctor"]).stdout;
+        is_refused && of_etcd.contains("database space exceeded") && doctor.contains("of its 128.00 MiB of memory")
+    })
+    .await;
+    assert_eq!(unlimited.request("DELETE", "/v1/kv/0", "").await.status(), 200);
+    restart_with_limit(&mut cluster, 1, "0").await;
+    eventually("one member that is low does not stop writes", TIMEOUT, async || {
+        unlimited.request("PUT", "/v1/kv/more", &value).await.status().is_success()
+            && cluster.status(2).await["alarms"] == json!(["memory-low"])
+    })
+    .await;
+    cluster.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn member_list_on_a_namespace_port_returns_namespace_addresses() {
     let mut cluster = Cluster::start(3, &[]).await;

@@ -107,6 +107,34 @@ async fn value_leaves_every_kind_of_file_and_all_else_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn value_leaves_the_value_files_although_a_member_needs_the_log() {
+    let mut cluster = Cluster::start(3, &["--snapshot-bytes=64KiB"]).await;
+    let leader = cluster.wait_for_leader().await;
+    let (api, dir, down) = (connect(&cluster, leader).await, cluster.data_dir(leader), (leader + 1) % 3);
+    for number in 0..8 {
+        leak(&api, "default", &format!("key{number}")).await;
+    }
+    eventually("the marker is in a value file", TIMEOUT, async || find_marker(&dir).contains(".values")).await;
+    cluster.kill(down);
+    for number in 0..8 {
+        write(&api, &format!("DELETE /v1/kv/key{number}"), "").await;
+    }
+    write(&api, "PUT /v1/kv/later", "").await;
+    let before = api.get("/v1/kv?prefix=").await;
+    erase(&cluster, leader, &[]).assert_exit_code(INCOMPLETE);
+    assert_erased(&cluster, &[leader]);
+    cluster.restart(down).await;
+    erase(&cluster, down, &[]).assert_exit_code(0);
+    assert_erased(&cluster, &[0, 1, 2]);
+    cluster.kill(down);
+    cluster.restart(down).await;
+    assert_eq!(
+        get_with_retries(&Api::new(&cluster.client_address(down)), "/v1/kv?prefix=").await["items"],
+        before["items"]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn member_that_is_down_is_named_and_erased_by_the_next_run() {
     let mut cluster = Cluster::start(3, &[]).await;
     let leader = cluster.wait_for_leader().await;

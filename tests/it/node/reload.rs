@@ -62,6 +62,7 @@ async fn sighup_applies_live_settings_and_logs_those_needing_a_restart() {
         ("auto-compact", "5000"),
         ("admission-bytes", "64MiB"),
         ("disk-reserve-bytes", "1MiB"),
+        ("memory-limit", "8GiB"),
         ("disk-stall-abort", "0"),
         ("log-level", "debug,openraft=error"),
     ]);

@@ -17,9 +17,12 @@
 const ALARMS = {
   "storage-full": "The store is full, so writes that add data are refused. Delete keys, compact, or add space.",
   "disk-low": "The disk is nearly full. Free some space before it runs out.",
+  "memory-low": "The member is near its memory limit. Give it more memory, or delete keys and compact.",
+  "memory-full": "Memory is nearly used up, so writes that add data are refused. Add memory, or delete keys and compact.",
   corrupt: "The member's data differs from the majority's. It fetches a good copy by itself.",
   "clock-skew": "The clock differs from the other members'. Run NTP.",
   "slow-disk": "The disk is not responding. Check the host's kernel log.",
+  "values-damaged": "A value file is damaged, and the member could not start again. Replace it.",
   "snapshot-failed": "A snapshot could not be written, and the log grows until one can.",
   certificate: "A certificate expires soon, or a newer one could not be read.",
   "split-restore": "One restore has created two clusters, and both accept writes. Keep only one.",

@@ -267,7 +267,7 @@ impl Code {
             ),
             Self::SchemaViolation => new_code_info(422, "schema-violation", "Schema violation"),
             Self::MemoryFull => new_code_info(507, "memory-full", "Memory full")
-                .with_hint("give the member more memory, or delete keys and compact"),
+                .with_hint("give the members that `tenure doctor` names more memory, or delete keys and compact"),
             Self::RateLimited => new_code_info(429, "rate-limited", "Rate limited").mark_retryable(),
         }
     }
@@ -439,7 +439,7 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
             Some(RejectionKind::FenceRequired) => Code::FenceRequired,
             Some(RejectionKind::GroupNotFound) => Code::GroupNotFound,
             Some(RejectionKind::MemberHoldsReplica) => Code::MemberHoldsReplica,
-            Some(RejectionKind::MemoryFull) => Code::MemoryFull,
+            Some(RejectionKind::MemoryFull | RejectionKind::DeleteTooLarge) => Code::MemoryFull,
             Some(RejectionKind::MoveUndone) => Code::MoveUndone,
             Some(RejectionKind::NamespaceClosed | RejectionKind::SchemaUnchecked) => Code::ChangeInProgress,
             Some(RejectionKind::SchemaViolation) => {

@@ -162,6 +162,10 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         Rejection::StaleTerm { .. } => NO_LEADER,
         Rejection::IdempotencyTableFull => TOO_MANY_REQUESTS,
         Rejection::Invalid { .. } if rejection.kind() == Some(RejectionKind::TooManyRequests) => TOO_MANY_REQUESTS,
+        Rejection::Invalid { .. } if rejection.kind() == Some(RejectionKind::MemoryFull) => NO_SPACE,
+        Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::DeleteTooLarge) => {
+            return Status::resource_exhausted(format!("etcdserver: {problem}"));
+        }
         Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::FenceRequired) => {
             let advice = "write in a transaction that compares the create revision of the holder's key";
             return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));

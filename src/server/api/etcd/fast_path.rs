@@ -25,6 +25,9 @@ use std::ops::ControlFlow;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
+/// The fields of a message of this size share its buffer. Smaller ones are copied, so that they do not keep it alive.
+const SHARED_BYTES_MIN: usize = 2 << 10;
+
 type BodyFrames = SmallVec<[Result<Frame<Bytes>, axum::Error>; 1]>;
 
 /// Answers the call, or gives the request back if it is for tonic. `bytes_max` limits the size of the message.
@@ -71,19 +74,19 @@ async fn read_first_frames(body: &mut Body) -> BodyFrames {
 }
 
 /// Returns the message, if `frames` is one data frame with exactly one uncompressed message.
-fn extract_message(frames: &BodyFrames, bytes_max: usize) -> Option<&[u8]> {
+fn extract_message(frames: &BodyFrames, bytes_max: usize) -> Option<Bytes> {
     let [Ok(frame)] = &frames[..] else { return None };
     let data = frame.data_ref()?;
     let ([0, length @ ..], message) = data.split_first_chunk::<FRAME_HEADER_BYTES>()? else { return None };
     let is_whole = u32::from_be_bytes(*length) as usize == message.len();
-    (is_whole && message.len() <= bytes_max).then_some(message)
+    (is_whole && message.len() <= bytes_max).then(|| data.slice(FRAME_HEADER_BYTES..))
 }
 
 /// Returns the running call. Returns `None`, and leaves `parts` alone, if the message is malformed.
 fn start_call<'a>(
     handler: &'a GrpcHandler,
     parts: &mut Parts,
-    message: &[u8],
+    message: Bytes,
 ) -> Option<BoxFuture<'a, Result<ChunkedResponse, Status>>> {
     Some(match parts.uri.path() {
         RANGE => Box::pin(handler.serve_range(decode_request(parts, message)?)),
@@ -93,8 +96,10 @@ fn start_call<'a>(
     })
 }
 
-fn decode_request<T: Message + Default>(parts: &mut Parts, message: &[u8]) -> Option<tonic::Request<T>> {
-    let message = T::decode(message).ok()?;
+fn decode_request<T: Message + Default>(parts: &mut Parts, message: Bytes) -> Option<tonic::Request<T>> {
+    // A frame from the JSON gateway is always copied, because it holds part of the byte budget.
+    let is_shared = message.len() >= SHARED_BYTES_MIN && parts.extensions.get::<super::ByGateway>().is_none();
+    let message = if is_shared { T::decode(message) } else { T::decode(&message[..]) }.ok()?;
     let metadata = MetadataMap::from_headers(mem::take(&mut parts.headers));
     Some(tonic::Request::from_parts(metadata, mem::take(&mut parts.extensions), message))
 }
@@ -108,7 +113,7 @@ mod tests {
         let data: Vec<_> = input.iter().map(|data| Ok::<_, Status>(Bytes::from_static(data))).collect();
         let mut body = Body::from_stream(stream::iter(data));
         let frames = read_first_frames(&mut body).await;
-        let message = extract_message(&frames, 3).map(Bytes::copy_from_slice);
+        let message = extract_message(&frames, 3);
         let mut all: Vec<u8> = frames.into_iter().flat_map(|frame| frame.unwrap().into_data().unwrap()).collect();
         all.extend(body.collect().await.unwrap().to_bytes());
         assert_eq!(all, input.concat());

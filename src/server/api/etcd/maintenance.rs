@@ -8,6 +8,7 @@ use super::pb::etcdserverpb::maintenance_server::Maintenance;
 use super::{GrpcHandler, ResponseStream};
 use crate::api::ETCD_VERSION;
 use crate::model::{KeyRange, RangeOp, Revision};
+use crate::service::MEMORY_FULL;
 use crate::service::RequiredRights;
 use crate::service::{Consistency, Context, ReadOptions, SnapshotStream};
 use futures_util::{StreamExt, stream};
@@ -184,7 +185,7 @@ fn stream_snapshot_chunks(image: SnapshotStream) -> ResponseStream<pb::SnapshotR
 impl GrpcHandler {
     fn active_alarms(&self) -> Vec<pb::AlarmMember> {
         let status = self.service().health().status();
-        let full = status.alarms.contains(&"storage-full");
+        let full = status.alarms.iter().any(|alarm| ["storage-full", MEMORY_FULL].contains(alarm));
         let alarm = pb::AlarmMember { member_id: status.id, alarm: i32::from(pb::AlarmType::Nospace) };
         if full { vec![alarm] } else { Vec::new() }
     }

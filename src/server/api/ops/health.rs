@@ -7,7 +7,8 @@ use crate::api::errors::status::Code;
 use crate::api::json::Writer;
 use crate::api::rest::codec::query::{AllowedParams, Query};
 use crate::service::{
-    BACKUP, CERTIFICATE, Check, DISK_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE, WRONG_CLUSTER,
+    BACKUP, CERTIFICATE, Check, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE,
+    VALUES_DAMAGED, WRONG_CLUSTER,
 };
 use hyper::StatusCode;
 use std::time::Duration;
@@ -127,7 +128,8 @@ pub(crate) async fn health(call: &mut Call) -> Outcome {
     // A stopped namespace is reported by that namespace's own health check, not by the cluster's.
     let is_elsewhere = |alarm: &str| alarm == NAMESPACE_STOPPED && call.service.namespace().is_none();
     let alarms = status.alarms.iter().filter(|alarm| {
-        ![SNAPSHOT_FAILED, CERTIFICATE, BACKUP, SPLIT_RESTORE, DISK_LOW, WRONG_CLUSTER].contains(*alarm)
+        ![SNAPSHOT_FAILED, CERTIFICATE, BACKUP, SPLIT_RESTORE, DISK_LOW, MEMORY_LOW, VALUES_DAMAGED, WRONG_CLUSTER]
+            .contains(*alarm)
             && !is_elsewhere(alarm)
     });
     let alarm = alarms.map(|alarm| etcd_alarm_name(alarm)).find(|alarm| !excluded.contains(alarm));
@@ -157,7 +159,7 @@ pub(crate) async fn health(call: &mut Call) -> Outcome {
 
 fn etcd_alarm_name(alarm: &str) -> String {
     match alarm {
-        "storage-full" => "NOSPACE".to_owned(),
+        "storage-full" | MEMORY_FULL => "NOSPACE".to_owned(),
         other => other.to_ascii_uppercase(),
     }
 }

@@ -29,7 +29,7 @@ use super::timeline::Timeline;
 use crate::env::{Clock, TaskSet, block_in_place_if};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::{Consensus, Progress, is_restore, log_time};
-use crate::storage::mutant::GroupMutant;
+use crate::storage::mutant::LaterMutant;
 use crate::storage::snapshot::SnapshotStore;
 use crate::storage::wal::WalEntry;
 use crate::telemetry::Metrics;
@@ -286,7 +286,7 @@ impl GroupShipper {
     }
 
     async fn get_or_load_keys<'a>(&self, work: &'a TermState) -> Result<&'a Seal, BackupError> {
-        if self.key_file.is_none() && GroupMutant::BackupUploadsPlainText.is_active() {
+        if self.key_file.is_none() && LaterMutant::BackupUploadsPlainText.is_active() {
             return Ok(work.seal.get_or_init(async || Seal::default()).await);
         }
         if self.key_file.is_none() && self.must_encrypt() {
@@ -376,7 +376,7 @@ impl GroupShipper {
         let mut indexes = Vec::new();
         for entry in entries.iter().filter(|entry| is_restore(&entry.bytes)) {
             work.request_image();
-            if !GroupMutant::BackupForgetsMove.is_active() {
+            if !LaterMutant::BackupForgetsMove.is_active() {
                 let marker = Break { index: entry.index, at_ms: log_time(std::slice::from_ref(entry))?.unwrap_or(0) };
                 self.put_marker(work, &marker.object_name(), bytes::Bytes::new()).await?;
                 indexes.push(entry.index);
@@ -390,7 +390,7 @@ impl GroupShipper {
     async fn find_breaks_in_shipped_log(&self, work: &TermState, found: &Catalog) {
         let (Some(image), Some(end)) = (found.newest_verified_image(), found.newest_index()) else { return };
         let mut last = image.index;
-        while last < end && !GroupMutant::BackupForgetsMove.is_active() {
+        while last < end && !LaterMutant::BackupForgetsMove.is_active() {
             let entries = self.consensus.storage().read_log(last + 1, SEGMENT_BYTES).await.ok().flatten();
             let entries = entries.unwrap_or_default();
             let Some(newest) = entries.last() else { return work.request_image() };

@@ -8,6 +8,7 @@
 //! does.
 
 mod file;
+mod records;
 pub(super) mod restore;
 
 use crate::machine::state::auth::PortableAuth;
@@ -20,11 +21,10 @@ use crate::machine::state::scalars::Numbers;
 use crate::machine::state::timeline::Timeline;
 use crate::machine::writer::Machine;
 use crate::model::group::GroupTable;
-use crate::model::{Fault, LeaseId, LeaseLabel, LogPosition, Revision, codec, limits};
-use crate::storage::blocks::{Pin, WalkedBlock, WalkedContent, next_place};
+use crate::model::{Fault, LeaseId, LeaseLabel, LogPosition, Revision, codec};
+use crate::storage::blocks::{BlockExport, BlockStore, Pin};
 #[cfg(debug_assertions)]
 use crate::storage::mutant::{self, Mutant};
-use crate::storage::record::{Block, Record, encode_block};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -141,6 +141,10 @@ impl Image {
         Self { root: Arc::new(root), ..self }
     }
 
+    pub(in crate::machine) fn block_store(&self) -> &BlockStore {
+        &self.root.values.store
+    }
+
     pub(in crate::machine) fn group_table(&self) -> &GroupTable {
         self.root.namespaces.groups()
     }
@@ -173,6 +177,16 @@ impl Image {
     /// A fault from the block store, `go_on` or `emit`. It ends the stream.
     pub fn write_to(
         &self,
+        go_on: &dyn Fn() -> Result<(), Fault>,
+        emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        self.write_with_references(None, go_on, emit)
+    }
+
+    /// Like `write_to`. With an `export`, it emits references to value files in place of the large blocks.
+    pub(in crate::machine) fn write_with_references(
+        &self,
+        export: Option<&mut BlockExport>,
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
@@ -232,106 +246,10 @@ impl Image {
                 idempotency::Portable::estimate_bytes,
                 emit,
             )?,
-            records: self.write_records(go_on, emit)?,
+            records: records::write_records(&self.root, export, go_on, emit)?,
             state_hash: root.state_hash(),
         };
         emit(&encode_image_block(END, &end)?)
-    }
-
-    /// Copies the block store's blocks into the image unchanged, except that unreadable records at or below the
-    /// compacted revision are left out.
-    fn write_records(
-        &self,
-        go_on: &dyn Fn() -> Result<(), Fault>,
-        emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
-    ) -> Result<u64, Fault> {
-        let Numbers { revision, compacted, .. } = self.root.numbers;
-        let mut out = BlockPacker { block: vec![RECORDS], readable: Vec::new(), readable_bytes: 0, count: 0, emit };
-        let mut next = (0, 0);
-        while let Some(WalkedBlock { first, last, content }) = self.root.values.store.first_block_from(next)? {
-            if first.0 > revision {
-                break;
-            }
-            go_on()?;
-            next = next_place(last);
-            match content {
-                // Everything written after the compacted revision is still readable.
-                WalkedContent::Encoded(block) if first.0 > compacted && last.0 <= revision => {
-                    out.add_whole_block(&block)?
-                }
-                WalkedContent::Encoded(block) => out.add_readable_records(self, &block.records_from(first)?)?,
-                WalkedContent::Records(records) => out.add_readable_records(self, &records)?,
-            }
-        }
-        out.finish()
-    }
-
-    fn is_readable(&self, record: &Record) -> bool {
-        let Numbers { revision, compacted, .. } = self.root.numbers;
-        let key = || self.root.index.get(&record.key);
-        record.main <= revision
-            && (record.main > compacted
-                || key().is_some_and(|key| key.is_version_retained(record.main, record.sub, compacted)))
-    }
-}
-
-/// Gathers blocks of records into larger ones of the image.
-struct BlockPacker<'a> {
-    block: Vec<u8>,
-    readable: Vec<Arc<Record>>,
-    readable_bytes: usize,
-    count: u64,
-    emit: &'a mut dyn FnMut(&[u8]) -> Result<(), Fault>,
-}
-
-impl BlockPacker<'_> {
-    fn add_whole_block(&mut self, block: &Block) -> Result<(), Fault> {
-        self.encode_buffered_records()?;
-        self.count += u64::from(block.count());
-        self.append_block(block.bytes())
-    }
-
-    fn add_readable_records(&mut self, image: &Image, records: &[Arc<Record>]) -> Result<(), Fault> {
-        for record in records.iter().filter(|record| image.is_readable(record)) {
-            self.readable_bytes += record.approximate_size();
-            self.count += 1;
-            self.readable.push(record.clone());
-            if self.readable_bytes >= limits::BLOCK_BYTES_TARGET {
-                self.encode_buffered_records()?;
-            }
-        }
-        Ok(())
-    }
-
-    fn encode_buffered_records(&mut self) -> Result<(), Fault> {
-        if self.readable.is_empty() {
-            return Ok(());
-        }
-        let block = encode_block(&self.readable)?;
-        self.readable.clear();
-        self.readable_bytes = 0;
-        self.append_block(&block)
-    }
-
-    fn append_block(&mut self, block: &[u8]) -> Result<(), Fault> {
-        let length = u32::try_from(block.len()).map_err(|_| Fault::Invariant("a block above 4 GiB".into()))?;
-        self.block.extend_from_slice(&length.to_le_bytes());
-        self.block.extend_from_slice(block);
-        if self.block.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
-    }
-
-    fn flush(&mut self) -> Result<(), Fault> {
-        (self.emit)(&self.block)?;
-        self.block.truncate(1);
-        Ok(())
-    }
-
-    fn finish(mut self) -> Result<u64, Fault> {
-        self.encode_buffered_records()?;
-        if self.block.len() > 1 {
-            self.flush()?;
-        }
-        Ok(self.count)
     }
 }
 

@@ -11,7 +11,7 @@ use crate::model::group::{GroupCommand, GroupTable};
 use crate::model::log::{Batch, Command, NamespaceCommand, Outcome, Proposal, Reply};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Fault, LogPosition, NamespaceId, Rejection, Revision, RevisionEvents};
-use crate::storage::mutant::{self, GroupMutant, Mutant};
+use crate::storage::mutant::{self, LaterMutant, Mutant};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -207,7 +207,7 @@ impl Machines {
         };
         let is_frozen = |table: &GroupTable| table.outgoing_move().is_some();
         if store.machine.root.is_closed
-            && !(GroupMutant::FrozenAcceptsWrites.is_active() && is_frozen(self.cluster.namespaces.groups()))
+            && !(LaterMutant::FrozenAcceptsWrites.is_active() && is_frozen(self.cluster.namespaces.groups()))
         {
             return Ok(rejected_outcome(Rejection::namespace_closed()));
         }

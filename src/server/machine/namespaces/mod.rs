@@ -21,9 +21,9 @@ pub(crate) use entry::EntryResult;
 pub(crate) use gather::SINGLE_GROUP;
 pub use readers::Readers;
 
-use super::image::Image;
 use super::image::restore::RestoredMachines;
 use super::image::restore::verify::{Spill, Verified};
+use super::image::{Image, NAMESPACE, encode_image_block};
 use super::read::Reader;
 use super::state::cluster::ClusterState;
 use super::state::hash::{ItemHasher, ItemKind};
@@ -34,7 +34,7 @@ use super::writer::{Machine, Options};
 use crate::model::log::{LeasePolicy, NamespaceLimits};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Fault, LogPosition, NamespaceId, Revision};
-use crate::storage::blocks::BlockStore;
+use crate::storage::blocks::{BlockExport, BlockStore};
 use crate::storage::snapshot::SnapshotBytes;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -381,6 +381,27 @@ impl Images {
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        self.write_with_placed(|_| Ok(None::<std::iter::Empty<_>>), go_on, emit)
+        self.write_with_references(None, go_on, emit)
+    }
+
+    /// Like `write_to`. With an `export`, it emits references to value files in place of the large blocks.
+    pub(crate) fn write_with_references(
+        &self,
+        mut export: Option<&mut BlockExport>,
+        go_on: &dyn Fn() -> Result<(), Fault>,
+        emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        for (id, image) in &self.0 {
+            if *id != DEFAULT_ID {
+                emit(&encode_image_block(NAMESPACE, id)?)?;
+            }
+            image.write_with_references(export.as_deref_mut(), go_on, emit)?;
+        }
+        Ok(())
+    }
+
+    /// The block store of `default`, whose engines the others share.
+    pub(crate) fn block_store(&self) -> Option<&BlockStore> {
+        self.default_image().map(Image::block_store)
     }
 }

@@ -625,6 +625,11 @@ impl View {
         self.root.auth.builtin_role(name).filter(|_| self.feature_level() >= OWNERS_FEATURE_LEVEL)
     }
 
+    /// Counts the keys in `range`, whatever the caller's rights. The count must not be shown to a client.
+    pub(crate) fn count_keys_in(&self, range: &KeyRange) -> u64 {
+        self.root.index.count_at_revision(range, self.root.numbers.revision)
+    }
+
     #[must_use]
     pub fn stats(&self) -> Stats {
         let root = &self.root;

@@ -21,7 +21,7 @@ use tenure_test_support::settings::short_or_long;
 const ANYBODY: Caller = Caller::Anonymous;
 
 /// Returns fixed seeds plus fresh random ones. Set `TENURE_SEED` to rerun a single seed.
-fn choose_seeds(fixed: u64, fresh: u64) -> Vec<u64> {
+pub(super) fn choose_seeds(fixed: u64, fresh: u64) -> Vec<u64> {
     if let Ok(seed) = std::env::var("TENURE_SEED") {
         return vec![seed.parse().expect("TENURE_SEED is a number")];
     }
@@ -30,7 +30,7 @@ fn choose_seeds(fixed: u64, fresh: u64) -> Vec<u64> {
 }
 
 /// Prints the seed when its test fails.
-struct PrintSeedOnPanic(u64);
+pub(super) struct PrintSeedOnPanic(pub(super) u64);
 
 impl Drop for PrintSeedOnPanic {
     fn drop(&mut self) {

@@ -26,3 +26,4 @@ mod rates;
 mod released;
 mod schemas;
 mod support;
+mod value_files;

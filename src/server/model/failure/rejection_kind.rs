@@ -22,9 +22,11 @@ pub(crate) enum RejectionKind {
     /// The problem is read with `schema::Violations::from_rejection`.
     SchemaViolation,
     MemoryFull,
+    /// A delete needs more memory than the member has left.
+    DeleteTooLarge,
 }
 
-const RESERVED_FIELDS: [(RejectionKind, &str); 9] = [
+const RESERVED_FIELDS: [(RejectionKind, &str); 10] = [
     (RejectionKind::FenceRequired, "Tenure-Fence"),
     (RejectionKind::GroupNotFound, "group_id"),
     (RejectionKind::NamespaceClosed, "moving_namespace"),
@@ -34,6 +36,7 @@ const RESERVED_FIELDS: [(RejectionKind, &str); 9] = [
     (RejectionKind::SchemaUnchecked, "not checked"),
     (RejectionKind::SchemaViolation, "schema violation"),
     (RejectionKind::MemoryFull, "not enough memory"),
+    (RejectionKind::DeleteTooLarge, "too many keys to delete"),
 ];
 
 impl RejectionKind {

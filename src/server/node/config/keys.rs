@@ -187,14 +187,28 @@ pub const KEYS: &[KeyDef] = &[
         "BYTES",
         "64MiB",
         "Take a snapshot when the log has grown by this much, or by half the last snapshot's size if that is more. \
-         Members add different margins to this, so that they do not all take one at once",
+         Members add different margins to this, so that they do not all take one at once. They also take one when \
+         a restart would need long to apply the log",
     ),
-    key("value-cache-bytes", "BYTES", "512MiB", "Memory for caching the most recent values"),
+    reloadable_key(
+        "memory-limit",
+        "BYTES",
+        "",
+        "Memory that this member may use. Near it, writes that add data are refused; 0 means no limit [default: the \
+         lowest of the host's memory, the cgroup's limit and ulimit]",
+    ),
+    key(
+        "value-cache-bytes",
+        "BYTES",
+        "512MiB",
+        "Memory for caching the most recent values. If you do not set it, it is at most an eighth of the memory limit",
+    ),
     reloadable_key(
         "admission-bytes",
         "BYTES",
         "256MiB",
-        "Refuse new requests while the requests and responses in progress exceed this size",
+        "Refuse new requests while the requests and responses in progress exceed this size. If you do not set it, it \
+         shrinks to an eighth of the memory limit, but not below 32 MiB",
     ),
     key("heartbeat", "DURATION", "100ms", "How often the leader sends heartbeats to the other members"),
     key(

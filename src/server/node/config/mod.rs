@@ -9,6 +9,7 @@ mod address;
 mod etcd;
 mod jwt;
 mod keys;
+pub(super) mod memory;
 pub mod parse;
 pub(super) mod secret_files;
 pub(crate) mod settings;
@@ -383,6 +384,8 @@ impl SettingsParser<'_> {
             // Tenure's own commands rely on the default, so a lower limit is raised to it.
             txn_ops_max: self.parse_setting("max-txn-ops", parse::count, 0).max(limits::TXN_OPS_MAX),
             snapshot_bytes: self.parse_size("snapshot-bytes", 4096, u64::MAX),
+            memory_limit: self.parse_setting("memory-limit", memory::parse_limit, None),
+            buffers: memory::Buffers::default(),
             value_cache_bytes: self.parse_size("value-cache-bytes", 0, u64::MAX),
             admission_bytes: self.parse_size("admission-bytes", 4096, u64::MAX),
             heartbeat: self.parse_duration("heartbeat", Duration::from_millis(5)),

@@ -1,5 +1,6 @@
 //! The parsed settings that a member runs with. This module must not know where their texts came from.
 
+use super::memory::Buffers;
 use super::{
     AuditTarget, AutoCompact, Backup, Config, ConfigError, ElectionTimeout, Forming, LogFormat, MetricsAddress, Oidc,
     OwnTokenFiles, Setting, SettingsParser, ShownSetting, Tls, list_defaults,
@@ -49,6 +50,9 @@ pub struct Settings {
     pub(crate) auto_compact_min_age: Duration,
     pub(crate) txn_ops_max: usize,
     pub(crate) snapshot_bytes: u64,
+    /// `None` selects the limit of the host, the cgroup or `ulimit`, and 0 none.
+    pub(crate) memory_limit: Option<u64>,
+    pub(crate) buffers: Buffers,
     pub(crate) value_cache_bytes: u64,
     pub(crate) admission_bytes: u64,
     pub(crate) heartbeat: Duration,

@@ -3,6 +3,7 @@
 use super::identity::DataDir;
 use crate::env::{Clock, sync_then_pause, yield_if_background};
 use crate::model::Fault;
+use crate::node::config::memory::Buffers;
 use crate::node::error::{NodeError, io_error};
 use crate::node::fatal;
 use crate::node::tasks::disk_watch;
@@ -28,7 +29,7 @@ pub(in crate::node) struct Stores {
 
 pub(in crate::node) fn open(
     data: &DataDir,
-    segment_bytes_max: u64,
+    buffers: Buffers,
     clock: &Arc<dyn Clock>,
     metrics: &Metrics,
     stall: &DiskStall,
@@ -38,7 +39,8 @@ pub(in crate::node) fn open(
     let space =
         disk_watch::read_disk_space(&data.root).map_err(io_error(format!("measure {}", data.root.display()), ""))?;
     let options = WalOptions {
-        segment_bytes: disk_watch::choose_segment_bytes(space, segment_bytes_max),
+        segment_bytes: disk_watch::choose_segment_bytes(space, buffers.log_segment_bytes),
+        cache_bytes: buffers.log_cache_bytes,
         observer: Arc::new(LogWriteTimer {
             clock: Arc::clone(clock),
             metrics: metrics.clone(),
@@ -55,10 +57,10 @@ pub(in crate::node) fn open(
     let (wal, recovered) = std::thread::scope(|scope| {
         // Verify the newest snapshot in parallel. The store caches the result, including damage, for when the state is
         // loaded.
-        scope.spawn(|| drop(snapshots.newest_verified()));
+        scope.spawn(|| drop(snapshots.newest_loadable()));
         Wal::open(disk, options)
     })?;
-    let new_store = build_store_factory(data, clock, metrics)?;
+    let new_store = build_store_factory(data, buffers, clock, metrics)?;
     Ok(Stores { wal, recovered, snapshots, new_store })
 }
 
@@ -77,9 +79,14 @@ pub(in crate::node) fn with_offline_log<T>(
 }
 
 /// Returns a factory for stores, each with a fresh engine. Wipes whatever an earlier run left in `state/`.
-fn build_store_factory(data: &DataDir, clock: &Arc<dyn Clock>, metrics: &Metrics) -> Result<NewStore, NodeError> {
+fn build_store_factory(
+    data: &DataDir,
+    buffers: Buffers,
+    clock: &Arc<dyn Clock>,
+    metrics: &Metrics,
+) -> Result<NewStore, NodeError> {
     let fatal = fatal::build_fault_handler();
-    let factory = SledFactory::new(data.state())?;
+    let factory = SledFactory::new(data.state())?.with_cache_bytes(buffers.engine_cache_bytes);
     let watching = Arc::clone(&fatal);
     let engine = move || -> Result<Arc<dyn Engine>, Fault> {
         Ok(Arc::new(WatchdogEngine::new(factory.create_engine()?, Arc::clone(&watching))?))
@@ -95,6 +102,7 @@ fn build_store_factory(data: &DataDir, clock: &Arc<dyn Clock>, metrics: &Metrics
                 times.observe(clock.monotonic().saturating_sub(begun).as_secs_f64());
             }),
             rotation: Some(Rotation::new(Arc::clone(&engine))),
+            pending_bytes_max: buffers.write_behind_bytes,
             ..BlockOptions::new(Arc::clone(&fatal))
         };
         Ok(Arc::new(BlockStore::new(engine()?, options)?))

@@ -29,7 +29,6 @@ use super::tasks::systemd::SystemdNotifier;
 use crate::backup::{Place, check_key_file};
 use crate::env::{Clock, Entropy, SystemClock, SystemEntropy, TaskSet, yield_if_background};
 use crate::machine;
-use crate::model::limits::WAL_SEGMENT_BYTES;
 use crate::net::tls::{MemberKey, MemberTls};
 use crate::net::{Listener, Port};
 use crate::peer::{self, PeerServer, PeerTransport, Settings as PeerSettings};
@@ -208,7 +207,7 @@ pub(super) async fn wait_for_cluster(
     // This may change the log and the snapshots, so they are opened afterwards.
     let settled = restore_forming::found_or_join_restored_cluster(&config.forming, reception, asker);
     supervisor.report_ready_if_slow(waiting::serve_while_forming(listener, tasks, settled)).await?;
-    let stores = stores::open(data, WAL_SEGMENT_BYTES, clock, metrics, disk)?;
+    let stores = stores::open(data, config.buffers, clock, metrics, disk)?;
     let has_log = stores.recovered.has_log();
     if reception.identity().bootstrapped && !has_log {
         return Err(NodeError::LogLost);
@@ -242,7 +241,8 @@ pub(super) async fn start_raft(
     let PeerNetwork { port, door, reception, asker, key, session, .. } = peers;
     let JoinedMember { formed: FormedCluster { identity, members }, stores, has_log } = joined;
     let history = Arc::new(LateHistory::default());
-    let hubs = Hubs::new(Hub::new(history.clone(), HubOptions::default(), tasks.clone(), metrics.clone()));
+    let hub_options = HubOptions { ring_bytes: config.buffers.watch_ring_bytes, ..HubOptions::default() };
+    let hubs = Hubs::new(Hub::new(history.clone(), hub_options, tasks.clone(), metrics.clone()));
     let lessor = Arc::new(Lessor::new(clock.clone()));
     let snapshots = stores.snapshots.clone();
     let transport = PeerTransport::new(asker.settings.clone(), clock.clone(), entropy.clone());

@@ -11,7 +11,7 @@ use crate::node::join::wrong_cluster;
 use crate::node::recovery::backup_reader::list_retention_flags;
 use crate::node::recovery::restore_forming;
 use crate::node::tasks::jwt_keys::OidcKeyFetcher;
-use crate::node::tasks::{audit_writer, cluster_log, disk_watch, reload};
+use crate::node::tasks::{audit_writer, cluster_log, disk_watch, memory_watch, reload};
 use crate::node::{fatal, metrics_scrape};
 use crate::peer::PeerRelay;
 use crate::raft::Consensus;
@@ -149,6 +149,8 @@ pub(in crate::node) fn start_background_tasks(
     service.erasure().set_files(Arc::new(loose_files));
     let supervisor = build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe(), backups);
     tasks.spawn_until_stop("groups", supervisor.run());
+    let watch = memory_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect.clone());
+    tasks.spawn_until_stop("memory watch", watch);
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
     tasks.spawn_until_stop("disk watch", watch);
     tasks.spawn_until_stop("disk room", service::cluster::disk_space::run(service.clone()));

@@ -53,8 +53,9 @@ pub(in crate::node) async fn run(
         ticks.tick().await;
         let (dir, measure) = (root.clone(), look.is_multiple_of(POLLS_PER_SIZE_CHECK));
         look = look.wrapping_add(1);
-        let read = move || (read_disk_space(&dir), measure.then(|| measure_dir_bytes(&dir)), memory::read_free_bytes());
-        let Some((space, size, memory_bytes)) = tasks.run_blocking(read).await else {
+        let read =
+            move || (read_disk_space(&dir), measure.then(|| measure_dir_bytes(&dir)), memory::read_available_bytes());
+        let Some((space, size, available_bytes)) = tasks.run_blocking(read).await else {
             continue;
         };
         used = size.unwrap_or(used);
@@ -70,6 +71,7 @@ pub(in crate::node) async fn run(
                 low = space.free < if low { mark.saturating_mul(2) } else { mark };
                 service.disk().note_usage(low, space, used);
                 let disk_bytes = if low { 0 } else { space.free - mark };
+                let memory_bytes = available_bytes.into_iter().chain(service.memory().growth_bytes()).min();
                 service.disk().note_headroom(Headroom { disk_bytes, memory_bytes });
             }
             Err(error) => tracing::warn!(%error, "cannot read the free space of the data directory"),

@@ -6,6 +6,7 @@ pub(super) mod audit_writer;
 pub(super) mod cluster_log;
 pub(super) mod disk_watch;
 pub(super) mod jwt_keys;
+pub(super) mod memory_watch;
 pub mod reload;
 pub mod rescue;
 pub(super) mod sampler;

@@ -60,7 +60,7 @@ impl Targets {
             tracing::warn!("{warning}");
         }
         let mut now = self.settings.borrow().clone();
-        let new = new.with_bound_port(now.listen_client);
+        let new = new.with_bound_port(now.listen_client).fit_into_memory();
         let mut changes = 0_u32;
         for key in KEYS {
             let (Some(before), Some(after)) = (find_setting(&now, key), find_setting(&new, key)) else { continue };
@@ -115,6 +115,8 @@ impl Targets {
             }
             // The disk watcher reads this from the current settings.
             "disk-reserve-bytes" => now.disk_reserve_bytes = new.disk_reserve_bytes,
+            // So does the memory watcher.
+            "memory-limit" => now.memory_limit = new.memory_limit,
             _ => return Err("it cannot be changed while the member is running".to_owned()),
         }
         Ok(())

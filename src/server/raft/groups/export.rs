@@ -36,7 +36,13 @@ impl Groups {
         replica: Peer,
         namespace: NamespaceId,
     ) -> Result<VerifiedImport, Failure> {
-        let head = Head { purpose: Purpose::Export(namespace), meta: Meta::default(), digest: [0; 32], bytes: 0 };
+        let head = Head {
+            purpose: Purpose::Export(namespace),
+            meta: Meta::default(),
+            digest: [0; 32],
+            bytes: 0,
+            is_assembled: false,
+        };
         let requests = stream::iter([Bytes::from(codec::encode(&head)?)]).boxed();
         let unreachable = || Failure::not_proposed(Why::NoLeader);
         let opened = self.build_transport_to(group).stream(replica, Lane::Snapshot, requests, EXPORT_TIMEOUT).await;

@@ -1,4 +1,4 @@
-//! What a group's continuous backup is doing on this replica, so that an erasure can wait for it.
+//! What a group's continuous backup is doing on this replica, so that an erasure or a purge can wait for it.
 //!
 //! This module must not know where backups are stored.
 
@@ -17,7 +17,11 @@ impl BackupWork {
         *self.next_entry.lock() = index;
     }
 
+    pub(super) fn next_entry(&self) -> Option<u64> {
+        *self.next_entry.lock()
+    }
+
     pub(super) fn needs_entry(&self, index: u64) -> bool {
-        self.next_entry.lock().is_some_and(|next| next <= index)
+        self.next_entry().is_some_and(|next| next <= index)
     }
 }

@@ -17,6 +17,7 @@ use crate::raft::handle::questions::Questions;
 use crate::raft::handle::reads::Reads;
 use crate::raft::handle::replica::{Replica, State};
 use crate::raft::handle::restore::Restores;
+use crate::raft::handle::retention;
 use crate::raft::handle::rollback;
 use crate::raft::handle::roster::Roster;
 use crate::raft::handle::storage::Storage;
@@ -40,7 +41,7 @@ use openraft::Raft;
 use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::watch;
@@ -84,8 +85,9 @@ pub enum StartError {
     )]
     AppliedBeyondLog { snapshot: u64, last: u64 },
     #[error(
-        "the log begins at entry {first}, but no valid snapshot reaches that far (the newest: {snapshot:?}): the \
-         entries between are lost on this member"
+        "the log begins at entry {first}, but no valid snapshot reaches that far: the \
+         entries before it are lost on this member\nhint: the lines above name the damaged files. Replace this member with \
+         `tenure member replace`, or restore a backup if it has no peers"
     )]
     LogBeginsTooLate { first: u64, snapshot: Option<u64> },
 }
@@ -191,6 +193,7 @@ impl Consensus {
             snapshots,
             batcher,
             backup_work: BackupWork::default(),
+            erased_index: AtomicU64::new(0),
             recovered,
             shutting_down: ending,
             rolled_back: CancellationToken::new(),
@@ -207,7 +210,13 @@ impl Consensus {
         let reads = Reads::start(replica.clone());
         tasks.spawn_until_stop("recovery", report_recovery(link.clone(), recovered));
         tasks.spawn_until_stop("trimmer", trimmer::run(link.applier.clone(), replica.clock().clone(), tasks.clone()));
-        tasks.spawn_until_stop("snapshot keeper", snapshots.clone().run_snapshot_and_purge_loop(link.raft.clone()));
+        let limit_purge = {
+            let (replica, wal) = (replica.clone(), wal.clone());
+            move |covered| retention::limit_purge(&replica, &wal, covered)
+        };
+        let keeper = snapshots.clone().run_snapshot_and_purge_loop(link.raft.clone(), limit_purge);
+        tasks.spawn_until_stop("snapshot keeper", keeper);
+        tasks.spawn_until_stop("unused value files", retention::reclaim_value_files(replica.clone()));
         if let Some(disk) = options.disk.clone() {
             tasks.spawn_until_stop(
                 "stall watch",

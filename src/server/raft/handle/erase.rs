@@ -12,6 +12,7 @@ use crate::raft::snapshots::temp_export::read_move_id;
 use crate::storage::blocks::ScrubStep;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use thiserror::Error;
 
@@ -117,27 +118,31 @@ impl<'a> Eraser<'a> {
     }
 
     /// Copies the scrubbed history to new engines. The old ones delete their files when their last readers have gone.
-    pub(crate) async fn replace_engines(self) -> Result<(), EraseError> {
+    /// Returns the number of the last value file from before.
+    pub(crate) async fn replace_engines(self) -> Result<u64, EraseError> {
         let store = self.replica().link.applier.block_store();
+        let last_value_file = self.replica().snapshots.store().value_files().last_number();
         store.replace_engines();
         while store.is_replacing_engines()? {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        Ok(())
+        Ok(last_value_file)
     }
 
-    /// Returns once the log and the snapshot directory have no file from before the call.
-    pub(crate) async fn replace_log_and_snapshots(self) -> Result<(), EraseError> {
+    /// Returns once the log and the snapshot directory have no file from before the call, except for value files after
+    /// `last_value_file`.
+    pub(crate) async fn replace_log_and_snapshots(self, last_value_file: u64) -> Result<(), EraseError> {
         let (wal, snapshots) = (self.0.wal().clone(), &self.replica().snapshots);
         let segment = wal.cut_segment()?;
         let older_snapshot = self.write_newer_snapshot().await?;
+        self.replica().erased_index.store(older_snapshot, Ordering::Relaxed);
         self.write_newer_snapshot().await?;
         self.wait_until_deleted(move || wal.find_segment_before(segment)).await?;
         self.unstage_files().await?;
         let snapshots = Arc::clone(snapshots);
         self.wait_until_deleted(move || {
             drop(snapshots.partial_snapshot().lock().take());
-            snapshots.store().find_leftover(older_snapshot)
+            snapshots.store().find_leftover(older_snapshot, last_value_file)
         })
         .await
     }

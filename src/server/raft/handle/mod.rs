@@ -15,6 +15,7 @@ pub(super) mod questions;
 pub(super) mod reads;
 pub(super) mod replica;
 pub(super) mod restore;
+mod retention;
 mod rollback;
 pub(super) mod roster;
 pub(super) mod storage;

@@ -15,7 +15,7 @@ use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -58,6 +58,8 @@ pub(super) struct Replica {
     pub(super) snapshots: Arc<Snapshots>,
     pub(super) batcher: Batcher,
     pub(super) backup_work: BackupWork,
+    /// An erasure needs the log up to this index gone, even if another member still needs it.
+    pub(super) erased_index: AtomicU64,
     pub(super) recovered: watch::Receiver<bool>,
     /// Set at shutdown. From then on it is not a fault if Raft ends.
     pub(super) shutting_down: AtomicBool,

@@ -127,6 +127,11 @@ impl Storage {
         self.replica.snapshots.last_write_failure()
     }
 
+    /// Whether a value file that this member needs was found damaged. It could then not start again.
+    pub(crate) fn has_damaged_values(&self) -> bool {
+        self.replica.snapshots.store().value_files().is_any_damaged()
+    }
+
     /// How long the log's disk has not responded, if that exceeds the limit.
     #[must_use]
     pub fn stalled_for(&self) -> Option<Duration> {

@@ -355,6 +355,7 @@ impl NetSnapshot<Types> for Client {
                     "the log was too long for the snapshot there was".into(),
                 )));
             }
+            stored.note_sent_to(self.id);
             let response = offer.send_remaining().await.map_err(map_transport_error)?;
             SnapshotResponse::from_wire(response).map_err(map_codec_error)
         };

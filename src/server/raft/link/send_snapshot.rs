@@ -2,7 +2,7 @@
 //! already has.
 
 use crate::model::codec;
-use crate::raft::protocol::message::{Head, Purpose};
+use crate::raft::protocol::message::{Call, Head, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError, to_transport_error};
 use crate::raft::protocol::types::Types;
 use crate::raft::snapshots::stored::SnapshotHandle;
@@ -54,10 +54,17 @@ pub(crate) async fn announce_snapshot(
     Snapshot { meta, snapshot: stored }: SnapshotOf<Types, SnapshotHandle>,
     timeout: Duration,
 ) -> Result<Offer, TransportError> {
-    let Some((digest, bytes)) = stored.digest_and_size() else {
+    let Some((digest, mut bytes)) = stored.digest_and_size() else {
         return Err(TransportError::Failed("there is no snapshot to send".into()));
     };
-    let head = codec::encode(&Head { purpose, meta, digest, bytes }).map_err(to_transport_error)?;
+    let is_assembled = stored.needs_assembly();
+    if is_assembled {
+        // A member that is down is offered every new snapshot, so see that it responds before measuring.
+        let probe = codec::encode(&Call::WallClock).map_err(to_transport_error)?;
+        transport.call(peer.clone(), Lane::Control, probe.into(), timeout).await?;
+        bytes = stored.measure_sent_bytes().await.map_err(to_transport_error)?;
+    }
+    let head = codec::encode(&Head { purpose, meta, digest, bytes, is_assembled }).map_err(to_transport_error)?;
     let (tell, told) = oneshot::channel();
     let pieces = stream::once(told).flat_map(move |offset| match offset {
         Ok(offset) => stored.clone().into_chunks(offset),

@@ -3,6 +3,7 @@
 //! Invariant: messages that a released version sends or understands keep their bytes, so variants are only ever
 //! appended, and a new field is marked with `codec::Since`.
 
+use crate::model::codec::Since;
 use crate::model::group::moves::MoveId;
 use crate::model::namespace::{DEFAULT_ID, NamespaceId};
 use crate::model::{Fault, LogPosition};
@@ -245,4 +246,7 @@ pub(crate) struct Head {
     pub(crate) meta: Meta,
     pub(crate) digest: [u8; 32],
     pub(crate) bytes: u64,
+    /// Whether the file is assembled while it is sent. Its digest is not known yet, so `digest` only identifies it.
+    #[serde(with = "Since::<5>")]
+    pub(crate) is_assembled: bool,
 }

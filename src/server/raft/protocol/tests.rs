@@ -105,7 +105,7 @@ fn heartbeats_and_appends_keep_their_bytes() {
 
 #[test]
 fn snapshot_streams_keep_their_bytes() {
-    let head = |purpose, meta| Head { purpose, meta, digest: [1; 32], bytes: 1000 };
+    let head = |purpose, meta| Head { purpose, meta, digest: [1; 32], bytes: 1000, is_assembled: false };
     let meta =
         Meta { last_log_id: Some(entry(7)), last_membership: StoredMembership::new(Some(entry(3)), membership()) };
     check_message("install", &head(Purpose::Install(leader()), meta));

@@ -1,5 +1,6 @@
 //! Writes a snapshot while entries continue to be applied.
 
+use crate::env::yield_if_background;
 use crate::machine::Images;
 use crate::model::{Fault, codec};
 use crate::raft::protocol::message::Meta;
@@ -9,7 +10,7 @@ use crate::raft::snapshots::{BuiltBy, LocalSnapshot, Snapshots};
 use crate::raft::state::applier::Applier;
 use crate::raft::state::restored::decode_membership;
 use crate::storage::mutant::Mutant;
-use crate::storage::snapshot::SnapshotMeta;
+use crate::storage::snapshot::{SnapshotMeta, SnapshotSummary};
 use openraft::alias::SnapshotOf;
 use openraft::{RaftSnapshotBuilder, Snapshot};
 use std::io;
@@ -78,6 +79,7 @@ impl Snapshots {
 
     /// Captures the applied state for a snapshot. Returns `None` if nothing has been applied.
     fn capture_state(&self, applier: &Applier) -> Result<Option<CapturedState>, Fault> {
+        self.use_value_files_if_due(applier);
         let machine = applier.lock_machines();
         let Some(at) = machine.applied() else { return Ok(None) };
         let meta = Meta { last_log_id: Some(to_log_id(at)), last_membership: decode_membership(&machine)? };
@@ -94,5 +96,46 @@ impl Snapshots {
             extra: codec::encode(&BuiltBy(self.id))?.into(),
         };
         Ok(Some(CapturedState { image, file_meta: stored, meta }))
+    }
+
+    /// Writes a snapshot file. Returns `None` if the member is shutting down: shutdown must not wait for a large file,
+    /// and the log still has all the data.
+    fn write_snapshot_file(&self, image: &Images, meta: SnapshotMeta) -> Result<Option<SnapshotSummary>, Fault> {
+        let begun = self.clock.monotonic();
+        match self.write_image(image, meta) {
+            Ok(stored) => {
+                let took = self.clock.monotonic().saturating_sub(begun);
+                self.metrics.snapshot_build.observe(took.as_secs_f64());
+                *self.last_duration.lock() = took;
+                Ok(Some(stored))
+            }
+            Err(_) if self.tasks.stopping().is_cancelled() => Ok(None),
+            Err(fault) => {
+                // Its copies may have filled the disk. If they cannot be removed, the first fault says more.
+                drop(self.store.remove_unused_value_files());
+                Err(fault)
+            }
+        }
+    }
+
+    fn write_image(&self, image: &Images, meta: SnapshotMeta) -> Result<SnapshotSummary, Fault> {
+        let go_on = || {
+            yield_if_background();
+            if self.tasks.stopping().is_cancelled() {
+                return Err(Fault::Invariant("a snapshot was written on after the end".into()));
+            }
+            Ok(())
+        };
+        let export = image.block_store().map(|store| store.begin_export(self.store.yield_hooks()));
+        let mut export = export.transpose()?.flatten();
+        let mut writer = match export {
+            Some(_) => self.store.begin_snapshot_with_references(meta)?,
+            None => self.store.begin_snapshot(meta)?,
+        };
+        let mut emit = |bytes: &[u8]| go_on().and_then(|()| writer.write_block(bytes));
+        image.write_with_references(export.as_mut(), &go_on, &mut emit)?;
+        let Some(export) = export else { return writer.finish() };
+        export.make_durable(&go_on)?;
+        writer.finish().inspect(|_| export.finish())
     }
 }

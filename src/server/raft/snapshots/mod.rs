@@ -15,8 +15,8 @@ pub(super) mod state_machine;
 pub(super) mod stored;
 pub(super) mod temp_export;
 
-use crate::env::{Clock, TaskSet, yield_if_background};
-use crate::machine::{Images, Machines};
+use crate::env::{Clock, TaskSet};
+use crate::machine::Machines;
 use crate::model::{Fault, LogPosition, codec};
 use crate::raft::protocol::message::{Head, Meta};
 use crate::raft::protocol::types::{MemberId, to_log_id, to_position};
@@ -25,7 +25,7 @@ use crate::raft::state::applier::Applier;
 use crate::raft::state::restored::{Digest, MachineFactory, Restored, decode_membership};
 use crate::raft::state::tail::LogTail;
 use crate::storage::blocks::BlockStore;
-use crate::storage::snapshot::{SnapshotImport, SnapshotMeta, SnapshotReader, SnapshotStore, SnapshotSummary};
+use crate::storage::snapshot::{SnapshotId, SnapshotImport, SnapshotReader, SnapshotStore, SnapshotSummary};
 use crate::telemetry::metrics::Metrics;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -42,17 +42,6 @@ const READ_AHEAD_BLOCKS: usize = 16;
 /// How long `request_newer_and_wait` waits for a fresh snapshot.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The number of steps between the first member's snapshot threshold and twice that threshold.
-const STAGGER_STEPS: u64 = 8;
-
-/// Returns how far this member's log may grow between snapshots. The threshold differs per member, so that members
-/// write their snapshots at different times. A write waits for a majority, most of which is then not busy with a
-/// snapshot.
-fn staggered_threshold(usual: u64, voters_before: usize) -> u64 {
-    let steps = u64::try_from(voters_before).unwrap_or(u64::MAX).min(STAGGER_STEPS);
-    usual.saturating_add(usual / STAGGER_STEPS * steps)
-}
-
 pub(crate) struct Snapshots {
     store: SnapshotStore,
     restorer: MachineFactory,
@@ -66,6 +55,10 @@ pub(crate) struct Snapshots {
     tail: Arc<LogTail>,
     /// The number of bytes applied since the last snapshot that triggers the next one.
     threshold_bytes: AtomicU64,
+    /// How long it took to write or load the newest snapshot.
+    last_duration: Mutex<Duration>,
+    /// The index of the snapshot that each member was last sent. It needs the log from there on.
+    sent: Mutex<BTreeMap<MemberId, u64>>,
     due: Notify,
     newest: watch::Sender<Option<LogPosition>>,
     /// Whether the state is suspected of divergence, and so should not be written to a snapshot.
@@ -81,6 +74,12 @@ pub(crate) struct Snapshots {
 pub(crate) struct LocalSnapshot {
     meta: Meta,
     summary: SnapshotSummary,
+}
+
+impl LocalSnapshot {
+    fn id(&self) -> SnapshotId {
+        SnapshotId::from_meta(&self.summary.meta)
+    }
 }
 
 /// A partly received snapshot file, kept so that its transfer can resume.
@@ -139,6 +138,8 @@ impl Snapshots {
             current: Mutex::new(None),
             tail: Arc::default(),
             threshold_bytes: AtomicU64::new(options.snapshot_log_bytes),
+            last_duration: Mutex::default(),
+            sent: Mutex::default(),
             due: Notify::new(),
             newest: watch::Sender::new(None),
             suspect: AtomicBool::new(false),
@@ -153,21 +154,28 @@ impl Snapshots {
     pub(crate) async fn restore_newest(self: &Arc<Self>) -> Result<(Restored, bool), Fault> {
         let this = self.clone();
         self.run_blocking(move || {
-            let found = this.store.newest_verified()?;
-            for damaged in &found.damaged {
-                tracing::error!(path = %damaged.path.display(), fault = %damaged.fault, "snapshot damaged, skipped");
-            }
-            match found.snapshot {
-                Some((stored, reader)) => {
-                    let BuiltBy(builder) = codec::decode("snapshot's builder", &stored.meta.extra)?;
-                    let (restored, local) = this.restore_from_file(stored, reader, this.new_block_store()?)?;
-                    this.set_newest(local);
-                    Ok((restored, builder != this.id))
+            let mut reported = Vec::new();
+            loop {
+                let found = this.store.newest_loadable()?;
+                for damaged in found.damaged.into_iter().filter(|damaged| !reported.contains(&damaged.path)).collect::<Vec<_>>() {
+                    tracing::error!(path = %damaged.path.display(), fault = %damaged.fault, "snapshot damaged, skipped");
+                    reported.push(damaged.path);
                 }
-                None => {
-                    let store = this.new_block_store()?;
+                let store = this.new_block_store()?;
+                let Some((stored, reader)) = found.snapshot else {
                     let machine = Machines::new(store.clone(), &this.restorer.machine);
-                    Ok((Restored { machine, store }, false))
+                    return Ok((Restored { machine, store }, false));
+                };
+                let BuiltBy(builder) = codec::decode("snapshot's builder", &stored.meta.extra)?;
+                let id = SnapshotId::from_meta(&stored.meta);
+                match this.restore_from_file(stored, reader, store) {
+                    Ok((restored, local)) => {
+                        this.set_newest(local);
+                        return Ok((restored, builder != this.id));
+                    }
+                    // The older snapshot may not need the damaged part.
+                    Err(_) if this.store.has_damaged_values(id) => {}
+                    Err(fault) => return Err(fault),
                 }
             }
         })
@@ -179,6 +187,7 @@ impl Snapshots {
         (self.restorer.new_store)()
     }
 
+    /// Loads a snapshot that this process has verified.
     pub(crate) fn restore_from_file(
         &self,
         stored: SnapshotSummary,
@@ -186,7 +195,9 @@ impl Snapshots {
         store: Arc<BlockStore>,
     ) -> Result<(Restored, LocalSnapshot), Fault> {
         self.check_cluster_id(&stored)?;
-        let Restored { machine, store } = self.load_into_store(reader, store)?;
+        let begun = self.clock.monotonic();
+        let Restored { machine, store } = self.load_into_store(reader.skip_digest(), store)?;
+        *self.last_duration.lock() = self.clock.monotonic().saturating_sub(begun);
         if machine.applied() != Some(stored.meta.last) {
             let why = format!("it says {:?}, its content {:?}", stored.meta.last, machine.applied());
             return Err(Fault::corrupt("snapshot", why));
@@ -198,6 +209,7 @@ impl Snapshots {
 
     /// Loads a state machine from a snapshot file into an empty store.
     pub(crate) fn load_into_store(&self, reader: SnapshotReader, store: Arc<BlockStore>) -> Result<Restored, Fault> {
+        let reader = reader.keep_references();
         let file = reader.random_access_handle();
         let blocks = reader.read_ahead(READ_AHEAD_BLOCKS)?;
         let machine = Machines::restore_from_file(file, store.clone(), &self.restorer.machine, blocks)?;
@@ -240,9 +252,7 @@ impl Snapshots {
     pub(crate) fn set_newest(&self, local: LocalSnapshot) {
         *self.failure.lock() = None;
         let at = local.summary.meta.last;
-        let before = local.meta.last_membership.voter_ids().filter(|voter| *voter < self.id).count();
-        let tail_max = staggered_threshold(self.log_bytes_min.max(local.summary.file_bytes / 2), before);
-        self.threshold_bytes.store(tail_max, Ordering::Relaxed);
+        self.threshold_bytes.store(self.choose_threshold_bytes(&local), Ordering::Relaxed);
         *self.current.lock() = Some(local);
         self.newest.send_replace(Some(at));
     }
@@ -266,15 +276,6 @@ impl Snapshots {
         &self.tail
     }
 
-    /// Requests a snapshot if the log has grown enough since the last one.
-    pub(crate) fn request_snapshot_if_due(&self) {
-        if !self.suspect.load(Ordering::SeqCst)
-            && self.tail.bytes_since_snapshot_start() > self.threshold_bytes.load(Ordering::Relaxed)
-        {
-            self.due.notify_one();
-        }
-    }
-
     /// Requests a snapshot that is newer than `old`, and waits up to `REFRESH_TIMEOUT` for it.
     async fn request_newer_and_wait(&self, old: LogPosition) {
         let mut newest = self.newest.subscribe();
@@ -283,30 +284,6 @@ impl Snapshots {
         let written = self.tasks.stopping().run_until_cancelled(written);
         // If none can be written, the old one has to do.
         drop(tokio::time::timeout(REFRESH_TIMEOUT, written).await);
-    }
-
-    /// Writes a snapshot file. Returns `None` if the member is shutting down: shutdown must not wait for a large file,
-    /// and the log still has all the data.
-    fn write_snapshot_file(&self, image: &Images, meta: SnapshotMeta) -> Result<Option<SnapshotSummary>, Fault> {
-        let begun = self.clock.monotonic();
-        let stopping = self.tasks.stopping();
-        let mut writer = self.store.begin_snapshot(meta)?;
-        let go_on = || {
-            yield_if_background();
-            if stopping.is_cancelled() {
-                return Err(Fault::Invariant("a snapshot was written on after the end".into()));
-            }
-            Ok(())
-        };
-        let written = image.write_to(&go_on, &mut |bytes| go_on().and_then(|()| writer.write_block(bytes)));
-        if stopping.is_cancelled() {
-            return Ok(None);
-        }
-        written?;
-        let stored = writer.finish()?;
-        let took = self.clock.monotonic().saturating_sub(begun);
-        self.metrics.snapshot_build.observe(took.as_secs_f64());
-        Ok(Some(stored))
     }
 
     /// Checks that a received snapshot belongs to this cluster and ends at the announced entry.
@@ -355,21 +332,4 @@ impl Snapshots {
 
 fn panic_error<T>() -> Result<T, Fault> {
     Err(Fault::Invariant("work on a snapshot panicked".into()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::staggered_threshold;
-
-    #[test]
-    fn snapshot_thresholds_are_staggered_across_members() {
-        let of_three = [0, 1, 2].map(|before| staggered_threshold(64 << 20, before) >> 20);
-        assert_eq!(of_three, [64, 72, 80]);
-        assert_eq!(
-            (staggered_threshold(80, 8), staggered_threshold(80, 1000)),
-            (160, 160),
-            "never more than twice as long"
-        );
-        assert_eq!(staggered_threshold(u64::MAX, 3), u64::MAX);
-    }
 }

@@ -1,8 +1,10 @@
 //! When snapshots are taken, and how far the log is purged.
 
+use crate::machine::FEATURE_LEVEL_0_4;
 use crate::model::{Failure, LogPosition, Why};
-use crate::raft::snapshots::Snapshots;
+use crate::raft::protocol::types::MemberId;
 use crate::raft::snapshots::state_machine::RaftNode;
+use crate::raft::snapshots::{LocalSnapshot, Snapshots};
 use crate::raft::state::applier::Applier;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,15 +13,85 @@ use std::time::Duration;
 /// How long to wait before requesting a snapshot again, in case another one was being built.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
+/// A snapshot is due when the log has grown by the last one's size, and the size of the values that it refers to, divided
+/// by these. Referenced values are not written again, but each costs a look at the index.
+const FILE_BYTES_DIVISOR: u64 = 2;
+const REFERENCED_BYTES_DIVISOR: u64 = 16;
+/// A snapshot is also due when applying the log would take a restart this long, and longer than the last snapshot took.
+const REPLAY_TIME_MIN: Duration = Duration::from_secs(2);
+/// A value file takes at least this much, or half of the least log between snapshots if that is less.
+const VALUE_FILE_BYTES: u64 = 32 << 20;
+
+/// The number of steps between the first member's snapshot threshold and twice that threshold.
+const STAGGER_STEPS: u64 = 8;
+
+/// Returns how far this member's log may grow between snapshots. The threshold differs per member, so that members
+/// write their snapshots at different times. A write waits for a majority, most of which is then not busy with a
+/// snapshot.
+fn staggered_threshold(usual: u64, voters_before: usize) -> u64 {
+    let steps = u64::try_from(voters_before).unwrap_or(u64::MAX).min(STAGGER_STEPS);
+    usual.saturating_add(usual / STAGGER_STEPS * steps)
+}
+
 impl Snapshots {
-    /// Triggers snapshots when they are due and purges the log, until Raft stops.
-    pub(crate) async fn run_snapshot_and_purge_loop(self: Arc<Self>, raft: RaftNode) {
+    /// Returns how many bytes of log after `newest` make the next snapshot due.
+    pub(super) fn choose_threshold_bytes(&self, newest: &LocalSnapshot) -> u64 {
+        let referenced_bytes = self.store.referenced_bytes(newest.id());
+        let usual = newest.summary.file_bytes / FILE_BYTES_DIVISOR + referenced_bytes / REFERENCED_BYTES_DIVISOR;
+        let voters_before = newest.meta.last_membership.voter_ids().filter(|voter| *voter < self.id).count();
+        staggered_threshold(self.log_bytes_min.max(usual), voters_before)
+    }
+
+    /// Requests a snapshot if the log has grown enough since the last one, or would take long to apply again.
+    pub(crate) fn request_snapshot_if_due(&self) {
+        let replay_time = self.tail.replay_time();
+        let is_due = self.tail.bytes_since_snapshot_start() > self.threshold_bytes.load(Ordering::Relaxed)
+            || replay_time > REPLAY_TIME_MIN && replay_time > *self.last_duration.lock();
+        if is_due && !self.suspect.load(Ordering::SeqCst) {
+            self.due.notify_one();
+        }
+    }
+
+    /// The least size of a value file, and the amount of large values from which a store uses such files. A smaller
+    /// store is cheap to copy, and safer with each value in two snapshots.
+    pub(crate) fn value_file_bytes(&self) -> u64 {
+        VALUE_FILE_BYTES.min(self.log_bytes_min / 2).max(1)
+    }
+
+    /// Has the block store keep large values in value files, once it has enough of them and the feature level allows it.
+    pub(crate) fn use_value_files_if_due(&self, applier: &Applier) {
+        let store = applier.block_store();
+        let Some(outside_bytes) = store.find_need_for_value_files(self.value_file_bytes()) else { return };
+        if applier.feature_level() < FEATURE_LEVEL_0_4 {
+            return;
+        }
+        store.use_value_files(Arc::clone(self.store.value_files()), self.value_file_bytes());
+        // A snapshot moves the earlier values. After a self-contained one, the next would not be due for a long time.
+        if outside_bytes > self.log_bytes_min && !self.suspect.load(Ordering::SeqCst) {
+            self.request_snapshot();
+        }
+    }
+
+    /// Returns how many bytes of value files the newest snapshot refers to.
+    pub(crate) fn referenced_bytes(&self) -> u64 {
+        let id = self.current.lock().as_ref().map(LocalSnapshot::id);
+        id.map_or(0, |id| self.store.referenced_bytes(id))
+    }
+
+    /// Returns the index of the snapshot that `member` was last sent.
+    pub(crate) fn find_sent_index(&self, member: MemberId) -> Option<u64> {
+        self.sent.lock().get(&member).copied()
+    }
+
+    /// Triggers snapshots when they are due and purges the log, until Raft stops. `limit_purge` may lower the index up
+    /// to which the log is purged.
+    pub(crate) async fn run_snapshot_and_purge_loop(self: Arc<Self>, raft: RaftNode, limit_purge: impl Fn(u64) -> u64) {
         let mut newest = self.newest.subscribe();
         loop {
             let asked = tokio::select! {
                 () = self.due.notified() => raft.trigger().snapshot().await,
                 Ok(()) = newest.changed() => match self.find_purge_index().await {
-                    Some(index) => raft.trigger().purge_log(index).await,
+                    Some(index) => raft.trigger().purge_log(limit_purge(index)).await,
                     None => Ok(()),
                 },
             };
@@ -79,5 +151,22 @@ impl Snapshots {
             Ok(None) => Err(Failure::not_proposed(Why::ShuttingDown)),
             Err(_) => Err(Failure::not_proposed(Why::Timeout)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::staggered_threshold;
+
+    #[test]
+    fn snapshot_thresholds_are_staggered_across_members() {
+        let of_three = [0, 1, 2].map(|before| staggered_threshold(64 << 20, before) >> 20);
+        assert_eq!(of_three, [64, 72, 80]);
+        assert_eq!(
+            (staggered_threshold(80, 8), staggered_threshold(80, 1000)),
+            (160, 160),
+            "never more than twice as long"
+        );
+        assert_eq!(staggered_threshold(u64::MAX, 3), u64::MAX);
     }
 }

@@ -37,10 +37,10 @@ impl Spool {
         written
     }
 
-    fn verify(mut self) -> Result<VerifiedImport, Fault> {
+    fn verify(mut self, is_assembled: bool) -> Result<VerifiedImport, Fault> {
         let import = self.import.take().ok_or_else(|| Fault::Invariant("a spool without a file".into()))?;
         let verified = import.verify()?;
-        if verified.summary().digest == self.digest {
+        if is_assembled || verified.summary().digest == self.digest {
             return Ok(verified);
         }
         Err(Fault::corrupt("received snapshot", "its digest is another than was announced"))
@@ -94,9 +94,10 @@ impl Snapshots {
             };
             spool = self.run_blocking(move || spool.write(&piece, bytes_max).map(|()| spool)).await?;
         }
+        let is_assembled = head.is_assembled;
         let verified = match is_urgent(head) {
-            true => self.run_blocking(move || spool.verify()).await?,
-            false => self.run_low_priority(move || spool.verify()).await?,
+            true => self.run_blocking(move || spool.verify(is_assembled)).await?,
+            false => self.run_low_priority(move || spool.verify(is_assembled)).await?,
         };
         if !matches!(head.purpose, Purpose::Stage { .. }) {
             self.check_received(verified.summary(), head)?;

@@ -108,6 +108,7 @@ impl RaftStateMachine<Types> for StateMachine {
         if self.applier.take_snapshot_request() {
             self.snapshots.request_snapshot();
         }
+        self.snapshots.use_value_files_if_due(&self.applier);
         self.snapshots.request_snapshot_if_due();
         Ok(())
     }

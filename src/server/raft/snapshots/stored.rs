@@ -2,7 +2,7 @@
 
 use crate::model::Fault;
 use crate::raft::protocol::message::Meta;
-use crate::raft::protocol::types::Types;
+use crate::raft::protocol::types::{MemberId, Types};
 use crate::raft::snapshots::Snapshots;
 use crate::raft::state::applier::Applier;
 use crate::raft::state::restored::Digest;
@@ -64,13 +64,35 @@ enum Source {
 }
 
 impl SnapshotHandle {
-    /// Returns the file's digest and length, if this member can send it.
+    /// Returns the stored file's digest and length, if this member can send it.
     pub(crate) fn digest_and_size(&self) -> Option<([u8; 32], u64)> {
         match self {
             Self::Local { stored, .. } => Some((stored.digest, stored.file_bytes)),
             Self::Staged { digest, bytes, .. } => Some((*digest, *bytes)),
             Self::Exported { digest, file, .. } => Some((*digest, file.length())),
             Self::Received(_) | Self::Nothing => None,
+        }
+    }
+
+    /// Whether the file that is sent has to be assembled from this snapshot and its value files.
+    pub(crate) fn needs_assembly(&self) -> bool {
+        let Self::Local { stored, snapshots } = self else { return false };
+        snapshots.store.has_references(SnapshotId::from_meta(&stored.meta))
+    }
+
+    /// Returns the length of the file that is sent. That may mean reading many values.
+    pub(crate) async fn measure_sent_bytes(&self) -> Result<u64, Fault> {
+        let Self::Local { stored, snapshots } = self else {
+            return Ok(self.digest_and_size().map_or(0, |(_, bytes)| bytes));
+        };
+        let (store, id) = (snapshots.store.clone(), SnapshotId::from_meta(&stored.meta));
+        snapshots.run_blocking(move || Ok(store.read_raw(id)?.length())).await
+    }
+
+    /// Records that `member` is receiving this snapshot, so that the log after it is kept.
+    pub(crate) fn note_sent_to(&self, member: MemberId) {
+        if let Self::Local { stored, snapshots } = self {
+            snapshots.sent.lock().insert(member, stored.meta.last.index);
         }
     }
 

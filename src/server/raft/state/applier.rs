@@ -7,7 +7,7 @@
 use crate::env::{Clock, block_in_place_if};
 use crate::machine::{Changes, DetachedEntry, EntryResult, Machine, Machines, Reader, Readers, must_wait_for};
 use crate::model::log::{Batch, Command, Op, RestoreKind};
-use crate::model::{Fault, LogPosition, NamespaceId, Revision, limits};
+use crate::model::{Fault, LogPosition, NamespaceId, Revision};
 use crate::raft::log::flushed::FlushTracker;
 use crate::raft::log::store::to_io_error;
 use crate::raft::protocol::types::Outcomes;
@@ -25,9 +25,6 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
-
-/// With more bytes than this in the write-behind queue, applying is expected to block.
-const PENDING_BYTES_HIGH: u64 = limits::WRITE_BEHIND_BYTES_MAX as u64 / 2;
 
 /// Receives the changes that apply makes, for the watch hubs and the lessor.
 pub trait Publisher: Debug + Send + Sync + 'static {
@@ -260,6 +257,7 @@ impl Applier {
         let mut back = away.run()?;
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
+        self.tail.add_apply_time(took);
         let outcomes = std::mem::take(&mut back.outcomes);
         // Watchers must be notified before anything else is applied to that store.
         self.publisher.notify(&back.told);
@@ -370,7 +368,7 @@ impl Applier {
             return self.apply_restore(at, &batch, wanted);
         }
         // Applying waits for the engine when the write-behind queue is full.
-        let crowded = self.store.load().stats().pending_bytes > PENDING_BYTES_HIGH;
+        let crowded = self.store.load().is_queue_long();
         let brief = batch.proposals.iter().all(|proposal| proposal.command.touches_only_single_keys());
         block_in_place_if(crowded || !brief, || self.apply_decoded(at, &batch, bytes.len()))
     }
@@ -402,6 +400,7 @@ impl Applier {
         self.record_state_hash(at, &machine);
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
+        self.tail.add_apply_time(took);
         self.tail.add_bytes(bytes);
         self.publish_changes(machine, &mut applied);
         Ok(Step::Done(Outcomes(applied.outcomes)))

@@ -1,6 +1,7 @@
-//! Counts the applied bytes that no snapshot covers yet.
+//! Counts the applied bytes that no snapshot covers yet, and how long it took to apply them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 /// Bytes of applied entries that are in no snapshot.
 #[derive(Debug, Default)]
@@ -8,6 +9,8 @@ pub(crate) struct LogTail {
     since_snapshot_start: AtomicU64,
     /// The bytes that are covered by the snapshot that is being written.
     in_pending_snapshot: AtomicU64,
+    /// The time spent applying since the last snapshot began, in nanoseconds.
+    apply_ns: AtomicU64,
 }
 
 impl LogTail {
@@ -15,13 +18,24 @@ impl LogTail {
         self.since_snapshot_start.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
+    pub(crate) fn add_apply_time(&self, took: Duration) {
+        self.apply_ns.fetch_add(u64::try_from(took.as_nanos()).unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// Returns about how long a restart would take to apply the entries since the last snapshot began.
+    pub(crate) fn replay_time(&self) -> Duration {
+        Duration::from_nanos(self.apply_ns.load(Ordering::Relaxed))
+    }
+
     /// Resets the count after the state was replaced from a snapshot.
     pub(crate) fn reset(&self) {
         self.since_snapshot_start.store(0, Ordering::Relaxed);
         self.in_pending_snapshot.store(0, Ordering::Relaxed);
+        self.apply_ns.store(0, Ordering::Relaxed);
     }
 
     pub(crate) fn begin_snapshot(&self) {
+        self.apply_ns.store(0, Ordering::Relaxed);
         self.in_pending_snapshot.store(self.since_snapshot_start.swap(0, Ordering::Relaxed), Ordering::Relaxed);
     }
 

@@ -404,7 +404,8 @@ async fn snapshot_of_committed_entries_is_acknowledged_only_once_they_are_flushe
 
     let (digest, bytes) = snapshot.snapshot.digest_and_size().unwrap();
     let purpose = Purpose::Install(leader.consensus.raft().metrics().borrow_watched().vote);
-    let head = Bytes::from(codec::encode(&Head { purpose, meta: snapshot.meta, digest, bytes }).unwrap());
+    let head =
+        Bytes::from(codec::encode(&Head { purpose, meta: snapshot.meta, digest, bytes, is_assembled: false }).unwrap());
     let requests = futures_util::stream::iter([head]).chain(snapshot.snapshot.into_chunks(0)).boxed();
     let mut responses = follower.responder().answer_stream(Lane::Snapshot, requests).skip(1);
     let early = tokio::time::timeout(Duration::from_millis(500), responses.next()).await;

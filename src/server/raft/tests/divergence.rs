@@ -163,7 +163,7 @@ async fn interrupted_snapshot_transfer_resumes_at_its_offset() {
     let snapshot = first.consensus.snapshots().newest_snapshot().unwrap();
     let (digest, bytes) = snapshot.snapshot.digest_and_size().unwrap();
     let vote = first.consensus.raft().metrics().borrow_watched().vote;
-    let head = Head { purpose: Purpose::Install(vote), meta: snapshot.meta, digest, bytes };
+    let head = Head { purpose: Purpose::Install(vote), meta: snapshot.meta, digest, bytes, is_assembled: false };
     let head = Bytes::from(codec::encode(&head).unwrap());
     let pieces: Vec<Bytes> = snapshot.snapshot.into_chunks(0).collect().await;
     assert!(pieces.len() > 2, "{} pieces are too few to break off between them", pieces.len());

@@ -6,6 +6,7 @@ mod long_commands;
 mod order;
 mod purged;
 mod single;
+mod value_files;
 
 use super::*;
 use crate::env::{SystemClock, TaskSet};
@@ -33,10 +34,10 @@ impl Publisher for NoopPublisher {
     fn notify(&self, _: &crate::machine::Changes) {}
 }
 
-fn memory_store_factory() -> NewStore {
-    Arc::new(|| {
-        let fatal: crate::storage::Fatal = Arc::new(|fault: &Fault| panic!("{fault}"));
-        Ok(Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), BlockOptions::new(fatal))?))
+fn memory_store_factory(faults: Arc<Mutex<Vec<String>>>) -> NewStore {
+    let fatal: crate::storage::Fatal = Arc::new(move |fault: &Fault| faults.lock().push(fault.to_string()));
+    Arc::new(move || {
+        Ok(Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), BlockOptions::new(fatal.clone()))?))
     })
 }
 
@@ -73,7 +74,7 @@ impl Node {
             wal,
             recovered,
             snapshots: SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot")?,
-            new_store: memory_store_factory(),
+            new_store: memory_store_factory(faults.clone()),
             machine: machine::Options::default(),
             transport,
             publisher,

@@ -27,7 +27,8 @@ impl Fixture {
         let store = SnapshotStore::open(Arc::new(SimDisk::new()), "/data/snapshot").unwrap();
         let (tasks, clock) = (TaskSet::new(), Arc::new(SystemClock::new()));
         let metrics = Metrics::new(&mut Registry::default());
-        let restorer = MachineFactory { new_store: memory_store_factory(), machine: machine::Options::default() };
+        let restorer =
+            MachineFactory { new_store: memory_store_factory(Arc::default()), machine: machine::Options::default() };
         let snapshots =
             Snapshots::new(&default_options(), store.clone(), restorer, tasks.clone(), clock.clone(), metrics.clone());
         let (machine, _) = snapshots.restore_newest().await.unwrap();

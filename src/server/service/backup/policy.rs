@@ -7,7 +7,7 @@ use crate::machine::FEATURE_LEVEL_0_4;
 use crate::model::Failure;
 use crate::model::backup_policy::BackupPolicy;
 use crate::model::group::GroupCommand;
-use crate::service::{Context, ContinuousBackup, GroupMutant, Service};
+use crate::service::{Context, ContinuousBackup, LaterMutant, Service};
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -81,7 +81,7 @@ impl ContinuousBackup<'_> {
     pub(in crate::service) fn describe_shortfall(self) -> Option<String> {
         let BackupPolicy { location, is_encrypted } = self.recorded_policy()?;
         Some(match self.own_policy() {
-            None if GroupMutant::BackupMissesLeaderWithoutLocation.is_active() => return None,
+            None if LaterMutant::BackupMissesLeaderWithoutLocation.is_active() => return None,
             None => format!("this member leads without --backup-to, but the cluster is backed up to {location}"),
             Some(own) if is_encrypted && !own.is_encrypted => {
                 "this member leads without --backup-key-file, but the cluster's backups are encrypted, so it uploads nothing"

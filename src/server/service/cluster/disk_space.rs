@@ -1,11 +1,11 @@
-//! Decides whether the cluster has disk space to grow. It does while a majority of the voters is reachable and has
-//! room.
+//! Decides whether the cluster has disk space and memory to grow. It does while, for each of the two, a majority of the
+//! voters is reachable and has enough.
 //!
-//! Only members whose disk is low do anything. Each counts the voters with room and reports the result to all others,
-//! so that a write gets the same answer everywhere. It must not measure the disk, and apply never depends on it.
+//! Only members that are low on one of them do anything. Each counts the voters with room and reports the result to all
+//! others, so that a write gets the same answer everywhere. It must not measure, and apply never depends on it.
 
 use crate::model::group::GROUP_0;
-use crate::model::{Rejection, codec};
+use crate::model::{Rejection, RejectionKind, codec};
 use crate::raft::member_of_replica;
 use crate::service::questions::{Question, Room};
 use crate::service::{Disk, DiskSpace, Service};
@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::sync::Notify;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -28,30 +29,77 @@ pub(crate) struct Headroom {
     pub(crate) memory_bytes: Option<u64>,
 }
 
+/// What a member needs in order to take more data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Resource {
+    Disk,
+    Memory,
+}
+
+impl Resource {
+    fn to_rejection(self) -> Rejection {
+        match self {
+            Self::Disk => Rejection::DiskFull,
+            Self::Memory => RejectionKind::MemoryFull.with_problem(
+                "too few members have memory left, so writes that add data are refused. Reads, deletes and compaction \
+                 still work"
+                    .to_owned(),
+            ),
+        }
+    }
+}
+
+/// Which members are low on one resource.
+#[derive(Debug, Default)]
+struct Shortage {
+    is_low_here: AtomicBool,
+    /// Wakes the reporting task. A member that is low on memory has only moments left at full speed.
+    changed: Notify,
+    /// The last report of each member that is low, and when that report expires.
+    reports: Mutex<BTreeMap<u64, (Room, Duration)>>,
+}
+
 #[derive(Debug, Default)]
 pub(in crate::service) struct DiskState {
-    is_low: AtomicBool,
+    disk: Shortage,
+    memory: Shortage,
     /// The size of the data directory.
     used_bytes: AtomicU64,
     space: Mutex<Option<DiskSpace>>,
     headroom: Mutex<Option<Headroom>>,
-    /// The last report of each member whose disk is low, and when that report expires.
-    reports: Mutex<BTreeMap<u64, (Room, Duration)>>,
 }
 
-/// Reports to the other members while this member's disk is low. Runs until stopped.
+impl DiskState {
+    fn shortage(&self, resource: Resource) -> &Shortage {
+        match resource {
+            Resource::Disk => &self.disk,
+            Resource::Memory => &self.memory,
+        }
+    }
+}
+
+/// Reports to the other members while this member is low on disk space or memory. Runs until stopped.
 pub(crate) async fn run(service: Service) {
-    let (member, mut reported) = (service.core.member().id, Room::Enough);
+    tokio::join!(report_shortage(&service, Resource::Disk), report_shortage(&service, Resource::Memory));
+}
+
+async fn report_shortage(service: &Service, resource: Resource) {
+    let (member, mut reported, disk) = (service.core.member().id, Room::Enough, service.disk());
+    let shortage = disk.state.shortage(resource);
     loop {
-        tokio::time::sleep(REPORT_INTERVAL).await;
+        drop(tokio::time::timeout(REPORT_INTERVAL, shortage.changed.notified()).await);
         let now = service.core.parts().clock.monotonic();
-        service.disk().state.reports.lock().retain(|_, (_, ends)| *ends > now);
-        let room = if service.disk().is_low() { service.disk().check_quorum_has_space().await } else { Room::Enough };
+        shortage.reports.lock().retain(|_, (_, ends)| *ends > now);
+        let room = if disk.is_low_on(resource) { disk.check_quorum_has_room(resource).await } else { Room::Enough };
         if std::mem::replace(&mut reported, room) == Room::Enough && room == Room::Enough {
             continue;
         }
-        service.disk().record_member_report(member, room);
-        if let Ok(report) = codec::encode(&Question::Room { member, room }) {
+        disk.record_member_report(resource, member, room);
+        let question = match resource {
+            Resource::Disk => Question::Room { member, room },
+            Resource::Memory => Question::MemoryRoom { member, room },
+        };
+        if let Ok(report) = codec::encode(&question) {
             service.core.parts().consensus.questions().ask_others(report.into(), ASK_TIMEOUT).await;
         }
     }
@@ -61,7 +109,7 @@ impl Disk<'_> {
     /// Records the latest measurement: whether the disk is nearly full, its space, and the data directory's size.
     pub fn note_usage(self, low: bool, space: DiskSpace, used_bytes: u64) {
         *self.state.space.lock() = Some(space);
-        let was = self.state.is_low.swap(low, Ordering::Relaxed);
+        let was = self.set_low_on(Resource::Disk, low);
         self.state.used_bytes.store(used_bytes, Ordering::Relaxed);
         self.core.parts().consensus.roster().set_db_bytes(used_bytes);
         if low && !was {
@@ -73,22 +121,32 @@ impl Disk<'_> {
         }
     }
 
-    pub(in crate::service) fn is_low(self) -> bool {
-        self.state.is_low.load(Ordering::Relaxed)
+    /// Records whether this member is low on `resource`, and returns whether it was.
+    pub(in crate::service) fn set_low_on(self, resource: Resource, is_low: bool) -> bool {
+        let shortage = self.state.shortage(resource);
+        let was_low = shortage.is_low_here.swap(is_low, Ordering::Relaxed);
+        if was_low != is_low {
+            shortage.changed.notify_one();
+        }
+        was_low
     }
 
-    pub(in crate::service) fn record_member_report(self, member: u64, room: Room) {
-        let mut reports = self.state.reports.lock();
+    pub(in crate::service) fn is_low_on(self, resource: Resource) -> bool {
+        self.state.shortage(resource).is_low_here.load(Ordering::Relaxed)
+    }
+
+    pub(in crate::service) fn record_member_report(self, resource: Resource, member: u64, room: Room) {
+        let mut reports = self.state.shortage(resource).reports.lock();
         match room {
             Room::Enough => reports.remove(&member),
             _ => reports.insert(member, (room, self.core.parts().clock.monotonic() + REPORT_TTL)),
         };
     }
 
-    async fn check_quorum_has_space(self) -> Room {
+    async fn check_quorum_has_room(self, resource: Resource) -> Room {
         let consensus = &self.core.parts().consensus;
         let (answers, voters) = (consensus.roster().describe_all(ASK_TIMEOUT).await, consensus.roster().voters());
-        let (reports, quorum) = (self.state.reports.lock(), voters.len() / 2 + 1);
+        let (reports, quorum) = (self.state.shortage(resource).reports.lock(), voters.len() / 2 + 1);
         let reachable = voters.iter().filter(|id| answers.contains_key(id));
         let with_room = reachable.clone().filter(|id| **id != self.core.member().id && !reports.contains_key(id));
         // A partitioned member cannot judge this. Its writes fail for lack of a leader anyway.
@@ -97,28 +155,35 @@ impl Disk<'_> {
 
     /// Call this before a write that grows the store.
     pub(in crate::service) fn ensure_cluster_has_space(self) -> Result<(), Rejection> {
+        let lacking =
+            [Resource::Disk, Resource::Memory].into_iter().find(|resource| self.is_cluster_short_of(*resource));
+        lacking.map_or(Ok(()), |resource| Err(resource.to_rejection()))
+    }
+
+    /// Returns whether too few voters of this handle's group have enough of `resource`.
+    pub(in crate::service) fn is_cluster_short_of(self, resource: Resource) -> bool {
         if self.core.group_id() != GROUP_0 {
-            return self.ensure_group_has_space();
+            return self.is_group_short_of(resource);
         }
         let is_needed = || {
             let voters = self.core.parts().consensus.roster().voters();
             voters.len() <= 2 && voters.contains(&self.core.member().id)
         };
-        let is_reported = self.state.reports.lock().values().any(|(room, _)| *room == Room::TooFewVoters);
-        if is_reported || (self.is_low() && is_needed()) { Err(Rejection::DiskFull) } else { Ok(()) }
+        let is_reported =
+            self.state.shortage(resource).reports.lock().values().any(|(room, _)| *room == Room::TooFewVoters);
+        is_reported || (self.is_low_on(resource) && is_needed())
     }
 
     /// The verdicts in the reports are about group 0, so another group counts its own voters.
-    fn ensure_group_has_space(self) -> Result<(), Rejection> {
-        let reports = self.state.reports.lock();
+    fn is_group_short_of(self, resource: Resource) -> bool {
+        let reports = self.state.shortage(resource).reports.lock();
         if reports.is_empty() {
-            return Ok(());
+            return false;
         }
         let roster = self.core.parts().consensus.roster();
         let voters = roster.voters();
         let nodes = voters.iter().filter_map(|voter| roster.get(*voter));
-        let with_room = nodes.filter(|node| !reports.contains_key(&member_of_replica(node))).count();
-        if with_room > voters.len() / 2 { Ok(()) } else { Err(Rejection::DiskFull) }
+        nodes.filter(|node| !reports.contains_key(&member_of_replica(node))).count() <= voters.len() / 2
     }
 
     pub(crate) fn note_headroom(self, headroom: Headroom) {
@@ -131,7 +196,7 @@ impl Disk<'_> {
 
     /// Call this before writing a large file on this member.
     pub(in crate::service) fn ensure_local_space(self) -> Result<(), Rejection> {
-        if self.is_low() { Err(Rejection::DiskFull) } else { Ok(()) }
+        if self.is_low_on(Resource::Disk) { Err(Rejection::DiskFull) } else { Ok(()) }
     }
 
     pub(in crate::service) fn space(self) -> Option<DiskSpace> {

@@ -4,6 +4,7 @@
 pub(crate) mod disk_space;
 pub(super) mod join_tokens;
 pub(super) mod membership;
+pub(crate) mod memory;
 mod replacement;
 pub mod replicated;
 pub(super) mod roster;

@@ -101,10 +101,10 @@ impl Job<'_> {
         eraser.scrub_history().await?;
         let files = Arc::clone(self.files);
         let old_engines = eraser.run_blocking(move || files.list_engines(group)).await?;
-        eraser.replace_engines().await?;
+        let last_value_file = eraser.replace_engines().await?;
         self.show_step(group, "replacing the snapshots and the log");
         tokio::select! {
-            replaced = eraser.replace_log_and_snapshots() => replaced?,
+            replaced = eraser.replace_log_and_snapshots(last_value_file) => replaced?,
             // The image of a later move stays until the next purge, so waiting for it would be in vain.
             () = self.wait_for_table_change() => return Err(EraseError(TABLE_CHANGED.to_owned())),
         }

@@ -11,7 +11,7 @@ use crate::model::Fault;
 use crate::model::group::{Group, GroupCommand, GroupId, GroupTable};
 use crate::raft::{self, build_replica_node};
 use crate::service::kv::compactor::AutoCompact;
-use crate::service::{GroupMutant, Service};
+use crate::service::{LaterMutant, Service};
 use crate::storage::Fatal;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -128,7 +128,7 @@ impl Supervisor {
                 |table: &Arc<GroupTable>| table.groups.get(&group).is_some_and(|group| group.members.contains(&member));
             let replaces = wait_for_table(table, is_wanted).await.groups[&group].replicas.get(&member).copied();
             let enrolled = match replaces {
-                Some(old) if GroupMutant::BlankReplicaKeepsNumber.is_active() => Ok(old),
+                Some(old) if LaterMutant::BlankReplicaKeepsNumber.is_active() => Ok(old),
                 _ => {
                     self.service.groups().propose(&GroupCommand::Enrol { group, member, replaces }, ENROL_TIMEOUT).await
                 }

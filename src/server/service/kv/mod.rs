@@ -29,6 +29,9 @@ impl Kv<'_> {
         if can_grow_store(&txn) {
             self.service.disk().ensure_cluster_has_space()?;
         }
+        if let Some(keys) = self.service.memory().count_large_delete(&txn) {
+            Box::pin(self.service.memory().wait_until_delete_fits(keys, context.timeout)).await?;
+        }
         self.validate_new_guards(&txn)?;
         if can_set_rule(&txn) {
             Box::pin(self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4)).await?;
@@ -232,7 +235,7 @@ impl Kv<'_> {
     }
 }
 
-/// Whether the transaction could make the store larger. If so, it is refused while the disk is nearly full.
+/// Whether the transaction could make the store larger. If so, it is refused while disk space or memory is low.
 fn can_grow_store(txn: &Txn) -> bool {
     txn.success.iter().chain(&txn.failure).any(|op| match op {
         Op::Put(_) | Op::Add { .. } | Op::MergePatch { .. } | Op::RateTake { .. } | Op::Session { .. } => true,

@@ -7,6 +7,7 @@ use super::certificates::CERTIFICATE;
 use crate::machine::LimitUsage;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::DivergenceStatus;
+use crate::service::cluster::disk_space::Resource;
 use crate::service::{Certificates, Check, Context, Health, Service, Status, to_millis};
 use crate::telemetry::limits::LimitSample;
 use futures_util::future::OptionFuture;
@@ -29,6 +30,12 @@ pub const NAMESPACE_STOPPED: &str = "namespace-stopped";
 pub(crate) const SPLIT_RESTORE: &str = "split-restore";
 /// The member's disk is nearly full, but enough others have room.
 pub(crate) const DISK_LOW: &str = "disk-low";
+/// The alarm of a member that is near its memory limit.
+pub(crate) const MEMORY_LOW: &str = "memory-low";
+/// The alarm while writes that add data are refused, because too few voters have memory left.
+pub(crate) const MEMORY_FULL: &str = "memory-full";
+/// A value file of this member is damaged.
+pub(crate) const VALUES_DAMAGED: &str = "values-damaged";
 /// This store runs where another cluster expects one of its members.
 pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
 const NEAR_LIMIT_PERCENT: u64 = 80;
@@ -189,15 +196,23 @@ impl<'a> Health<'a> {
             alarms.push(SPLIT_RESTORE);
         }
         let replicas = self.list_replicas();
-        let lacks_space = |replica: &Service| replica.disk().ensure_cluster_has_space().is_err();
-        if self.core.view().stats().is_full || replicas.iter().any(lacks_space) {
+        let is_short_of = |resource| replicas.iter().any(|replica| replica.disk().is_cluster_short_of(resource));
+        if self.core.view().stats().is_full || is_short_of(Resource::Disk) {
             alarms.push("storage-full");
-        } else if self.service.disk().is_low() {
+        } else if self.service.disk().is_low_on(Resource::Disk) {
             alarms.push(DISK_LOW);
+        }
+        if is_short_of(Resource::Memory) {
+            alarms.push(MEMORY_FULL);
+        } else if self.service.memory().is_near_limit() {
+            alarms.push(MEMORY_LOW);
         }
         let mut logs = replicas.iter().map(|replica| &replica.core.parts().consensus);
         if logs.clone().any(|consensus| consensus.integrity().divergence_status() != DivergenceStatus::Sound) {
             alarms.push("corrupt");
+        }
+        if logs.clone().any(|consensus| consensus.storage().has_damaged_values()) {
+            alarms.push(VALUES_DAMAGED);
         }
         if logs.any(|consensus| consensus.storage().stalled_for().is_some()) {
             alarms.push(SLOW_DISK);

@@ -4,11 +4,12 @@
 //! Engines grow with every write and never shrink, so dropping one is the only way to free space. An engine is dropped
 //! when its last block is gone. While the files together are too large for their content, the remaining blocks of the
 //! sparsest engine are copied to the newest, in small chunks between commits. A loaded snapshot file counts as an
-//! engine that was full from the start.
+//! engine that was full from the start. Value files are a second sequence, with a budget of its own.
 //!
 //! The block map records which engine holds each block, so readers need not know. A reader that still uses a replaced
 //! engine keeps it alive.
 
+use super::large::FileEngine;
 use crate::model::Fault;
 use crate::storage::engine::Engine;
 use crate::storage::record::Place;
@@ -19,6 +20,11 @@ use std::sync::Arc;
 /// An engine whose content fills at least this share of its file is not worth copying. sled's files do not get much
 /// more than half full.
 const SPARSE_PERCENT: u64 = 40;
+/// The allowed total size of the value files, as a percentage of their content. At least a third of the sparsest file is
+/// then dead, so freeing a byte takes at most two bytes of copying.
+const VALUE_FILES_PERCENT: u64 = 150;
+/// The maximum number of value files. Each start begins a new one, and each takes a file descriptor.
+const VALUE_FILES_MAX: usize = 48;
 
 /// Identifies a block by the number of its history and the position of its first record.
 pub(super) type BlockPlace = (u64, Place);
@@ -71,10 +77,18 @@ pub(super) struct Generation {
     /// The engine's number. Numbers are never reused.
     pub(super) number: u64,
     pub(super) engine: Arc<dyn Engine>,
+    /// The same engine, if it is a value file.
+    pub(super) file: Option<Arc<FileEngine>>,
     pub(super) blocks: BTreeSet<BlockPlace>,
     content_bytes: u64,
     /// The file size when it was last measured.
     pub(super) file_bytes: u64,
+}
+
+/// An engine that receives blocks, and its number.
+pub(super) struct Destination {
+    pub(super) number: u64,
+    pub(super) engine: Arc<dyn Engine>,
 }
 
 /// All engines in use, oldest first. The newest always exists and receives the writes.
@@ -82,13 +96,37 @@ pub(super) struct Generation {
 pub(super) struct Generations {
     pub(super) newest: Generation,
     older: Vec<Generation>,
+    pub(super) files: Vec<Generation>,
+    /// The number of the value file that receives large blocks, if there is one.
+    pub(super) open_file: Option<u64>,
+    /// The number of the value file that an export is assigning its blocks to. It is neither dropped nor drained.
+    pub(super) filling_file: Option<u64>,
     /// Engines with a lower number are drained, however full they are.
     pub(super) replaced_below: u64,
 }
 
 impl Generation {
     pub(super) fn new(number: u64, engine: Arc<dyn Engine>) -> Self {
-        Self { number, engine, blocks: BTreeSet::new(), content_bytes: 0, file_bytes: 0 }
+        Self { number, engine, file: None, blocks: BTreeSet::new(), content_bytes: 0, file_bytes: 0 }
+    }
+
+    pub(super) fn from_file(number: u64, file: Arc<FileEngine>) -> Self {
+        Self { file: Some(Arc::clone(&file)), ..Self::new(number, file) }
+    }
+
+    pub(super) fn to_destination(&self) -> Destination {
+        Destination { number: self.number, engine: Arc::clone(&self.engine) }
+    }
+
+    /// Returns the current size of a value file, or the last measured size of another engine.
+    pub(super) fn measure_bytes(&self) -> u64 {
+        self.file.as_ref().map_or(self.file_bytes, |engine| engine.file.bytes())
+    }
+
+    /// Returns the share of the file that is content, in hundredths of a percent. This cannot overflow, since files are
+    /// far below 2^50 bytes.
+    fn content_share(&self) -> u64 {
+        self.content_bytes * 10_000 / self.measure_bytes().max(1)
     }
 
     fn is_sparse(&self) -> bool {
@@ -98,7 +136,8 @@ impl Generation {
 
 impl Generations {
     pub(super) fn new(number: u64, engine: Arc<dyn Engine>) -> Self {
-        Self { newest: Generation::new(number, engine), older: Vec::new(), replaced_below: 0 }
+        let newest = Generation::new(number, engine);
+        Self { newest, older: Vec::new(), files: Vec::new(), open_file: None, filling_file: None, replaced_below: 0 }
     }
 
     pub(super) fn newest(&self) -> &Generation {
@@ -114,7 +153,24 @@ impl Generations {
     }
 
     pub(super) fn find_engine(&self, number: u64) -> Option<Arc<dyn Engine>> {
-        self.iter().find(|generation| generation.number == number).map(|generation| Arc::clone(&generation.engine))
+        let found = self.iter().chain(&self.files).find(|generation| generation.number == number);
+        found.map(|generation| Arc::clone(&generation.engine))
+    }
+
+    pub(super) fn find_file(&self, number: u64) -> Option<Arc<FileEngine>> {
+        self.files.iter().find(|generation| generation.number == number)?.file.clone()
+    }
+
+    pub(super) fn find_open_file(&self) -> Option<&Generation> {
+        self.files.iter().rfind(|generation| Some(generation.number) == self.open_file)
+    }
+
+    pub(super) fn value_file_bytes(&self) -> u64 {
+        self.files.iter().map(Generation::measure_bytes).sum()
+    }
+
+    pub(super) fn value_file_content_bytes(&self) -> u64 {
+        self.files.iter().map(|generation| generation.content_bytes).sum()
     }
 
     /// Returns an engine that has been read so much that it should release its cached pages.
@@ -123,7 +179,8 @@ impl Generations {
     }
 
     fn find_mut(&mut self, number: u64) -> Option<&mut Generation> {
-        self.older.iter_mut().chain([&mut self.newest]).find(|generation| generation.number == number)
+        let engines = self.older.iter_mut().chain([&mut self.newest]);
+        engines.chain(self.files.iter_mut().rev()).find(|generation| generation.number == number)
     }
 
     pub(super) fn add_block(&mut self, number: u64, place: BlockPlace, bytes: u64) {
@@ -167,26 +224,50 @@ impl Generations {
         if self.count() > rotation.engines_max {
             return self.older.iter().min_by_key(|generation| generation.content_bytes);
         }
-        if !rotation.exceeds_space_budget(self.file_bytes(), content_bytes) {
+        if !rotation
+            .exceeds_space_budget(self.file_bytes(), content_bytes.saturating_sub(self.value_file_content_bytes()))
+        {
             return None;
         }
-        // The share is in hundredths of a percent. This cannot overflow, since files are far below 2^50 bytes.
-        let share = |generation: &Generation| generation.content_bytes * 10_000 / generation.file_bytes.max(1);
-        let sparse = self.older.iter().filter(|generation| generation.is_sparse());
-        sparse.min_by_key(|generation| share(generation))
+        self.older
+            .iter()
+            .filter(|generation| generation.is_sparse())
+            .min_by_key(|generation| generation.content_share())
+    }
+
+    /// Like `find_engine_to_drain`, for the value files. Their dead bytes may always reach `dead_bytes_min`.
+    pub(super) fn find_file_to_drain(&self, dead_bytes_min: u64) -> Option<&Generation> {
+        let is_closed = |file: &&Generation| ![self.open_file, self.filling_file].contains(&Some(file.number));
+        let closed = self.files.iter().filter(is_closed);
+        if self.files.len() > VALUE_FILES_MAX {
+            return closed.min_by_key(|file| file.content_bytes);
+        }
+        let file_bytes: u64 = closed.clone().map(Generation::measure_bytes).sum();
+        let content_bytes: u64 = closed.clone().map(|file| file.content_bytes).sum();
+        let allowed_bytes = (content_bytes / 100 * VALUE_FILES_PERCENT).max(content_bytes + dead_bytes_min);
+        closed.min_by_key(|file| file.content_share()).filter(|_| file_bytes > allowed_bytes)
     }
 
     pub(super) fn find_replaced_engine(&self) -> Option<&Generation> {
-        self.older.iter().find(|generation| generation.number < self.replaced_below)
+        let is_replaced = |generation: &&Generation| {
+            generation.number < self.replaced_below && Some(generation.number) != self.filling_file
+        };
+        self.older.iter().chain(&self.files).find(is_replaced)
     }
 
     pub(super) fn push_newest(&mut self, next: Generation) {
         self.older.push(std::mem::replace(&mut self.newest, next));
     }
 
-    /// Removes and returns the older engines that have no blocks left.
+    /// Removes and returns the engines that have no blocks left and will not get any.
     pub(super) fn take_empty_engines(&mut self) -> impl Iterator<Item = Arc<dyn Engine>> {
-        self.older.extract_if(.., |generation| generation.blocks.is_empty()).map(|generation| generation.engine)
+        let in_use = [self.open_file, self.filling_file];
+        let files =
+            self.files.extract_if(.., move |file| file.blocks.is_empty() && !in_use.contains(&Some(file.number)));
+        self.older
+            .extract_if(.., |generation| generation.blocks.is_empty())
+            .chain(files)
+            .map(|generation| generation.engine)
     }
 }
 

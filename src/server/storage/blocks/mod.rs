@@ -4,17 +4,21 @@
 //! Writes collect in an in-memory tail. A full tail is sealed into a block, and a write-behind thread commits blocks to
 //! the newest engine, several at a time. The tail and unwritten blocks are served from memory. An in-memory map records
 //! where each block is and how much of it is still live. Blocks never change. The space of a block that has left the
-//! map is freed when its whole engine is dropped (`generations`).
+//! map is freed when its whole engine is dropped (`generations`). Blocks with large values may be kept in value files
+//! instead (`large`), which a snapshot can refer to (`export`).
 //!
 //! Invariants:
 //! - Records arrive in ascending order, and a batch becomes visible atomically.
 //! - Every record is readable at all times until a trim removes it.
 //! - Only the write-behind thread writes to an engine.
 //!
-//! Nothing here is durable. It must not know keys, leases, the rules of compaction or which engine is used.
+//! Nothing here is durable until an export makes it so. It must not know keys, leases, the rules of compaction or which
+//! engine is used.
 
 mod cache;
+mod export;
 mod generations;
+mod large;
 mod read;
 mod rotate;
 mod scrub;
@@ -24,6 +28,7 @@ mod writer;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::storage_blocks::*;
+pub(crate) use export::{BlockExport, LargeBlock};
 pub use generations::Rotation;
 pub use read::{KeyFilter, WalkResult, WalkedBlock, WalkedContent, next_place};
 pub(crate) use scrub::ScrubStep;
@@ -228,6 +233,11 @@ impl BlockStore {
     #[must_use]
     pub fn stats(&self) -> BlockStats {
         self.shared.state.lock().stats(self.number)
+    }
+
+    /// Returns whether the queue for the engine is so long that `append` may soon have to wait.
+    pub(crate) fn is_queue_long(&self) -> bool {
+        self.shared.state.lock().engines.pending_bytes > self.shared.options.pending_bytes_max / 2
     }
 
     /// Waits until every sealed block is in the engine and no copying between engines is left to do.

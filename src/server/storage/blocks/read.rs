@@ -337,7 +337,7 @@ impl<'a> Walk<'a> {
 }
 
 /// Returns the first block that may hold a record at or after `place`.
-fn find_block_from(history: &History, place: Place) -> Option<(Place, &BlockInfo)> {
+pub(super) fn find_block_from(history: &History, place: Place) -> Option<(Place, &BlockInfo)> {
     let holds = history.blocks.range(..=place).next_back().filter(|(_, info)| info.last >= place);
     holds.or_else(|| history.blocks.range(place..).next()).map(|(first, info)| (*first, info))
 }

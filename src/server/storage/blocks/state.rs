@@ -3,9 +3,11 @@
 
 use super::BlockStats;
 use super::generations::{BlockPlace, Generations};
+use super::large::{FileSettings, LARGE_RECORD_BYTES};
 use crate::model::{Fault, Revision, limits};
 use crate::storage::engine::Engine;
 use crate::storage::record::{Place, Record};
+use crate::storage::value_files::{Slot, ValueFile};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -29,12 +31,18 @@ pub(super) struct BlockInfo {
     live_hash_sum: u64,
     /// The number of the engine that holds the block. `None` while the block is pending.
     pub(super) engine_number: Option<u64>,
+    /// Whether the block was sealed with a large record.
+    pub(super) is_large: bool,
 }
 
 impl BlockInfo {
     /// Returns a lower bound on the block's live bytes.
     pub(super) fn live_bytes_min(&self) -> u64 {
         self.live_bytes.saturating_sub(u64::from(self.newly_dead_records) * self.largest_record_bytes)
+    }
+
+    fn large_bytes(&self) -> u64 {
+        if self.is_large { self.bytes } else { 0 }
     }
 
     fn is_certainly_empty(&self) -> bool {
@@ -69,6 +77,10 @@ struct BlockTotals {
 }
 
 impl BlockTotals {
+    fn has_large_record(&self) -> bool {
+        self.largest_record_bytes >= LARGE_RECORD_BYTES
+    }
+
     fn add_record(&mut self, record: &Record) {
         let weight = u64::try_from(record.approximate_size()).unwrap_or(u64::MAX / 4);
         self.records += 1;
@@ -86,13 +98,20 @@ pub struct EncodedBlock {
     size: BlockTotals,
     /// The block's id in the adopted engine, if it is stored there.
     stored_id: Option<u64>,
+    /// The block's place in a value file, if it is stored there.
+    stored_slot: Option<(Arc<ValueFile>, Slot)>,
 }
 
 impl EncodedBlock {
     /// Wraps an encoded block. Pass each of its records to `count_record` afterwards, in order.
     #[must_use]
     pub fn new(bytes: Bytes) -> Self {
-        Self { bytes, span: None, size: BlockTotals::default(), stored_id: None }
+        Self { bytes, span: None, size: BlockTotals::default(), stored_id: None, stored_slot: None }
+    }
+
+    /// Stands for a block in a value file. Pass each of its records to `count_record` afterwards, in order.
+    pub(crate) fn from_slot(file: Arc<ValueFile>, slot: Slot) -> Self {
+        Self { stored_slot: Some((file, slot)), ..Self::new(Bytes::new()) }
     }
 
     /// Marks the block as stored in the adopted engine under the id `number`.
@@ -121,6 +140,7 @@ pub(super) struct SealedBlock {
     pub(super) place: BlockPlace,
     pub(super) content: SealedContent,
     pub(super) weight: usize,
+    pub(super) is_large: bool,
 }
 
 impl SealedBlock {
@@ -173,6 +193,10 @@ pub(super) struct Engines {
     pub(super) is_replacement_wanted: bool,
     /// The total bytes of the blocks in all maps.
     content_bytes: u64,
+    /// The part of `content_bytes` that is in large blocks.
+    pub(super) large_bytes: u64,
+    /// `None` while large blocks go to the engine like all others.
+    pub(super) file_settings: Option<FileSettings>,
     next_id: u64,
     pub(super) failed: Option<Fault>,
     pub(super) closed: bool,
@@ -292,25 +316,21 @@ impl State {
         true
     }
 
-    /// Records that a commit has written these blocks to engine `number`. Blocks that a trim has removed from their map
-    /// in the meantime are not counted.
-    pub(super) fn mark_blocks_written(&mut self, sealed: &[Arc<SealedBlock>], number: u64) {
-        for block in sealed {
-            self.engines.remove_pending_block(block.id);
-            if let Some(bytes) = self.assign_block_to_engine(block.place, block.id, number) {
-                self.engines.generations.add_block(number, block.place, bytes);
-            }
-        }
-    }
-
-    /// Records which engine holds a block and returns the block's size, or `None` if it is no longer in its map.
-    pub(super) fn assign_block_to_engine(&mut self, (history, first): BlockPlace, id: u64, engine: u64) -> Option<u64> {
+    /// Records that engine `number` now holds a block, which was pending or in another engine. A block that a trim has
+    /// removed from its map in the meantime is not counted.
+    pub(super) fn move_block(&mut self, place: BlockPlace, id: u64, number: u64) {
+        let (history, first) = place;
         let ended =
             self.dropped_histories.iter_mut().find(|(number, _)| *number == history).map(|(_, history)| history);
-        let history = self.histories.get_mut(&history).or(ended)?;
-        let info = history.blocks.get_mut(&first).filter(|info| info.id == id)?;
-        info.engine_number = Some(engine);
-        Some(info.bytes)
+        let info = self.histories.get_mut(&history).or(ended).and_then(|history| history.blocks.get_mut(&first));
+        let Some(info) = info.filter(|info| info.id == id) else { return };
+        let former = info.engine_number.replace(number);
+        self.engines.generations.add_block(number, place, info.bytes);
+        match former {
+            None => self.engines.remove_pending_block(id),
+            Some(former) if former != number => self.engines.release_block(former, place, info.bytes),
+            Some(_) => {}
+        }
     }
 
     pub(super) fn block_info(&self, (history, first): BlockPlace) -> Option<&BlockInfo> {
@@ -351,6 +371,8 @@ impl Engines {
             is_writing: false,
             is_replacement_wanted: false,
             content_bytes: 0,
+            large_bytes: 0,
+            file_settings: None,
             next_id: 1,
             failed: None,
             closed: false,
@@ -382,6 +404,11 @@ impl Engines {
         if let Some(sealed) = self.pending.remove(&id) {
             self.pending_bytes = self.pending_bytes.saturating_sub(sealed.weight);
         }
+    }
+
+    fn allocate_block_id(&mut self) -> u64 {
+        self.next_id += 1;
+        self.next_id - 1
     }
 
     /// Allocates the number of a new engine.
@@ -433,11 +460,20 @@ impl HistoryHandle<'_> {
     pub(super) fn append_encoded(&mut self, blocks: Vec<EncodedBlock>) -> Result<(), Fault> {
         self.seal_tail();
         for block in blocks {
-            let EncodedBlock { bytes, span: Some((first, last)), size, stored_id: stored } = block else { continue };
+            let EncodedBlock { bytes, span: Some((first, last)), size, stored_id: stored, stored_slot } = block else {
+                continue;
+            };
             if self.history.last.is_some_and(|last| last >= first) {
                 return Err(Fault::Invariant(format!("block {first:?} appended after {:?}", self.history.last)));
             }
             self.history.last = Some(last);
+            if let Some((file, slot)) = stored_slot {
+                let id = self.engines.allocate_block_id();
+                let engine = self.engines.adopt_slot(&file, id, slot);
+                self.insert_block_info(id, first, last, size, Some(engine));
+                self.engines.generations.add_block(engine, (self.number, first), size.bytes);
+                continue;
+            }
             let weight = bytes.len();
             if let (Some(id), Some(engine)) = (stored, self.engines.adopted_engine) {
                 self.insert_block_info(id, first, last, size, Some(engine));
@@ -469,10 +505,15 @@ impl HistoryHandle<'_> {
         content: SealedContent,
         weight: usize,
     ) -> Arc<SealedBlock> {
-        let id = self.engines.next_id;
-        self.engines.next_id += 1;
+        let id = self.engines.allocate_block_id();
         self.insert_block_info(id, first, last, size, None);
-        let sealed = Arc::new(SealedBlock { id, place: (self.number, first), content, weight });
+        let sealed = Arc::new(SealedBlock {
+            id,
+            place: (self.number, first),
+            content,
+            weight,
+            is_large: size.has_large_record(),
+        });
         self.engines.pending.insert(id, Arc::clone(&sealed));
         self.engines.pending_bytes += weight;
         sealed
@@ -490,9 +531,11 @@ impl HistoryHandle<'_> {
             largest_record_bytes: size.largest_record_bytes,
             live_hash_sum: size.hash_sum,
             engine_number: home,
+            is_large: size.has_large_record(),
         };
         self.history.totals.add(&info);
         self.engines.content_bytes += info.bytes;
+        self.engines.large_bytes += info.large_bytes();
         self.history.blocks.insert(first, info);
     }
 
@@ -501,6 +544,7 @@ impl HistoryHandle<'_> {
         if let Some(info) = self.history.blocks.remove(&first) {
             self.history.totals.subtract(&info);
             self.engines.content_bytes -= info.bytes;
+            self.engines.large_bytes -= info.large_bytes();
             match info.engine_number {
                 Some(engine) => self.engines.release_block(engine, (self.number, first), info.bytes),
                 None => self.engines.remove_pending_block(info.id),

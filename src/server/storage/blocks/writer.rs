@@ -3,12 +3,14 @@
 //! their cached pages. Readers leave that to this thread because it takes milliseconds, and they may hold the state
 //! machine's lock.
 
+use super::generations::{BlockPlace, Destination};
 use super::state::{Engines, SealedBlock, SealedContent};
 use super::{Shared, engine_key};
 use crate::model::Fault;
 use crate::storage::engine::{Engine, EngineBatch};
 use crate::storage::panic_message;
 use crate::storage::record::encode_block;
+use bytes::Bytes;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,11 +24,12 @@ const LINGERS_MAX: u32 = 4;
 /// How often the writer checks whether readers have released an emptied engine.
 const RETIRED_POLL: Duration = Duration::from_millis(200);
 
-/// Blocks being written, and the engine that they go to.
-struct WriteBatch {
-    blocks: Vec<Arc<SealedBlock>>,
-    number: u64,
-    engine: Arc<dyn Engine>,
+/// An encoded block on its way to an engine.
+pub(super) struct OutgoingBlock {
+    pub(super) place: BlockPlace,
+    pub(super) id: u64,
+    pub(super) is_large: bool,
+    pub(super) bytes: Bytes,
 }
 
 /// Returns whether enough is queued to commit without waiting for more.
@@ -35,7 +38,7 @@ pub(super) fn should_commit_now(pending_bytes: usize) -> bool {
 }
 
 enum Task {
-    Write(WriteBatch),
+    Write(Vec<Arc<SealedBlock>>),
     Copy,
     /// Only do the housekeeping that follows every task.
     Housekeeping,
@@ -44,7 +47,7 @@ enum Task {
 }
 
 impl Engines {
-    fn take_write_batch(&mut self) -> Option<WriteBatch> {
+    fn take_write_batch(&mut self) -> Option<Vec<Arc<SealedBlock>>> {
         let mut bytes = 0;
         let mut blocks = Vec::new();
         while bytes < COMMIT_BYTES
@@ -60,8 +63,7 @@ impl Engines {
             return None;
         }
         self.is_writing = true;
-        let newest = self.generations.newest();
-        Some(WriteBatch { blocks, number: newest.number, engine: Arc::clone(&newest.engine) })
+        Some(blocks)
     }
 
     fn take_unused_engines(&mut self) -> Vec<Arc<dyn Engine>> {
@@ -85,7 +87,7 @@ impl Shared {
         while let Some(task) = self.wait_for_task() {
             match task {
                 Task::Write(writing) => {
-                    self.write_blocks(writing)?;
+                    self.write_blocks(&writing)?;
                     self.rotate_engine_if_full()?;
                     // Copy after every write, so that copying finishes under any load.
                     self.copy_next_chunk()?;
@@ -146,19 +148,40 @@ impl Shared {
         }
     }
 
-    fn write_blocks(&self, writing: WriteBatch) -> Result<(), Fault> {
-        let mut batch = EngineBatch::with_capacity(writing.blocks.len());
-        for sealed in &writing.blocks {
+    fn write_blocks(&self, sealed: &[Arc<SealedBlock>]) -> Result<(), Fault> {
+        let mut blocks = Vec::with_capacity(sealed.len());
+        for sealed in sealed {
             let bytes = match &sealed.content {
                 SealedContent::Records(records) => encode_block(records)?,
                 SealedContent::Encoded(bytes) => bytes.clone(),
             };
-            batch.push((engine_key(sealed.id), bytes));
+            blocks.push(OutgoingBlock { place: sealed.place, id: sealed.id, is_large: sealed.is_large, bytes });
         }
-        self.commit_to_engine(&*writing.engine, batch)?;
+        self.store_blocks(blocks)?;
+        self.state.lock().engines.is_writing = false;
+        Ok(())
+    }
+
+    /// Writes large blocks to the open value file if the store uses such files, and all others to the newest engine.
+    pub(super) fn store_blocks(&self, mut blocks: Vec<OutgoingBlock>) -> Result<(), Fault> {
+        if blocks.iter().any(|block| block.is_large)
+            && let Some(file) = self.open_value_file()?
+        {
+            let large: Vec<_> = blocks.extract_if(.., |block| block.is_large).collect();
+            self.store_in_engine(&file, &large)?;
+        }
+        if blocks.is_empty() {
+            return Ok(());
+        }
+        let newest = self.state.lock().engines.generations.newest().to_destination();
+        self.store_in_engine(&newest, &blocks)
+    }
+
+    fn store_in_engine(&self, to: &Destination, blocks: &[OutgoingBlock]) -> Result<(), Fault> {
+        let batch = blocks.iter().map(|block| (engine_key(block.id), block.bytes.clone())).collect();
+        self.commit_to_engine(&*to.engine, batch)?;
         let mut state = self.state.lock();
-        state.engines.is_writing = false;
-        state.mark_blocks_written(&writing.blocks, writing.number);
+        blocks.iter().for_each(|block| state.move_block(block.place, block.id, to.number));
         Ok(())
     }
 
@@ -168,7 +191,7 @@ impl Shared {
         crowded.map_or(Ok(()), |engine| engine.let_go())
     }
 
-    pub(super) fn commit_to_engine(&self, engine: &dyn Engine, batch: EngineBatch) -> Result<(), Fault> {
+    fn commit_to_engine(&self, engine: &dyn Engine, batch: EngineBatch) -> Result<(), Fault> {
         let mut batch = Some(batch);
         let mut outcome = Ok(());
         (self.options.around_commit)(&mut || {

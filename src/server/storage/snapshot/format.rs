@@ -6,13 +6,16 @@
 //!   preceding bytes (32).
 //!
 //! Nothing follows the trailer. etcd's client uses the padded length to recognise that a backup ends with a digest.
+//!
+//! Version 3 has the same layout, but a block may refer to value files (`references`). Such a file never leaves its
+//! member.
 
 use super::SnapshotMeta;
 use crate::model::{Fault, codec, limits};
+use ring::digest::{Context, SHA256};
+use std::fmt;
 
 const MAGIC: [u8; 8] = *b"TENURESN";
-/// Version 1 had no padding in its trailer, and was never released.
-const FORMAT: u32 = 2;
 pub(super) const HEADER_FIXED_BYTES: usize = 16;
 pub(super) const CRC_BYTES: usize = 4;
 pub(super) const FRAME_BYTES: usize = 8;
@@ -20,13 +23,45 @@ pub(super) const COUNTS_BYTES: usize = 16;
 pub(super) const DIGEST_BYTES: usize = 32;
 const ALIGNMENT: u64 = 512;
 
-pub(super) fn encode_header(meta: &SnapshotMeta) -> Result<Vec<u8>, Fault> {
+/// The format versions. Version 1 had no padding in its trailer, and was never released.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    SelfContained = 2,
+    WithReferences = 3,
+}
+
+/// A running SHA-256. It is ring's, which has vector code for processors without SHA instructions.
+#[derive(Clone)]
+pub(super) struct Hasher(Context);
+
+impl Hasher {
+    pub(super) fn new() -> Self {
+        Self(Context::new(&SHA256))
+    }
+
+    pub(super) fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    /// Returns the digest of all bytes so far.
+    pub(super) fn finish(&self) -> [u8; DIGEST_BYTES] {
+        self.0.clone().finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
+    }
+}
+
+impl fmt::Debug for Hasher {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Hasher")
+    }
+}
+
+pub(super) fn encode_header(meta: &SnapshotMeta, format: Format) -> Result<Vec<u8>, Fault> {
     let meta = codec::encode(meta)?;
     if meta.len() > limits::SNAPSHOT_META_BYTES_MAX {
         return Err(Fault::Invariant("the snapshot's meta is too large".into()));
     }
     let mut out = MAGIC.to_vec();
-    out.extend_from_slice(&FORMAT.to_le_bytes());
+    out.extend_from_slice(&(format as u32).to_le_bytes());
     out.extend_from_slice(&encode_length(meta.len())?);
     out.extend_from_slice(&meta);
     let crc = crc32c::crc32c(&out);
@@ -34,8 +69,8 @@ pub(super) fn encode_header(meta: &SnapshotMeta) -> Result<Vec<u8>, Fault> {
     Ok(out)
 }
 
-/// Validates the fixed part of a header and returns the length of the metadata.
-pub(super) fn parse_meta_length(what: &str, fixed: &[u8]) -> Result<usize, Fault> {
+/// Validates the fixed part of a header and returns the format and the length of the metadata.
+pub(super) fn parse_fixed_header(what: &str, fixed: &[u8]) -> Result<(Format, usize), Fault> {
     let corrupt = |detail: &str| Fault::corrupt(what, detail);
     let (magic, rest) = fixed.split_first_chunk::<8>().ok_or_else(|| corrupt("it is too short"))?;
     let (format, rest) = rest.split_first_chunk::<4>().ok_or_else(|| corrupt("it is too short"))?;
@@ -56,15 +91,14 @@ pub(super) fn parse_meta_length(what: &str, fixed: &[u8]) -> Result<usize, Fault
     if *magic != MAGIC {
         return Err(corrupt("it is not a snapshot file"));
     }
-    let format = u32::from_le_bytes(*format);
-    if format != FORMAT {
-        return Err(corrupt(&format!("format version {format} is unknown to this release")));
-    }
+    let version = u32::from_le_bytes(*format);
+    let format = [Format::SelfContained, Format::WithReferences].into_iter().find(|format| *format as u32 == version);
+    let format = format.ok_or_else(|| corrupt(&format!("format version {version} is unknown to this release")))?;
     let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
     if length > limits::SNAPSHOT_META_BYTES_MAX {
         return Err(corrupt("its header has an invalid length"));
     }
-    Ok(length)
+    Ok((format, length))
 }
 
 pub(super) fn block_crc(number: u64, bytes: &[u8]) -> u32 {

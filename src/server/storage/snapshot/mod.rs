@@ -1,4 +1,5 @@
-//! Snapshot files. Each is a full image of the state machine at one log position.
+//! Snapshot files. Each is a full image of the state machine at one log position. It may leave its large values in
+//! value files in the same directory, and refer to them (`references`, `values`).
 //!
 //! A file is written under a temporary name, flushed and renamed. Its directory is then flushed, and the file is read
 //! back before it counts.
@@ -6,31 +7,39 @@
 //! Invariants:
 //! - A file that `newest_verified` returns or `second_newest_verified` counts has a valid digest.
 //! - Damage is never skipped silently.
+//! - What `read` and `read_raw` return is self-contained.
 //! - The newest two good files are kept, and nothing older.
 //!
 //! It must not know what is in the blocks, or the Raft library.
 
+mod assembly;
 mod format;
 mod leftovers;
+mod raw;
 mod reader;
+mod references;
 mod temporary;
+mod values;
 mod writer;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::storage_snapshot::*;
-use reader::verify_open_file;
-pub use reader::{RawSnapshot, ReadAhead, SnapshotBytes, SnapshotReader, read_file, verify_file};
+pub use raw::RawSnapshot;
+pub use reader::{ReadAhead, SnapshotBytes, SnapshotReader, read_file, verify_file};
+pub(crate) use references::{Reference, ReferencedFiles};
 pub use writer::{SnapshotImport, SnapshotWriter, VerifiedImport};
 
 use super::disk::{Disk, DiskFile, remove_incrementally};
+use super::value_files::ValueFiles;
 use crate::model::{Fault, LogPosition, Revision};
 use bytes::Bytes;
+use format::Format;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 const SUFFIX: &str = ".snap";
 const TEMPORARY_SUFFIX: &str = ".tmp";
@@ -128,6 +137,7 @@ struct Inner {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     yield_hooks: YieldHooks,
+    value_files: Arc<ValueFiles>,
     state: Mutex<State>,
 }
 
@@ -156,8 +166,34 @@ impl State {
 
 #[derive(Debug, Clone)]
 enum Verification {
-    Good(SnapshotSummary),
+    Good(Arc<VerifiedSnapshot>),
     Damaged(Fault),
+}
+
+/// What verifying a snapshot file has found.
+#[derive(Debug)]
+struct VerifiedSnapshot {
+    summary: SnapshotSummary,
+    /// Whether its format allows references.
+    has_references: bool,
+    /// The numbers of the value files that it refers to, and how many of their bytes.
+    value_files: Vec<u64>,
+    referenced_bytes: u64,
+    /// The size of its self-contained form, once that has been measured.
+    assembled_bytes: OnceLock<u64>,
+}
+
+impl VerifiedSnapshot {
+    /// Describes a self-contained file.
+    fn new(summary: SnapshotSummary) -> Self {
+        Self {
+            summary,
+            has_references: false,
+            value_files: Vec::new(),
+            referenced_bytes: 0,
+            assembled_bytes: OnceLock::new(),
+        }
+    }
 }
 
 /// Hooks that keep work on large files from delaying requests.
@@ -188,7 +224,9 @@ impl SnapshotStore {
         if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             disk.sync_dir(parent).map_err(|error| Fault::io("flush the data directory", &error))?;
         }
-        let inner = Inner { disk, dir, yield_hooks: courtesy, state: Mutex::default() };
+        let value_files = ValueFiles::find(Arc::clone(&disk), dir.clone())?;
+        value_files.remove_new_files()?;
+        let inner = Inner { disk, dir, yield_hooks: courtesy, value_files, state: Mutex::default() };
         for name in inner.list_file_names()? {
             if name.ends_with(TEMPORARY_SUFFIX) {
                 inner.remove_file(&inner.dir.join(name))?;
@@ -202,7 +240,7 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault.
     pub fn begin_snapshot(&self, meta: SnapshotMeta) -> Result<SnapshotWriter, Fault> {
-        SnapshotWriter::begin(Arc::clone(&self.inner), meta)
+        SnapshotWriter::begin(Arc::clone(&self.inner), meta, Format::SelfContained)
     }
 
     /// Starts importing a snapshot file that was created elsewhere.
@@ -236,6 +274,18 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault outside the snapshot files themselves.
     pub fn newest_verified(&self) -> Result<Found<(SnapshotSummary, SnapshotReader)>, Fault> {
+        loop {
+            let found = self.newest_loadable()?;
+            match &found.snapshot {
+                Some((summary, _)) if self.has_damaged_values(SnapshotId::from_meta(&summary.meta)) => {}
+                _ => return Ok(found),
+            }
+        }
+    }
+
+    /// Like `newest_verified`, but does not read the value files. Loading the snapshot verifies them. If that fails, ask
+    /// `has_damaged_values`, and then call this again.
+    pub(crate) fn newest_loadable(&self) -> Result<Found<(SnapshotSummary, SnapshotReader)>, Fault> {
         let found = self.inner.find_nth_newest_valid(1)?;
         let snapshot = match found.snapshot {
             None => None,
@@ -273,8 +323,8 @@ impl SnapshotStore {
     /// A disk fault, or a damaged header.
     pub fn read_staged(&self, digest: &[u8; 32]) -> Result<Option<SnapshotReader>, Fault> {
         let Some(path) = self.inner.find_staged_backup(digest)? else { return Ok(None) };
-        SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), self.inner.yield_hooks.give_way)
-            .map(Some)
+        let give_way = self.inner.yield_hooks.give_way;
+        SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), give_way, None).map(Some)
     }
 
     /// Streams the raw bytes of a staged backup, if this member has it.
@@ -350,16 +400,16 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault, or a damaged header.
     pub fn read(&self, id: SnapshotId) -> Result<SnapshotReader, Fault> {
-        let path = self.inner.snapshot_path(id);
-        SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), self.inner.yield_hooks.give_way)
+        self.inner.read(id, ReferencedFiles::new(Arc::clone(&self.inner.value_files)))
     }
 
-    /// Streams the raw bytes of one file, for download.
+    /// Streams the bytes of one snapshot as a self-contained file, for download.
     ///
     /// # Errors
     /// A disk fault.
     pub fn read_raw(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
-        RawSnapshot::open(self.inner.open_file(&self.inner.snapshot_path(id))?)
+        let file = self.inner.open_file(&self.inner.snapshot_path(id))?;
+        if self.read(id)?.has_references() { self.assemble(id, file) } else { RawSnapshot::open(file) }
     }
 }
 
@@ -384,6 +434,12 @@ impl Inner {
         let file = opened.map_err(|error| Fault::io(format!("open {}", path.display()), &error))?;
         state.track_open_file(path, &file);
         Ok(file)
+    }
+
+    fn read(&self, id: SnapshotId, value_files: ReferencedFiles) -> Result<SnapshotReader, Fault> {
+        let path = self.snapshot_path(id);
+        let give_way = self.yield_hooks.give_way;
+        SnapshotReader::new(&self.open_file(&path)?, path.display().to_string(), give_way, Some(value_files))
     }
 
     fn remove_file(&self, path: &Path) -> Result<(), Fault> {
@@ -452,10 +508,10 @@ impl Inner {
         let mut good = 0;
         for id in self.list_ids_newest_first()? {
             match self.verify_cached(id) {
-                Verification::Good(summary) => {
+                Verification::Good(verified) => {
                     good += 1;
                     if good == n {
-                        return Ok(Found { snapshot: Some(summary), damaged });
+                        return Ok(Found { snapshot: Some(verified.summary.clone()), damaged });
                     }
                 }
                 Verification::Damaged(fault) => damaged.push(Damaged { path: self.snapshot_path(id), fault }),
@@ -470,28 +526,30 @@ impl Inner {
         }
         // An unreadable sector counts as damage here, because the older file may still be intact.
         let checked = match self.verify(id) {
-            Ok(summary) => Verification::Good(summary),
+            Ok(verified) => Verification::Good(Arc::new(verified)),
             Err(fault) => Verification::Damaged(fault),
         };
         self.state.lock().verifications.insert(id, checked.clone());
         checked
     }
 
-    fn verify(&self, id: SnapshotId) -> Result<SnapshotSummary, Fault> {
-        let path = self.snapshot_path(id);
-        let summary = verify_open_file(&self.open_file(&path)?, path.display().to_string(), self.yield_hooks.give_way)?;
-        if SnapshotId::from_meta(&summary.meta) != id {
-            return Err(Fault::corrupt(path.display().to_string(), "its log position does not match its name"));
+    fn verify(&self, id: SnapshotId) -> Result<VerifiedSnapshot, Fault> {
+        let verified = self.read(id, ReferencedFiles::new(Arc::clone(&self.value_files)))?.verify_without_values()?;
+        if SnapshotId::from_meta(&verified.summary.meta) != id {
+            let name = self.snapshot_path(id).display().to_string();
+            return Err(Fault::corrupt(name, "its log position does not match its name"));
         }
-        Ok(summary)
+        Ok(verified)
     }
 
-    /// Renames a flushed temporary file to its final name, verifies it, and removes snapshots that are too old.
+    /// Renames a flushed temporary file to its final name, verifies it unless it is `verified`, and removes the
+    /// snapshots and value files that are no longer needed.
     fn publish(
         &self,
         temporary: &Path,
         file: &Arc<dyn DiskFile>,
         meta: &SnapshotMeta,
+        verified: Option<&SnapshotSummary>,
     ) -> Result<SnapshotSummary, Fault> {
         let id = SnapshotId::from_meta(meta);
         let newest = self.list_ids_newest_first()?.into_iter().find(|id| !self.is_known_damaged(*id));
@@ -502,9 +560,12 @@ impl Inner {
         self.state.lock().verifications.remove(&id);
         self.rename_to_final_path(temporary, &path, file).map_err(|error| Fault::io("publish a snapshot", &error))?;
         self.sync_dir()?;
-        let summary = self.verify(id)?;
-        self.state.lock().verifications.insert(id, Verification::Good(summary.clone()));
+        let verified =
+            verified.map_or_else(|| self.verify(id), |summary| Ok(VerifiedSnapshot::new(summary.clone())))?;
+        let summary = verified.summary.clone();
+        self.state.lock().verifications.insert(id, Verification::Good(Arc::new(verified)));
         self.prune_old_snapshots()?;
+        self.remove_unused_value_files()?;
         Ok(summary)
     }
 

@@ -1,43 +1,30 @@
 //! Reads a snapshot file as a stream. Only one buffer and the current block are held in memory.
 
 use super::format::{
-    COUNTS_BYTES, CRC_BYTES, DIGEST_BYTES, FRAME_BYTES, HEADER_FIXED_BYTES, block_crc, encode_trailer_counts,
-    parse_meta_length, trailer_padding_len,
+    COUNTS_BYTES, CRC_BYTES, DIGEST_BYTES, FRAME_BYTES, Format, HEADER_FIXED_BYTES, Hasher, block_crc,
+    encode_trailer_counts, parse_fixed_header, trailer_padding_len,
 };
-use super::temporary::TemporaryFile;
-use super::{SnapshotMeta, SnapshotSummary};
+use super::references::{Reference, ReferencedFiles};
+use super::{SnapshotMeta, SnapshotSummary, VerifiedSnapshot};
 use crate::model::{Fault, codec, limits};
 use crate::storage::disk::{Disk, DiskFile, read_fully};
 use crate::storage::panic_message;
 use bytes::Bytes;
-use sha2::{Digest, Sha256};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::JoinHandle;
 
-const BUFFER_BYTES: usize = 256 << 10;
+pub(super) const BUFFER_BYTES: usize = 256 << 10;
+const NOT_SELF_CONTAINED: &str = "it is a member's own snapshot, which works only in its data directory. Take a backup \
+    with `tenure snapshot save`, or rebuild a stopped member's data with `tenure recover`";
 
 /// Reads the whole of a file and checks every block and the digest.
 ///
 /// # Errors
 /// `Fault::Corrupt` if it is damaged, `Fault::Io` if it cannot be read.
 pub fn verify_file(disk: &dyn Disk, path: &Path) -> Result<SnapshotSummary, Fault> {
-    let what = path.display().to_string();
-    let file = disk.open_read(path).map_err(|error| Fault::io(format!("open {what}"), &error))?;
-    verify_open_file(&file, what, || {})
-}
-
-pub(super) fn verify_open_file(
-    file: &Arc<dyn DiskFile>,
-    what: String,
-    give_way: fn(),
-) -> Result<SnapshotSummary, Fault> {
-    let mut reader = SnapshotReader::new(file, what, give_way)?;
-    for block in &mut reader {
-        block?;
-    }
-    reader.into_summary()
+    read_file(disk, path)?.verify()
 }
 
 /// Streams the blocks of a snapshot file at any path. Its digest is checked at the end of the stream.
@@ -47,7 +34,7 @@ pub(super) fn verify_open_file(
 pub fn read_file(disk: &dyn Disk, path: &Path) -> Result<SnapshotReader, Fault> {
     let what = path.display().to_string();
     let file = disk.open_read(path).map_err(|error| Fault::io(format!("open {what}"), &error))?;
-    SnapshotReader::new(&file, what, || {})
+    SnapshotReader::new(&file, what, || {}, None)
 }
 
 /// A sequential reader that hashes the file as it goes.
@@ -59,7 +46,8 @@ struct HashingReader {
     length: u64,
     buffer: Vec<u8>,
     consumed: usize,
-    digest: Sha256,
+    /// `None` if the file's digest has been verified before.
+    digest: Option<Hasher>,
 }
 
 impl HashingReader {
@@ -98,7 +86,7 @@ impl HashingReader {
 
     fn read_hashed(&mut self, length: usize) -> Result<Vec<u8>, Fault> {
         let out = self.read_unhashed(length)?;
-        self.digest.update(&out);
+        self.digest.iter_mut().for_each(|digest| digest.update(&out));
         Ok(out)
     }
 
@@ -132,17 +120,27 @@ pub struct SnapshotReader {
     failed: Option<Fault>,
     /// Called before each block.
     give_way: fn(),
+    /// The value files that the blocks may refer to. `None` for a self-contained file.
+    value_files: Option<ReferencedFiles>,
+    /// Whether references are returned as they are stored, instead of the blocks that they stand for.
+    keeps_references: bool,
 }
 
 impl SnapshotReader {
-    pub(super) fn new(file: &Arc<dyn DiskFile>, what: String, give_way: fn()) -> Result<Self, Fault> {
+    /// Without `value_files`, the file must be self-contained.
+    pub(super) fn new(
+        file: &Arc<dyn DiskFile>,
+        what: String,
+        give_way: fn(),
+        value_files: Option<ReferencedFiles>,
+    ) -> Result<Self, Fault> {
         let length = file.len().map_err(|error| Fault::io(format!("measure {what}"), &error))?;
-        let digest = Sha256::new();
+        let digest = Some(Hasher::new());
         let file = Arc::clone(file);
         let mut source =
             HashingReader { file, display_name: what, offset: 0, length, buffer: Vec::new(), consumed: 0, digest };
         let mut head = source.read_hashed(HEADER_FIXED_BYTES)?;
-        let meta_length = parse_meta_length(&source.display_name, &head)?;
+        let (format, meta_length) = parse_fixed_header(&source.display_name, &head)?;
         head.extend(source.read_hashed(meta_length)?);
         let crc = u32::from_le_bytes(source.read_array::<CRC_BYTES>()?);
         if crc != crc32c::crc32c(&head) {
@@ -150,7 +148,84 @@ impl SnapshotReader {
         }
         let meta = codec::decode(&source.display_name, &head[HEADER_FIXED_BYTES..])?;
         let header_bytes = head.len();
-        Ok(Self { source, meta, header_bytes, blocks: 0, payload_bytes: 0, digest: None, failed: None, give_way })
+        let value_files = match format {
+            Format::SelfContained => None,
+            Format::WithReferences => Some(value_files.ok_or_else(|| source.corruption_fault(NOT_SELF_CONTAINED))?),
+        };
+        Ok(Self {
+            source,
+            meta,
+            header_bytes,
+            blocks: 0,
+            payload_bytes: 0,
+            digest: None,
+            failed: None,
+            give_way,
+            value_files,
+            keeps_references: false,
+        })
+    }
+
+    /// Returns a new reader at the start of the same file.
+    pub(super) fn reopen(&self) -> Result<Self, Fault> {
+        Self::new(&self.source.file, self.source.display_name.clone(), self.give_way, self.value_files.clone())
+    }
+
+    /// Returns references as they are stored. The caller reads their blocks through `random_access_handle`.
+    pub(crate) fn keep_references(self) -> Self {
+        Self { keeps_references: true, ..self }
+    }
+
+    /// Checks only the blocks' checksums, and not the digest. Use it for a file that this process has verified.
+    pub(crate) fn skip_digest(mut self) -> Self {
+        self.source.digest = None;
+        self
+    }
+
+    pub(super) fn has_references(&self) -> bool {
+        self.value_files.is_some()
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.failed.is_some()
+    }
+
+    /// Reads all blocks, including those in value files, and returns the file's summary.
+    pub(super) fn verify(mut self) -> Result<SnapshotSummary, Fault> {
+        self.try_for_each(|block| block.map(drop))?;
+        self.into_summary()
+    }
+
+    /// Like `verify`, but of the value files it checks only that they exist and are long enough.
+    pub(super) fn verify_without_values(mut self) -> Result<VerifiedSnapshot, Fault> {
+        let mut referenced_bytes = 0;
+        while let Some(block) = self.next_stored_block()? {
+            let Some((reference, files)) = self.parse_reference(&block)? else { continue };
+            reference.extents.iter().try_for_each(|extent| files.open(extent.file)?.check_reaches(extent))?;
+            referenced_bytes += reference.bytes();
+        }
+        let value_files = self.value_files.as_ref().map(ReferencedFiles::list_opened).unwrap_or_default();
+        let has_references = self.has_references();
+        Ok(VerifiedSnapshot {
+            has_references,
+            value_files,
+            referenced_bytes,
+            ..VerifiedSnapshot::new(self.into_summary()?)
+        })
+    }
+
+    /// Skips the next block, and returns the length that it has once its references are resolved.
+    pub(super) fn measure_next_block(&mut self) -> Result<Option<u64>, Fault> {
+        let Some(block) = self.next_stored_block()? else { return Ok(None) };
+        match self.parse_reference(&block)? {
+            Some((reference, files)) => files.measure(&reference).map(Some),
+            None => Ok(Some(block.len() as u64)),
+        }
+    }
+
+    fn parse_reference(&mut self, block: &[u8]) -> Result<Option<(Reference, &mut ReferencedFiles)>, Fault> {
+        let Some(files) = &mut self.value_files else { return Ok(None) };
+        Ok(Reference::parse(block)?.map(|reference| (reference, files)))
     }
 
     #[must_use]
@@ -168,6 +243,8 @@ impl SnapshotReader {
             display_name: what.clone(),
             file_bytes: *length,
             first_block_offset: first_block,
+            value_files: self.value_files.clone(),
+            matches_stream: self.keeps_references || self.value_files.is_none(),
         }
     }
 
@@ -194,6 +271,18 @@ impl SnapshotReader {
     }
 
     fn next_block(&mut self) -> Result<Option<Bytes>, Fault> {
+        let Some(block) = self.next_stored_block()? else { return Ok(None) };
+        if self.keeps_references {
+            return Ok(Some(block));
+        }
+        match self.parse_reference(&block)? {
+            Some((reference, files)) => files.resolve(&reference).map(Some),
+            None => Ok(Some(block)),
+        }
+    }
+
+    fn next_stored_block(&mut self) -> Result<Option<Bytes>, Fault> {
+        (self.give_way)();
         let length = u32::from_le_bytes(self.source.read_array()?);
         if length == 0 {
             return self.verify_trailer().map(|()| None);
@@ -218,8 +307,9 @@ impl SnapshotReader {
             return Err(self.source.corruption_fault("it has the wrong number of blocks"));
         }
         self.source.read_hashed(trailer_padding_len(self.source.position()))?;
-        let found: [u8; DIGEST_BYTES] = self.source.digest.clone().finalize().into();
-        if self.source.read_unhashed(DIGEST_BYTES)? != found {
+        let computed = self.source.digest.take().map(|digest| digest.finish());
+        let found = self.source.read_array::<DIGEST_BYTES>()?;
+        if computed.is_some_and(|computed| computed != found) {
             return Err(self.source.corruption_fault("its digest does not match"));
         }
         if self.source.remaining_bytes() != 0 {
@@ -237,7 +327,6 @@ impl Iterator for SnapshotReader {
         if self.digest.is_some() || self.failed.is_some() {
             return None;
         }
-        (self.give_way)();
         let block = self.next_block();
         if let Err(fault) = &block {
             self.failed = Some(fault.clone());
@@ -310,9 +399,21 @@ pub struct SnapshotBytes {
     display_name: String,
     file_bytes: u64,
     first_block_offset: u64,
+    value_files: Option<ReferencedFiles>,
+    matches_stream: bool,
 }
 
 impl SnapshotBytes {
+    /// Returns the value files that the snapshot may refer to, or `None` if it is self-contained.
+    pub(crate) fn value_files(&self) -> Option<ReferencedFiles> {
+        self.value_files.clone()
+    }
+
+    /// Returns whether the reader returns the blocks as they are in the file, so that their offsets can be computed.
+    pub(crate) fn matches_stream(&self) -> bool {
+        self.matches_stream
+    }
+
     #[must_use]
     pub fn display_name(&self) -> &str {
         &self.display_name
@@ -344,78 +445,5 @@ impl SnapshotBytes {
         let filled = read_fully(&*self.file, out, place);
         let filled = filled.map_err(|error| Fault::io(format!("read {}", self.display_name), &error))?;
         if filled < out.len() { Err(Fault::corrupt(self.display_name.as_str(), "it ends early")) } else { Ok(()) }
-    }
-}
-
-/// An iterator over a file's raw bytes in chunks. Nothing is checked here: the receiver verifies the digest.
-#[derive(Debug)]
-pub struct RawSnapshot {
-    file: Arc<dyn DiskFile>,
-    offset: u64,
-    length: u64,
-    /// Set if the file is temporary. It is then removed when this is dropped.
-    _temporary: Option<TemporaryFile>,
-}
-
-impl RawSnapshot {
-    pub(super) fn from_temporary(file: Arc<dyn DiskFile>, temporary: TemporaryFile) -> Result<Self, Fault> {
-        Ok(Self { _temporary: Some(temporary), ..Self::open(file)? })
-    }
-
-    pub(super) fn open(file: Arc<dyn DiskFile>) -> Result<Self, Fault> {
-        let length = file.len().map_err(|error| Fault::io("measure a snapshot", &error))?;
-        Ok(Self { file, offset: 0, length, _temporary: None })
-    }
-
-    /// Returns the size of the whole file.
-    #[must_use]
-    pub fn length(&self) -> u64 {
-        self.length
-    }
-
-    /// Returns another reader at the file's start. A temporary file lasts only as long as the first reader.
-    pub(crate) fn reopen(&self) -> Self {
-        Self { file: Arc::clone(&self.file), offset: 0, length: self.length, _temporary: None }
-    }
-
-    /// Reads the digest at the file's end.
-    pub(crate) fn read_digest(&self) -> Result<[u8; 32], Fault> {
-        let mut end = self.reopen();
-        end.seek(self.length.saturating_sub(32));
-        let bytes = end.collect::<Result<Vec<_>, _>>()?.concat();
-        bytes.try_into().map_err(|_| Fault::corrupt("a snapshot", "it ends early"))
-    }
-
-    /// Continues from this file offset, to resume an interrupted download.
-    pub fn seek(&mut self, offset: u64) {
-        self.offset = offset.min(self.length);
-    }
-}
-
-impl Iterator for RawSnapshot {
-    type Item = Result<Bytes, Fault>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.offset >= self.length {
-            return None;
-        }
-        let wanted = usize::try_from(self.length - self.offset).unwrap_or(BUFFER_BYTES).min(BUFFER_BYTES);
-        let mut buffer = vec![0; wanted];
-        let read = self.file.read_at(&mut buffer, self.offset).map_err(|error| Fault::io("read a snapshot", &error));
-        let read = match read {
-            Ok(0) => Err(Fault::corrupt("a snapshot", "it ends early")),
-            read => read,
-        };
-        match read {
-            Ok(read) => {
-                buffer.truncate(read);
-                self.offset += u64::try_from(read).unwrap_or(0);
-                Some(Ok(buffer.into()))
-            }
-            Err(fault) => {
-                self.offset = self.length;
-                Some(Err(fault))
-            }
-        }
     }
 }

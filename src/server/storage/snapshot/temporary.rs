@@ -103,8 +103,13 @@ impl TemporaryFile {
         Ok(())
     }
 
-    pub(super) fn publish(&self, meta: &SnapshotMeta) -> Result<SnapshotSummary, Fault> {
-        let summary = self.inner.publish(&self.path, &self.file, meta)?;
+    /// `verified` is the file's summary if it has been read back already.
+    pub(super) fn publish(
+        &self,
+        meta: &SnapshotMeta,
+        verified: Option<&SnapshotSummary>,
+    ) -> Result<SnapshotSummary, Fault> {
+        let summary = self.inner.publish(&self.path, &self.file, meta, verified)?;
         self.published.store(true, Ordering::SeqCst);
         Ok(summary)
     }

@@ -142,7 +142,7 @@ fn swapped_and_missing_blocks_are_detected_by_their_own_checksums() {
     let disk = SimDisk::new();
     write_snapshot(&open_store(&disk), 1, &[vec![1; 8], vec![2; 8]]).unwrap();
     let file = disk.contents(&snapshot_path(1)).unwrap();
-    let first = format::encode_header(&make_meta(1)).unwrap().len();
+    let first = format::encode_header(&make_meta(1), Format::SelfContained).unwrap().len();
     let second = first + 16;
     let mut swapped = file.clone();
     swapped[first..first + 16].copy_from_slice(&file[second..second + 16]);
@@ -176,7 +176,7 @@ proptest! {
     fn random_bytes_are_rejected(garbage in prop::collection::vec(any::<u8>(), 0..2000), behind_header in any::<bool>()) {
         let mut bytes = garbage;
         if behind_header {
-            let mut file = format::encode_header(&make_meta(1)).unwrap();
+            let mut file = format::encode_header(&make_meta(1), Format::SelfContained).unwrap();
             file.append(&mut bytes);
             bytes = file;
         }
@@ -185,7 +185,7 @@ proptest! {
 
     #[test]
     fn declared_block_length_beyond_the_file_is_rejected(length in any::<u32>(), tail in 0usize..100) {
-        let mut file = format::encode_header(&make_meta(1)).unwrap();
+        let mut file = format::encode_header(&make_meta(1), Format::SelfContained).unwrap();
         file.extend_from_slice(&length.to_le_bytes());
         file.extend(vec![0; tail]);
         prop_assert!(verify_and_read_bytes(&file).is_err());

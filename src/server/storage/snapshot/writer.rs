@@ -1,11 +1,11 @@
 //! Writes snapshot files: this member's own, block by block, or the raw bytes of another member's.
 
-use super::format::{encode_block_frame, encode_header, encode_trailer_counts, trailer_padding_len};
-use super::reader::{RawSnapshot, SnapshotReader, verify_open_file};
+use super::format::{Format, Hasher, encode_block_frame, encode_header, encode_trailer_counts, trailer_padding_len};
+use super::raw::RawSnapshot;
+use super::reader::SnapshotReader;
 use super::temporary::{Pacing, TemporaryFile};
 use super::{Inner, SnapshotMeta, SnapshotSummary};
 use crate::model::Fault;
-use sha2::{Digest, Sha256};
 use std::sync::Arc;
 
 /// A snapshot being written.
@@ -13,16 +13,16 @@ use std::sync::Arc;
 pub struct SnapshotWriter {
     file: TemporaryFile,
     meta: SnapshotMeta,
-    digest: Sha256,
+    digest: Hasher,
     blocks: u64,
     payload_bytes: u64,
 }
 
 impl SnapshotWriter {
-    pub(super) fn begin(inner: Arc<Inner>, meta: SnapshotMeta) -> Result<Self, Fault> {
-        let header = encode_header(&meta)?;
+    pub(super) fn begin(inner: Arc<Inner>, meta: SnapshotMeta, format: Format) -> Result<Self, Fault> {
+        let header = encode_header(&meta, format)?;
         let file = TemporaryFile::create(inner)?;
-        let mut writer = Self { file, meta, digest: Sha256::new(), blocks: 0, payload_bytes: 0 };
+        let mut writer = Self { file, meta, digest: Hasher::new(), blocks: 0, payload_bytes: 0 };
         writer.write_hashed(&header)?;
         Ok(writer)
     }
@@ -52,7 +52,7 @@ impl SnapshotWriter {
     pub fn finish(mut self) -> Result<SnapshotSummary, Fault> {
         let digest = self.write_trailer()?;
         self.file.flush_and_sync()?;
-        let summary = self.file.publish(&self.meta)?;
+        let summary = self.file.publish(&self.meta, None)?;
         if summary.digest != digest {
             return Err(Fault::corrupt("the snapshot just written", "another one was read back"));
         }
@@ -74,7 +74,7 @@ impl SnapshotWriter {
         self.write_hashed(&counts)?;
         let padding = trailer_padding_len(self.file.position());
         self.write_hashed(&vec![0; padding])?;
-        let digest: [u8; 32] = self.digest.finalize_reset().into();
+        let digest = self.digest.finish();
         self.file.write(&digest)?;
         Ok(digest)
     }
@@ -116,13 +116,14 @@ impl SnapshotImport {
     /// `Fault::Io` if the disk fails.
     pub fn verify(mut self) -> Result<VerifiedImport, Fault> {
         self.file.flush_and_sync()?;
-        let summary = verify_open_file(
-            &self.file.file,
-            self.file.path.display().to_string(),
-            self.file.inner.yield_hooks.give_way,
-        )?;
+        let summary = read_import(&self.file)?.verify()?;
         Ok(VerifiedImport { file: self.file, summary })
     }
+}
+
+/// Opens a file that came from elsewhere, and so must not refer to this member's value files.
+fn read_import(file: &TemporaryFile) -> Result<SnapshotReader, Fault> {
+    SnapshotReader::new(&file.file, file.path.display().to_string(), file.inner.yield_hooks.give_way, None)
 }
 
 /// A verified snapshot from elsewhere. It is not published yet, so that the caller can check its metadata first.
@@ -143,7 +144,7 @@ impl VerifiedImport {
     /// # Errors
     /// A disk fault.
     pub fn read(&self) -> Result<SnapshotReader, Fault> {
-        SnapshotReader::new(&self.file.file, self.file.path.display().to_string(), self.file.inner.yield_hooks.give_way)
+        read_import(&self.file)
     }
 
     /// Keeps the file as a staged backup in the snapshot directory, named by its digest.
@@ -159,6 +160,6 @@ impl VerifiedImport {
     /// # Errors
     /// A fault if the disk fails or a newer snapshot exists.
     pub fn publish(&self) -> Result<SnapshotSummary, Fault> {
-        self.file.publish(&self.summary.meta)
+        self.file.publish(&self.summary.meta, Some(&self.summary))
     }
 }

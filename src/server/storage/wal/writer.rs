@@ -19,6 +19,11 @@ const FREE_STEPS: u64 = 8;
 /// write to record which blocks are now in use. On ext4 that took one to two fifths of a sync's time.
 const ZERO_AHEAD_BYTES: usize = 256 << 10;
 static ZEROS: [u8; ZERO_AHEAD_BYTES] = [0; ZERO_AHEAD_BYTES];
+/// No zeros are written while the recent groups average more than this. Zeros double the bytes that reach the disk, and
+/// for large groups that costs more than it saves.
+const ZERO_AHEAD_GROUP_BYTES_MAX: usize = 24 << 10;
+/// The newest group makes up one part in this many of that average.
+const AVERAGE_GROUPS: usize = 16;
 
 pub(super) struct Writer {
     shared: Arc<Shared>,
@@ -27,6 +32,7 @@ pub(super) struct Writer {
     active_segment: Option<(u32, Arc<dyn DiskFile>)>,
     /// The offset up to which the active segment has been written, including zeros.
     written_to: u64,
+    average_group_bytes: usize,
     spare: Option<Arc<dyn DiskFile>>,
     /// Dropped segments. Their space is freed in steps, one after each group, because freeing much at once would delay
     /// the next group.
@@ -64,7 +70,16 @@ impl Writer {
         options: WalOptions,
         active: Option<(u32, Arc<dyn DiskFile>)>,
     ) -> Self {
-        Self { shared, disk, options, active_segment: active, written_to: 0, spare: None, dropped_segments: Vec::new() }
+        Self {
+            shared,
+            disk,
+            options,
+            active_segment: active,
+            written_to: 0,
+            average_group_bytes: 0,
+            spare: None,
+            dropped_segments: Vec::new(),
+        }
     }
 
     /// Runs until the log is closed or has failed.
@@ -161,6 +176,8 @@ impl Writer {
         if piece.bytes.is_empty() {
             return Ok(());
         }
+        self.average_group_bytes =
+            (self.average_group_bytes * (AVERAGE_GROUPS - 1) + piece.bytes.len()) / AVERAGE_GROUPS;
         self.options.observer.started();
         if piece.begins_segment() {
             self.begin_segment(piece)?;
@@ -232,8 +249,8 @@ impl Writer {
     /// zeros anyway, so it does not matter how many of them survive a crash.
     fn write_zeros_ahead(&self, file: &dyn DiskFile, piece: &SegmentWrite) -> Result<u64, Fault> {
         let end = u64::from(piece.start) + piece.bytes.len() as u64;
-        if end <= self.written_to {
-            return Ok(self.written_to);
+        if end <= self.written_to || self.average_group_bytes > ZERO_AHEAD_GROUP_BYTES_MAX {
+            return Ok(self.written_to.max(end));
         }
         let reserved = file.len().map_err(|error| self.segment_io_fault("measure", piece.segment, &error))?;
         let room = usize::try_from(reserved.saturating_sub(end)).unwrap_or(usize::MAX);

@@ -3,33 +3,41 @@
 //! Invariants: the blocks are not trusted. Order, counts, references between tables and the state hash are checked, and
 //! any mismatch is a `Fault::Corrupt`. A restored machine has the same hash and gives the same replies as the original.
 
+mod decode;
 pub(in crate::machine) mod verify;
 
 use super::file::BlockOffsets;
 use crate::machine::image::{
-    ATTACHMENTS, AUTH, BLOCK_LENGTH_BYTES, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES,
-    LIMITS, MESSAGES, NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
+    ATTACHMENTS, AUTH, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS, MESSAGES,
+    NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
 };
 use crate::machine::state::auth::PortableAuth;
 use crate::machine::state::hash;
 use crate::machine::state::idempotency::Portable;
-use crate::machine::state::index::{self, Head, History, Index, KeyRecord, ValueSlot};
+use crate::machine::state::index::{History, Index, KeyRecord};
 use crate::machine::state::leases::{self, Lease};
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::{FEATURE_LEVEL_MAX, logical_bytes};
 use crate::machine::state::values::ValueCache;
-use crate::machine::writer::{ContentTypes, Machine, Options};
+use crate::machine::writer::{Machine, Options};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, LeaseId, NamespaceId, Revision, codec};
+use crate::model::{Fault, LeaseId, NamespaceId, codec};
 use crate::storage::blocks::{BlockStore, EncodedBlock};
-use crate::storage::record::{Block, Place, Record, RecordKind};
-use crate::storage::snapshot::SnapshotBytes;
+use crate::storage::record::Place;
+use crate::storage::snapshot::{Reference, ReferencedFiles, SnapshotBytes};
 use bytes::Bytes;
+use decode::{DecodedBlock, RecordBlock};
 use std::sync::Arc;
 
-/// The number of threads that decode record blocks. Each gets `BLOCKS_PER_DECODER` blocks at a time.
+/// The number of threads that decode record blocks, and how many bytes they get at a time. Referenced blocks count for
+/// less, because they are read only while they are decoded.
 const DECODER_THREADS: usize = 4;
-const BLOCKS_PER_DECODER: usize = 4;
+const DECODED_BYTES: u64 = 4 << 20;
+const REFERENCED_BYTES_DIVISOR: u64 = 4;
+/// The entries of overwritten keys are merged once there are this many, and one part in this many of all. Otherwise a
+/// long history would need many times more memory to load than to serve.
+const OVERWRITES_MIN: usize = if cfg!(test) { 2 } else { 32 << 10 };
+const OVERWRITES_SHARE: usize = 8;
 /// The number of keys to index between two calls of `give_way`.
 const KEYS_PER_YIELD: usize = 128;
 const WRITTEN_TWICE: &str = "a key written twice at one revision";
@@ -63,6 +71,8 @@ impl RestoredMachines {
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
     ) -> Result<Self, Fault> {
+        let file = file.filter(SnapshotBytes::matches_stream);
+        let value_files = file.as_ref().and_then(SnapshotBytes::value_files);
         let places = match file {
             None => None,
             Some(file) => {
@@ -72,7 +82,8 @@ impl RestoredMachines {
             }
         };
         let mut id = DEFAULT_ID;
-        let mut restore = ImageLoader::new(new_empty_root(&values, options), options, places);
+        let mut restore =
+            ImageLoader { value_files, ..ImageLoader::new(new_empty_root(&values, options), options, places) };
         let mut machines = Vec::new();
         for block in blocks {
             let block = block?;
@@ -101,15 +112,20 @@ fn new_empty_root(values: &Arc<ValueCache>, options: &Options) -> Root {
 struct ImageLoader {
     root: Root,
     offsets: Option<BlockOffsets>,
+    /// `None` unless the blocks may refer to value files.
+    value_files: Option<ReferencedFiles>,
     header: Option<Header>,
     attachments: Vec<(Bytes, LeaseId)>,
     /// The keys of each block, with their older versions in that block: one run per block, sorted by key, in block
     /// order.
     versions: Vec<Arc<KeyRecord>>,
+    /// How many of `versions` are known to follow an earlier entry for their key.
+    overwrites: usize,
     /// The total number of versions loaded.
     records: u64,
-    /// Record blocks waiting to be decoded, with their file offsets.
-    undecoded: Vec<(Bytes, Option<u64>)>,
+    /// Record blocks waiting to be decoded, and how much they count towards `DECODED_BYTES`.
+    undecoded: Vec<RecordBlock>,
+    undecoded_bytes: u64,
     /// The bytes of records whose values are cached; `value_bytes_max` is the limit. Values are copied, because a slice
     /// would keep a whole block of the image alive.
     value_bytes: u64,
@@ -136,14 +152,17 @@ impl ImageLoader {
         Self {
             root,
             offsets: places,
+            value_files: None,
             value_bytes: 0,
             value_bytes_max,
             give_way,
             header: None,
             attachments: Vec::new(),
             versions: Vec::new(),
+            overwrites: 0,
             records: 0,
             undecoded: Vec::new(),
+            undecoded_bytes: 0,
             last: (0, 0),
             end: None,
         }
@@ -156,7 +175,11 @@ impl ImageLoader {
             places.advance_past(block);
         }
         let Self { value_bytes, value_bytes_max, give_way, .. } = *self;
-        Self { value_bytes, ..Self::with_cache_budget(root, value_bytes_max, give_way, places) }
+        Self {
+            value_bytes,
+            value_files: self.value_files.take(),
+            ..Self::with_cache_budget(root, value_bytes_max, give_way, places)
+        }
     }
 
     fn load_block(&mut self, block: &Bytes) -> Result<(), Fault> {
@@ -169,6 +192,14 @@ impl ImageLoader {
         }
         let content = block.slice(1..);
         let lies_at = self.offsets.as_mut().map(|places| places.advance_past(block).saturating_add(1));
+        if let Some(files) = &mut self.value_files
+            && let Some(reference) = Reference::parse(block)?.filter(|reference| reference.kind == RECORDS)
+        {
+            let bytes = reference.bytes() / REFERENCED_BYTES_DIVISOR;
+            let extents = reference.extents.into_iter().map(|extent| Ok((files.open(extent.file)?, extent)));
+            let extents = extents.collect::<Result<_, Fault>>()?;
+            return self.queue_record_block(RecordBlock::Referenced(extents), bytes);
+        }
         match *kind {
             HEADER => self.load_header(codec::decode("the image's header", &content)?),
             LEASES => self.load_leases(codec::decode("the image's leases", &content)?),
@@ -221,14 +252,7 @@ impl ImageLoader {
                     |entry| self.root.auth.restore_entry(entry, &mut self.root.sum).map_err(corrupt_image_error),
                 )
             }
-            RECORDS => {
-                self.undecoded.push((content, lies_at));
-                if self.undecoded.len() == DECODER_THREADS * BLOCKS_PER_DECODER {
-                    self.load_record_blocks()
-                } else {
-                    Ok(())
-                }
-            }
+            RECORDS => self.queue_record_block(RecordBlock::Inline { content, lies_at }, to_u64(block.len())),
             END => {
                 self.end = Some(codec::decode("the image's end", &content)?);
                 Ok(())
@@ -287,31 +311,68 @@ impl ImageLoader {
         Ok(())
     }
 
+    fn queue_record_block(&mut self, block: RecordBlock, bytes: u64) -> Result<(), Fault> {
+        self.undecoded.push(block);
+        self.undecoded_bytes += bytes;
+        if self.undecoded_bytes >= DECODED_BYTES { self.load_record_blocks() } else { Ok(()) }
+    }
+
     /// Decodes and hashes the waiting blocks in parallel, and stores them.
     fn load_record_blocks(&mut self) -> Result<(), Fault> {
         let blocks = std::mem::take(&mut self.undecoded);
+        self.undecoded_bytes = 0;
         let (with_values, give_way) = (self.value_bytes < self.value_bytes_max, self.give_way);
         let share = blocks.len().div_ceil(DECODER_THREADS).max(1);
         let decoded: Vec<Result<Vec<DecodedBlock>, Fault>> = std::thread::scope(|scope| {
-            let decode_all = |blocks: &[(Bytes, _)]| {
-                blocks.iter().map(|(block, at)| decode_record_block(block, *at, with_values, give_way)).collect()
-            };
+            let decode_all =
+                |blocks: &[RecordBlock]| blocks.iter().map(|block| block.decode(with_values, give_way)).collect();
             let workers: Vec<_> = blocks.chunks(share).map(|blocks| scope.spawn(move || decode_all(blocks))).collect();
             let joined = workers.into_iter().map(|worker| {
                 worker.join().unwrap_or_else(|_| Err(Fault::Invariant("decoding an image's block panicked".into())))
             });
             joined.collect()
         });
+        let compacted = self.header.as_ref().map_or(0, |header| header.numbers.compacted);
         for part in decoded {
-            for DecodedBlock { blocks, versions, records, value_bytes } in part? {
+            for DecodedBlock { blocks, versions, records, left_out, value_bytes } in part? {
                 self.records += records;
                 self.check_record_order(&blocks)?;
                 self.value_bytes += value_bytes;
                 self.root.values.store.append_encoded(blocks)?;
+                left_out.into_iter().for_each(|(main, sub)| self.root.values.store.note_dead(main, sub));
+                self.overwrites +=
+                    versions.iter().filter(|key| key.head.main > compacted && key.head.version != 1).count();
                 self.versions.extend(versions);
             }
         }
+        if self.overwrites >= OVERWRITES_MIN.max(self.versions.len() / OVERWRITES_SHARE) {
+            self.merge_versions()?;
+        }
         Ok(())
+    }
+
+    /// Sorts `versions` by key, and merges the entries of each key into one.
+    fn merge_versions(&mut self) -> Result<(), Fault> {
+        // The sort is stable, and fast because the input consists of sorted runs.
+        self.versions.sort_by(|a, b| a.key.cmp(&b.key));
+        self.overwrites = 0;
+        let (mut merged, mut count, give_way) = (Ok(()), 0_usize, self.give_way);
+        self.versions.dedup_by(|newer, older| {
+            count += 1;
+            if count.is_multiple_of(KEYS_PER_YIELD) {
+                give_way();
+            }
+            if newer.key != older.key {
+                return false;
+            }
+            match (join_histories(older, newer), Arc::get_mut(newer)) {
+                (Some(history), Some(newer)) => newer.history = history,
+                _ => merged = Err(corrupt_image_error(WRITTEN_TWICE)),
+            }
+            std::mem::swap(newer, older);
+            true
+        });
+        merged
     }
 
     fn check_record_order(&mut self, blocks: &[EncodedBlock]) -> Result<(), Fault> {
@@ -356,43 +417,23 @@ impl ImageLoader {
 
     /// Builds the index by grouping the versions into keys with histories.
     fn build_index(&mut self) -> Result<Index, Fault> {
-        let mut versions = std::mem::take(&mut self.versions);
-        // The sort is stable, and fast because the input consists of sorted runs.
-        versions.sort_by(|a, b| a.key.cmp(&b.key));
+        self.merge_versions()?;
+        let mut keys = std::mem::take(&mut self.versions);
         self.attachments.sort();
         let mut attachments = std::mem::take(&mut self.attachments).into_iter().peekable();
-        let mut keys: Vec<Arc<KeyRecord>> = Vec::with_capacity(versions.len());
-        let mut versions = versions.into_iter().peekable();
-        while let Some(mut newest) = versions.next() {
-            let mut older = Vec::new();
-            while let Some(next) = versions.next_if(|next| next.key == newest.key) {
-                older.extend(newest.versions_upto(Revision::MAX).collect::<Vec<_>>().into_iter().rev());
-                newest = next;
-            }
-            if !older.is_empty() {
-                older.extend((0..newest.history.len()).map(|at| newest.history.get(at)));
-            }
-            if older.windows(2).any(|pair| pair[0].main == pair[1].main)
-                || older.last().is_some_and(|last| last.main == newest.head.main)
-            {
-                return Err(corrupt_image_error(WRITTEN_TWICE));
-            }
+        for (count, newest) in keys.iter_mut().enumerate() {
             let lease = attachments.next_if(|(key, _)| *key == newest.key).map_or(0, |(_, id)| id);
             if lease != 0 && !newest.head.is_live() {
                 return Err(corrupt_image_error("a deleted key is attached to a lease"));
             }
-            if let Some(key) = Arc::get_mut(&mut newest) {
+            if let Some(key) = Arc::get_mut(newest) {
                 if key.head.lease != lease {
                     key.slot.mark_lease_changed();
                 }
                 key.head.lease = lease;
-                if !older.is_empty() {
-                    key.history = History::from_places(older.into_iter());
-                }
                 self.account_for_key(key);
             }
-            keys.push(newest);
-            if keys.len().is_multiple_of(KEYS_PER_YIELD) {
+            if count.is_multiple_of(KEYS_PER_YIELD) {
                 (self.give_way)();
             }
         }
@@ -412,96 +453,10 @@ impl ImageLoader {
     }
 }
 
-/// One decoded block of the image: its record blocks, and each key's newest version in it, sorted by key. Older
-/// versions are kept only as locations, so a frequently written key costs little memory.
-#[derive(Default)]
-struct DecodedBlock {
-    blocks: Vec<EncodedBlock>,
-    versions: Vec<Arc<KeyRecord>>,
-    records: u64,
-    /// The bytes of the records whose values are cached.
-    value_bytes: u64,
-}
-
-fn decode_record_block(
-    block: &Bytes,
-    lies_at: Option<u64>,
-    with_values: bool,
-    give_way: fn(),
-) -> Result<DecodedBlock, Fault> {
-    let mut decoded = DecodedBlock::default();
-    let mut records: Vec<Record> = Vec::new();
-    let mut rest = block.clone();
-    while !rest.is_empty() {
-        give_way();
-        let within = to_u64(block.len() - rest.len());
-        let inner = take_next_block(&mut rest).ok_or_else(|| corrupt_image_error("a block is cut short"))?;
-        let block = Block::open(inner.clone())?;
-        let encoded = EncodedBlock::new(inner);
-        let mut encoded = match lies_at {
-            Some(at) => encoded.with_stored_id(at.saturating_add(within)),
-            None => encoded,
-        };
-        block.for_each(|record| {
-            encoded.count_record(&record);
-            records.push(record);
-        })?;
-        decoded.blocks.push(encoded);
-    }
-    if !records.iter().all(is_valid_record) {
-        return Err(corrupt_image_error("a record that contradicts itself"));
-    }
-    decoded.records = to_u64(records.len());
-    // A key's versions stay in revision order.
-    let mut order: Vec<usize> = (0..records.len()).collect();
-    order.sort_by(|a, b| records[*a].key.cmp(&records[*b].key));
-    let mut content_types = ContentTypes::default();
-    for versions in order.chunk_by(|a, b| records[*a].key == records[*b].key) {
-        let [older @ .., newest] = versions else { continue };
-        let record = &records[*newest];
-        if versions.windows(2).any(|pair| records[pair[0]].main == records[pair[1]].main) {
-            return Err(corrupt_image_error(WRITTEN_TWICE));
-        }
-        let content_type = record.content_type.as_deref().map(|declared| content_types.intern(declared));
-        let mut version = build_key_record(record, content_type, with_values)?;
-        version.history = History::from_places(older.iter().map(|at| to_index_place(&records[*at])));
-        decoded.versions.push(Arc::new(version));
-        if with_values {
-            decoded.value_bytes += to_u64(record.approximate_size());
-        }
-    }
-    Ok(decoded)
-}
-
-fn is_valid_record(record: &Record) -> bool {
-    (record.version > 0) == (record.kind == RecordKind::Put) && !record.key.is_empty()
-}
-
-fn to_index_place(record: &Record) -> index::Place {
-    index::Place { main: record.main, sub: record.sub, tombstone: record.kind != RecordKind::Put }
-}
-
-fn take_next_block(rest: &mut Bytes) -> Option<Bytes> {
-    let length = u32::from_le_bytes(*rest.first_chunk::<BLOCK_LENGTH_BYTES>()?);
-    let end = usize::try_from(length).ok()?.checked_add(BLOCK_LENGTH_BYTES).filter(|end| *end <= rest.len())?;
-    Some(rest.split_to(end).slice(BLOCK_LENGTH_BYTES..))
-}
-
-fn build_key_record(record: &Record, content_type: Option<Arc<str>>, with_value: bool) -> Result<KeyRecord, Fault> {
-    let head = Head {
-        main: record.main,
-        create: record.create_revision,
-        version: record.version,
-        lease: record.lease,
-        content_type,
-        hash: hash::split_into_halves(hash::hash_record(record)),
-        value_size: u32::try_from(record.value.len()).map_err(|_| corrupt_image_error("a value above 4 GiB"))?,
-        sub: record.sub,
-    };
-    let slot = if with_value && head.is_live() {
-        ValueSlot::with_value(Bytes::copy_from_slice(&record.value))
-    } else {
-        ValueSlot::default()
-    };
-    Ok(KeyRecord { key: Bytes::copy_from_slice(&record.key), head, history: History::None, slot })
+/// Returns all versions of `older`, followed by the older versions of `newer`. Returns `None` if the two overlap.
+fn join_histories(older: &KeyRecord, newer: &KeyRecord) -> Option<History> {
+    let later = (0..newer.history.len()).map(|at| newer.history.get(at));
+    let first_main = later.clone().next().map_or(newer.head.main, |place| place.main);
+    let joined = later.fold(older.history.with_appended(older.head.place()), |all, place| all.with_appended(place));
+    (older.head.main < first_main).then_some(joined)
 }

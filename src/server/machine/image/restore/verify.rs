@@ -4,7 +4,8 @@
 //! goes into one of many partitions, chosen by its key, and these are summed one by one. Only leases, users and the
 //! other small tables are loaded.
 
-use super::{ImageLoader, RestoredMachines, WRITTEN_TWICE, corrupt_image_error, decode_record_block, new_empty_root};
+use super::decode::RecordBlock;
+use super::{ImageLoader, RestoredMachines, WRITTEN_TWICE, corrupt_image_error, new_empty_root};
 use crate::machine::image::{NAMESPACE, RECORDS};
 use crate::machine::state::hash;
 use crate::machine::state::index::KeyRecord;
@@ -143,7 +144,7 @@ fn to_spill_fault(error: io::Error) -> Fault {
 
 impl DigestPartitions<'_> {
     fn add_block(&mut self, block: &Bytes, restore: &mut ImageLoader) -> Result<(), Fault> {
-        let decoded = decode_record_block(block, None, false, restore.give_way)?;
+        let decoded = RecordBlock::Inline { content: block.clone(), lies_at: None }.decode(false, restore.give_way)?;
         restore.records += decoded.records;
         restore.check_record_order(&decoded.blocks)?;
         for digest in decoded.versions.iter().map(|record| KeyDigest::new(record)) {

@@ -38,7 +38,10 @@ const PER_MEMBER_SETTINGS: &[&str] = &[
     "join-token",
     "log-format",
     "log-level",
+    "memory-limit",
 ];
+/// The defaults of these settings follow each member's memory limit, so they may differ.
+const MEMORY_SIZED_SETTINGS: &[&str] = &["value-cache-bytes", "admission-bytes"];
 
 fn to_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
@@ -309,7 +312,10 @@ pub(super) fn check_settings_match(examined: &ClusterFacts) -> Vec<Finding> {
             let same = values.keys().find(|known| are_values_equivalent(known, value)).cloned();
             values.entry(same.unwrap_or_else(|| value.to_owned())).or_default().push(name);
         }
-        if values.len() < 2 {
+        let is_set = |own: &MemberReport| own.settings.get(key.name).is_some_and(|setting| setting.source != "default");
+        let is_sized_by_default =
+            MEMORY_SIZED_SETTINGS.contains(&key.name) && !examined.member_reports().any(|(_, own)| is_set(own));
+        if values.len() < 2 || is_sized_by_default {
             continue;
         }
         let shown = |value: &str| if value.is_empty() { "not set".to_owned() } else { value.to_owned() };

@@ -1,4 +1,4 @@
-//! Checks for scarce resources: quota, disk space, disk latency, open files, and watchers that do not keep up.
+//! Checks for scarce resources: quota, disk space, memory, disk latency, open files, and watchers that do not keep up.
 
 use crate::node::config::parse;
 use crate::node::doctor::facts::{ClusterFacts, MemberReport};
@@ -8,6 +8,9 @@ use std::time::Duration;
 
 /// Quota usage that triggers a finding.
 const QUOTA_PERCENT: u64 = 80;
+/// The shares of a member's memory limit that trigger a finding, and an urgent one.
+const MEMORY_PERCENT: u64 = 80;
+const MEMORY_URGENT_PERCENT: u64 = 92;
 /// The server's default disk reserve is the smaller of these two.
 const RESERVE_BYTES: u64 = 256 << 20;
 const RESERVE_PERCENT: u64 = 5;
@@ -115,6 +118,31 @@ fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {
     Some(Finding::new(level, "disk", problem).with_members([name]).with_advice(advice))
 }
 
+/// Reports members that are near their memory limit.
+pub(super) fn check_memory(examined: &ClusterFacts) -> Vec<Finding> {
+    let check = |(name, own): (&str, &MemberReport)| {
+        let [used, limit] =
+            ["used", "limit"].map(|what| own.metrics_after.whole_value(&format!("tenure_memory_{what}_bytes")));
+        if limit == 0 || percent(used, limit) < MEMORY_PERCENT {
+            return None;
+        }
+        let (level, outcome) = match own.has_alarm("memory-full") {
+            true => (Level::Now, "writes that add data are refused"),
+            false if percent(used, limit) >= MEMORY_URGENT_PERCENT => {
+                (Level::Now, "writes go on because most voters have enough, but this member is killed at its limit")
+            }
+            false => (Level::Soon, "writes that add data may soon be refused"),
+        };
+        let (used_text, limit_text) = (format_size(used), format_size(limit));
+        let problem =
+            format!("{name} uses {used_text} of its {limit_text} of memory ({} %): {outcome}", percent(used, limit));
+        let advice = "give it more memory, lower value-cache-bytes, or delete keys and then compact; `tenure top` shows \
+                      which prefixes are large";
+        Some(Finding::new(level, "memory", problem).with_members([name]).with_advice(advice))
+    };
+    examined.member_reports().filter_map(check).collect()
+}
+
 /// Reports stalled disks.
 pub(super) fn check_disk_stalls(examined: &ClusterFacts) -> Vec<Finding> {
     let stalled = examined.member_reports().filter(|(_, own)| own.has_alarm("slow-disk"));
@@ -153,6 +181,16 @@ fn format_uptime_phrase(own: &MemberReport) -> String {
     // Seconds matter in the first minutes only.
     let rounded = if uptime.as_secs() > 600 { uptime.as_secs() / 60 * 60 } else { uptime.as_secs() };
     format!("in the {} since its start", humantime::format_duration(Duration::from_secs(rounded)))
+}
+
+pub(super) fn check_damaged_values(examined: &ClusterFacts) -> Vec<Finding> {
+    let report = |(name, _): (&str, &MemberReport)| {
+        let problem = format!("{name} has a damaged value file, so it cannot send a snapshot or start again");
+        let advice = "its log names the file. Replace the member with `tenure member replace`. If it has no peers, keep it \
+                      running, `tenure export` what it still serves, and restore a backup";
+        Finding::new(Level::Now, "values-damaged", problem).with_members([name]).with_advice(advice)
+    };
+    examined.member_reports().filter(|(_, own)| own.has_alarm("values-damaged")).map(report).collect()
 }
 
 pub(super) fn check_snapshot_failures(examined: &ClusterFacts) -> Vec<Finding> {

@@ -54,6 +54,11 @@ fn healthy_member_report(name: &str, is_leader: bool) -> MemberReport {
     }
 }
 
+fn set_memory_percent(report: &mut MemberReport, percent: u64) {
+    let page = format!("tenure_memory_used_bytes {}\ntenure_memory_limit_bytes {}\n", percent << 20, 100 << 20);
+    report.metrics_after = Metrics::parse(&page);
+}
+
 fn healthy_cluster(count: usize) -> ClusterFacts {
     let member = |at: usize| {
         let name = format!("n{at}");
@@ -185,6 +190,28 @@ fn scarce_resources_are_reported() {
             Level::Now,
             "disk",
             "writes go on where a majority of the voters has room",
+        ),
+        (
+            |all| set_memory_percent(report_mut(all, 2), 80),
+            Level::Soon,
+            "memory",
+            "n2 uses 80.00 MiB of its 100.00 MiB",
+        ),
+        (|all| set_memory_percent(report_mut(all, 2), 95), Level::Now, "memory", "this member is killed at its limit"),
+        (
+            |all| {
+                set_memory_percent(report_mut(all, 2), 85);
+                report_mut(all, 2).status.alarms = vec!["memory-full".to_owned()];
+            },
+            Level::Now,
+            "memory",
+            "(85 %): writes that add data are refused",
+        ),
+        (
+            |all| report_mut(all, 2).status.alarms = vec!["values-damaged".to_owned()],
+            Level::Now,
+            "values-damaged",
+            "n2",
         ),
         (|all| report_mut(all, 2).status.alarms = vec!["slow-disk".to_owned()], Level::Now, "disk-stall", "n2"),
         (

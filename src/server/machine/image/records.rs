@@ -1,0 +1,196 @@
+//! Writes the records of an image: every readable version, in revision order.
+//!
+//! Invariant: a block that is referred to is never read here. The index alone says which of its records belong to the
+//! image. This module must not know where the image goes.
+
+use super::{BLOCK_BYTES, RECORDS};
+use crate::machine::state::index::Direction;
+use crate::machine::state::root::Root;
+use crate::machine::state::scalars::Numbers;
+use crate::model::{Fault, KeyRange, limits};
+use crate::storage::blocks::{BlockExport, LargeBlock, WalkedBlock, WalkedContent, next_place};
+use crate::storage::record::{Block, Place, Record, encode_block};
+use crate::storage::snapshot::Reference;
+use crate::storage::value_files::{Extent, Slot};
+use std::sync::Arc;
+
+/// How many keys are examined between two calls of `go_on`.
+const KEYS_PER_YIELD: usize = 1024;
+
+/// Copies the block store's blocks into the image unchanged, except that unreadable records at or below the compacted
+/// revision are left out. With an `export`, it refers to large blocks instead. Returns the number of records.
+pub(super) fn write_records(
+    root: &Root,
+    mut export: Option<&mut BlockExport>,
+    go_on: &dyn Fn() -> Result<(), Fault>,
+    emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
+) -> Result<u64, Fault> {
+    let (Numbers { revision, compacted, .. }, store) = (root.numbers, &root.values.store);
+    let mut out = BlockPacker::new(emit);
+    let mut retained = RetainedVersions { root, go_on, places: None };
+    let mut next = (0, 0);
+    loop {
+        go_on()?;
+        // A block that spans the compacted or the last revision is copied. There is at most one of each.
+        let is_on_one_side =
+            |block: &LargeBlock| block.last.0 <= revision && (block.first.0 > compacted || block.last.0 <= compacted);
+        if let Some(export) = &mut export {
+            let before = next;
+            for block in export.list_large_blocks(store, next)?.into_iter().take_while(is_on_one_side) {
+                next = next_place(block.last);
+                let kept = if block.first.0 > compacted { None } else { retained.find_in(&block)? };
+                if kept.is_none_or(|kept| !kept.is_empty()) {
+                    let records = block.records;
+                    let (file, slot) = export.refer_to(block)?;
+                    out.add_reference(file, slot, records, kept)?;
+                }
+            }
+            if next != before {
+                continue;
+            }
+        }
+        let walked = store.first_block_from(next)?.filter(|block| block.first.0 <= revision);
+        let Some(WalkedBlock { first, last, content }) = walked else { return out.finish() };
+        next = next_place(last);
+        match content {
+            // Everything written after the compacted revision is still readable.
+            WalkedContent::Encoded(block) if first.0 > compacted && last.0 <= revision => {
+                out.add_whole_block(&block)?
+            }
+            WalkedContent::Encoded(block) => out.add_readable_records(root, &block.records_from(first)?)?,
+            WalkedContent::Records(records) => out.add_readable_records(root, &records)?,
+        }
+    }
+}
+
+fn is_readable(root: &Root, record: &Record) -> bool {
+    let Numbers { revision, compacted, .. } = root.numbers;
+    let key = || root.index.get(&record.key);
+    record.main <= revision
+        && (record.main > compacted
+            || key().is_some_and(|key| key.is_version_retained(record.main, record.sub, compacted)))
+}
+
+/// The readable versions at or below the compacted revision. Each key has at most one.
+struct RetainedVersions<'a> {
+    root: &'a Root,
+    go_on: &'a dyn Fn() -> Result<(), Fault>,
+    /// Their positions in order, once they have been asked for.
+    places: Option<Vec<Place>>,
+}
+
+impl RetainedVersions<'_> {
+    /// Returns the readable records of a compacted block, or `None` if all are readable.
+    fn find_in(&mut self, block: &LargeBlock) -> Result<Option<&[Place]>, Fault> {
+        if self.places.is_none() {
+            self.places = Some(self.list_places()?);
+        }
+        let places = self.places.as_deref().unwrap_or_default();
+        let rest = &places[places.partition_point(|place| *place < block.first)..];
+        let within = &rest[..rest.partition_point(|place| *place <= block.last)];
+        Ok(Some(within).filter(|within| within.len() != block.records as usize))
+    }
+
+    fn list_places(&self) -> Result<Vec<Place>, Fault> {
+        let compacted = self.root.numbers.compacted;
+        let mut places = Vec::new();
+        for (count, key) in self.root.index.iter(&KeyRange::all(), Direction::Forward, 0).enumerate() {
+            if count.is_multiple_of(KEYS_PER_YIELD) {
+                (self.go_on)()?;
+            }
+            let version = key.version_at(compacted).filter(|at| key.is_version_retained(at.main, at.sub, compacted));
+            places.extend(version.map(|at| (at.main, at.sub)));
+        }
+        places.sort_unstable();
+        Ok(places)
+    }
+}
+
+/// Gathers blocks of records into larger ones of the image. It holds either copied records or references, never both.
+struct BlockPacker<'a> {
+    block: Vec<u8>,
+    readable: Vec<Arc<Record>>,
+    readable_bytes: usize,
+    extents: Vec<Extent>,
+    extent_bytes: u64,
+    count: u64,
+    emit: &'a mut dyn FnMut(&[u8]) -> Result<(), Fault>,
+}
+
+impl<'a> BlockPacker<'a> {
+    fn new(emit: &'a mut dyn FnMut(&[u8]) -> Result<(), Fault>) -> Self {
+        let (readable, extents) = (Vec::new(), Vec::new());
+        Self { block: vec![RECORDS], readable, readable_bytes: 0, extents, extent_bytes: 0, count: 0, emit }
+    }
+
+    fn add_whole_block(&mut self, block: &Block) -> Result<(), Fault> {
+        self.flush_references()?;
+        self.encode_buffered_records()?;
+        self.count += u64::from(block.count());
+        self.append_block(block.bytes())
+    }
+
+    fn add_readable_records(&mut self, root: &Root, records: &[Arc<Record>]) -> Result<(), Fault> {
+        for record in records.iter().filter(|record| is_readable(root, record)) {
+            self.flush_references()?;
+            self.readable_bytes += record.approximate_size();
+            self.count += 1;
+            self.readable.push(record.clone());
+            if self.readable_bytes >= limits::BLOCK_BYTES_TARGET {
+                self.encode_buffered_records()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Refers to a block of `records` records, or to those of them that are `kept`.
+    fn add_reference(&mut self, file: u64, slot: Slot, records: u32, kept: Option<&[Place]>) -> Result<(), Fault> {
+        self.flush_records()?;
+        self.count += kept.map_or(records.into(), |kept| kept.len() as u64);
+        if kept.is_some() || !self.extents.last_mut().is_some_and(|last| last.try_extend(file, slot)) {
+            self.extents.push(Extent::new(file, slot, kept.map(<[Place]>::to_vec)));
+        }
+        self.extent_bytes += slot.bytes();
+        if self.extent_bytes >= BLOCK_BYTES as u64 { self.flush_references() } else { Ok(()) }
+    }
+
+    fn encode_buffered_records(&mut self) -> Result<(), Fault> {
+        if self.readable.is_empty() {
+            return Ok(());
+        }
+        let block = encode_block(&self.readable)?;
+        self.readable.clear();
+        self.readable_bytes = 0;
+        self.append_block(&block)
+    }
+
+    fn append_block(&mut self, block: &[u8]) -> Result<(), Fault> {
+        let length = u32::try_from(block.len()).map_err(|_| Fault::Invariant("a block above 4 GiB".into()))?;
+        self.block.extend_from_slice(&length.to_le_bytes());
+        self.block.extend_from_slice(block);
+        if self.block.len() >= BLOCK_BYTES { self.flush_records() } else { Ok(()) }
+    }
+
+    fn flush_records(&mut self) -> Result<(), Fault> {
+        self.encode_buffered_records()?;
+        if self.block.len() > 1 {
+            (self.emit)(&self.block)?;
+            self.block.truncate(1);
+        }
+        Ok(())
+    }
+
+    fn flush_references(&mut self) -> Result<(), Fault> {
+        if self.extents.is_empty() {
+            return Ok(());
+        }
+        self.extent_bytes = 0;
+        (self.emit)(&Reference { kind: RECORDS, extents: std::mem::take(&mut self.extents) }.encode()?)
+    }
+
+    fn finish(mut self) -> Result<u64, Fault> {
+        self.flush_records()?;
+        self.flush_references()?;
+        Ok(self.count)
+    }
+}

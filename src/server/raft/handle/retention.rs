@@ -1,0 +1,69 @@
+//! How long a large store keeps its log and its unused value files.
+//!
+//! A snapshot that refers to value files is cheap, so it comes often, and the log behind it is short. But sending it
+//! costs as much as the data. So the log is kept longer for a follower or a backup that still needs it.
+//!
+//! Invariant: this only ever delays a purge or asks for a snapshot, so it cannot lose data. It must not know files.
+
+use crate::machine::FEATURE_LEVEL_0_4;
+use crate::model::group::GroupCommand;
+use crate::model::log::{Command, Proposal};
+use crate::model::{Caller, Failure};
+use crate::raft::handle::replica::Replica;
+use crate::storage::wal::Wal;
+use openraft::async_runtime::watch::WatchReceiver;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// The log is kept up to the size of the referenced values divided by this. Beyond that, a snapshot is cheaper to send.
+const KEPT_LOG_DIVISOR: u64 = 2;
+/// How often the unused value files are measured. Under load, the usual snapshots have freed them in the meantime.
+const RECLAIM_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause after a failure. Each attempt adds an entry to the log, perhaps on a full disk.
+const RECLAIM_RETRY_PAUSE: Duration = Duration::from_secs(60);
+const RECLAIM_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns the index up to which the log should be purged, given that two snapshots cover it up to `covered`.
+pub(super) fn limit_purge(replica: &Replica, wal: &Wal, covered: u64) -> u64 {
+    if wal.disk_bytes() >= replica.snapshots.referenced_bytes() / KEPT_LOG_DIVISOR {
+        return covered;
+    }
+    let mut reached = Vec::from_iter(replica.backup_work.next_entry().map(|next| next.saturating_sub(1)));
+    for (member, matched) in replica.link.raft.metrics().borrow_watched().replication.iter().flatten() {
+        reached.extend(matched.map(|id| id.index).max(replica.snapshots.find_sent_index(*member)));
+    }
+    // One that needs purged entries gets a snapshot anyway.
+    let purged = replica.link.log.purged_position().map_or(0, |at| at.index);
+    let needed_after = reached.into_iter().filter(|index| *index >= purged).min().unwrap_or(covered);
+    needed_after.max(replica.erased_index.load(Ordering::Relaxed)).min(covered)
+}
+
+/// Writes snapshots while only the older ones hold on to much disk space. Otherwise a member that refuses writes for
+/// lack of space would never get back what a compaction has freed.
+pub(super) async fn reclaim_value_files(replica: Arc<Replica>) {
+    loop {
+        tokio::time::sleep(RECLAIM_INTERVAL).await;
+        let is_due = replica.snapshots.store().value_files().idle_bytes() >= replica.snapshots.value_file_bytes()
+            && replica.link.applier.feature_level() >= FEATURE_LEVEL_0_4
+            && replica.ensure_writable().is_ok();
+        if is_due && let Err(failure) = write_newer_snapshot(&replica).await {
+            tracing::debug!(%failure, "failed to write a snapshot that frees disk space, will retry");
+            tokio::time::sleep(RECLAIM_RETRY_PAUSE).await;
+        }
+    }
+}
+
+async fn write_newer_snapshot(replica: &Replica) -> Result<(), Failure> {
+    let Replica { link, snapshots, batcher, .. } = replica;
+    let state = replica.state();
+    // Only a snapshot at a later entry replaces the older one.
+    if state.snapshot >= state.applied {
+        let command = Command::Group(GroupCommand::AdvanceTime);
+        let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+        batcher.propose(&proposal, link.applier.feature_level(), RECLAIM_TIMEOUT).await?;
+    }
+    snapshots.snapshot_applied_state(&link.raft, &link.applier, RECLAIM_TIMEOUT).await?;
+    let store = snapshots.store().clone();
+    Ok(snapshots.run_low_priority(move || store.remove_unused_value_files()).await?)
+}

@@ -1,0 +1,158 @@
+//! Keeps the blocks that hold large values in value files, which snapshots can refer to. Other blocks stay in the
+//! engine.
+//!
+//! Each file counts as an engine, so reading, copying and erasing treat it like one. Invariant: only the write-behind
+//! thread appends to the open file, or closes it. This module must not know snapshots.
+
+use super::generations::{Destination, Generation};
+use super::state::Engines;
+use super::{BlockStore, Shared};
+use crate::model::Fault;
+use crate::storage::engine::{Engine, EngineBatch};
+use crate::storage::value_files::{Slot, ValueFile, ValueFiles};
+use bytes::Bytes;
+use parking_lot::RwLock;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A block with a record of this size belongs in a value file.
+pub(super) const LARGE_RECORD_BYTES: u64 = 1 << 10;
+/// A file is full at one part in this many of all files, so their number grows only with the logarithm of the data.
+const FULL_SHARE: u64 = 8;
+
+/// Where a store creates its value files, and how large they get.
+#[derive(Debug, Clone)]
+pub(super) struct FileSettings {
+    pub(super) files: Arc<ValueFiles>,
+    pub(super) full_bytes_min: u64,
+}
+
+impl FileSettings {
+    pub(super) fn is_full(&self, file_bytes: u64, all_file_bytes: u64) -> bool {
+        file_bytes >= self.full_bytes_min.max(all_file_bytes / FULL_SHARE)
+    }
+}
+
+/// A value file, with the slots of one store's blocks by block id.
+#[derive(Debug)]
+pub(super) struct FileEngine {
+    pub(super) file: Arc<ValueFile>,
+    slots: RwLock<BTreeMap<u64, Slot>>,
+}
+
+impl FileEngine {
+    pub(super) fn new(file: Arc<ValueFile>) -> Arc<Self> {
+        Arc::new(Self { file, slots: RwLock::default() })
+    }
+
+    pub(super) fn find_slot(&self, id: u64) -> Option<Slot> {
+        self.slots.read().get(&id).copied()
+    }
+
+    pub(super) fn set_slot(&self, id: u64, slot: Slot) {
+        self.slots.write().insert(id, slot);
+    }
+}
+
+fn parse_engine_key(key: &[u8]) -> Result<u64, Fault> {
+    key.try_into().map(u64::from_be_bytes).map_err(|_| Fault::Invariant("an engine key is not a block id".into()))
+}
+
+impl Engine for FileEngine {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        self.find_slot(parse_engine_key(key)?).map(|slot| self.file.read_slot(slot)).transpose()
+    }
+
+    fn commit(&self, batch: EngineBatch) -> Result<(), Fault> {
+        let slots = self.file.append(batch.iter().map(|(_, block)| &block[..]))?;
+        for ((key, _), slot) in batch.iter().zip(slots) {
+            self.set_slot(parse_engine_key(key)?, slot);
+        }
+        if self.file.is_sync_due() {
+            self.file.sync()?;
+        }
+        Ok(())
+    }
+
+    fn disk_bytes(&self) -> Result<u64, Fault> {
+        Ok(self.file.bytes())
+    }
+}
+
+impl Engines {
+    /// Adds a value file to the engines, and returns its number among them.
+    pub(super) fn add_file(&mut self, file: Arc<FileEngine>) -> u64 {
+        let number = self.allocate_engine_number();
+        self.generations.files.push(Generation::from_file(number, file));
+        number
+    }
+
+    /// Registers a block that a loaded snapshot refers to, and returns the number of its file among the engines.
+    pub(super) fn adopt_slot(&mut self, file: &Arc<ValueFile>, id: u64, slot: Slot) -> u64 {
+        let known = self.generations.files.iter().rev().find_map(|generation| {
+            let engine = generation.file.as_ref().filter(|engine| engine.file.number() == file.number())?;
+            Some((generation.number, Arc::clone(engine)))
+        });
+        let (number, engine) = known.unwrap_or_else(|| {
+            let engine = FileEngine::new(Arc::clone(file));
+            (self.add_file(Arc::clone(&engine)), engine)
+        });
+        engine.set_slot(id, slot);
+        number
+    }
+
+    /// Lets the next large block start a new file.
+    pub(super) fn close_open_file(&mut self) {
+        self.generations.open_file = None;
+        self.retired.extend(self.generations.take_empty_engines());
+    }
+}
+
+impl Shared {
+    /// Returns the file that takes large blocks, and creates one if none is open. Returns `None` if the store has no
+    /// value files.
+    pub(super) fn open_value_file(&self) -> Result<Option<Destination>, Fault> {
+        let files = {
+            let engines = &self.state.lock().engines;
+            let Some(settings) = &engines.file_settings else { return Ok(None) };
+            if let Some(open) = engines.generations.find_open_file() {
+                return Ok(Some(open.to_destination()));
+            }
+            Arc::clone(&settings.files)
+        };
+        let engine = FileEngine::new(files.create()?);
+        let engines = &mut self.state.lock().engines;
+        let number = engines.add_file(Arc::clone(&engine));
+        engines.generations.open_file = Some(number);
+        Ok(Some(Destination { number, engine }))
+    }
+
+    pub(super) fn close_value_file_if_full(&self) {
+        let engines = &mut self.state.lock().engines;
+        let (Some(settings), Some(open)) = (&engines.file_settings, engines.generations.find_open_file()) else {
+            return;
+        };
+        if settings.is_full(open.measure_bytes(), engines.generations.value_file_bytes()) {
+            engines.close_open_file();
+        }
+    }
+}
+
+impl BlockStore {
+    /// Returns the size of the large blocks that are not in value files, if the store should begin to use such files:
+    /// because those blocks have reached `bytes_min`, or because it was loaded from some.
+    pub(crate) fn find_need_for_value_files(&self, bytes_min: u64) -> Option<u64> {
+        let engines = &self.shared.state.lock().engines;
+        if engines.file_settings.is_some() {
+            return None;
+        }
+        let outside_bytes = engines.large_bytes.saturating_sub(engines.generations.value_file_content_bytes());
+        (outside_bytes >= bytes_min || !engines.generations.files.is_empty()).then_some(outside_bytes)
+    }
+
+    /// Writes large blocks to value files from now on, for all histories that share the engines. A file takes at least
+    /// `full_bytes_min`. The next export moves the blocks that were written before.
+    pub(crate) fn use_value_files(&self, files: Arc<ValueFiles>, full_bytes_min: u64) {
+        self.shared.state.lock().engines.file_settings = Some(FileSettings { files, full_bytes_min });
+    }
+}

@@ -1,0 +1,70 @@
+//! The places of blocks in value files, as the block store and snapshots record them.
+//!
+//! A value file is a sequence of history blocks, each after its length (4 bytes, little-endian). It has no header,
+//! because each block begins with its own version. This module must not do I/O.
+
+use crate::storage::record::{Block, Place};
+use serde::{Deserialize, Serialize};
+
+pub(super) const LENGTH_BYTES: u32 = 4;
+
+/// Where one block is in a value file. `length` includes the length prefix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Slot {
+    pub(super) offset: u64,
+    pub(super) length: u32,
+    /// The checksum at the block's end.
+    pub(super) checksum: u32,
+}
+
+/// A block that was read from a value file and verified.
+#[derive(Debug)]
+pub(crate) struct StoredBlock {
+    pub(crate) slot: Slot,
+    pub(crate) block: Block,
+}
+
+/// A run of adjacent blocks in a value file, which a snapshot refers to.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Extent {
+    pub(crate) file: u64,
+    pub(super) offset: u64,
+    pub(crate) length: u32,
+    /// A checksum of the blocks' checksums. It detects intact blocks that are not those that the snapshot meant.
+    pub(super) checksum: u32,
+    /// The records that belong to the snapshot, in order, or `None` if all do. Only a single block has such a list.
+    pub(crate) kept: Option<Vec<Place>>,
+}
+
+pub(super) fn add_to_checksum(checksum: u32, slot: Slot) -> u32 {
+    crc32c::crc32c_append(checksum, &slot.checksum.to_le_bytes())
+}
+
+impl Extent {
+    pub(crate) fn new(file: u64, slot: Slot, kept: Option<Vec<Place>>) -> Self {
+        Self { file, offset: slot.offset, length: slot.length, checksum: add_to_checksum(0, slot), kept }
+    }
+
+    /// Adds a whole block if it follows this extent directly. Returns whether it does.
+    pub(crate) fn try_extend(&mut self, file: u64, slot: Slot) -> bool {
+        let is_adjacent = self.kept.is_none() && self.file == file && self.end() == slot.offset;
+        let Some(length) = self.length.checked_add(slot.length).filter(|_| is_adjacent) else { return false };
+        (self.length, self.checksum) = (length, add_to_checksum(self.checksum, slot));
+        true
+    }
+
+    pub(super) fn end(&self) -> u64 {
+        self.offset.saturating_add(self.length.into())
+    }
+
+    /// Returns whether this record of its blocks belongs to the snapshot.
+    pub(crate) fn includes(&self, place: Place) -> bool {
+        self.kept.as_ref().is_none_or(|kept| kept.binary_search(&place).is_ok())
+    }
+}
+
+impl Slot {
+    pub(crate) fn bytes(self) -> u64 {
+        self.length.into()
+    }
+}
