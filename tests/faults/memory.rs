@@ -115,7 +115,6 @@ fn idle_member_returns_the_memory_of_deleted_keys() {
 }
 
 #[test]
-#[ignore = "known fault: on a busy machine, many small deletes can exhaust the address space"]
 fn member_survives_being_filled_under_ulimit() {
     // The program's own pages count too, and a debug build is large.
     let program_bytes = std::fs::metadata(super::server::binary_path()).unwrap().len();

@@ -19,7 +19,7 @@ const ENGINE_CACHE_SHARE: u64 = 256;
 /// The sizes that have no setting of their own.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Buffers {
-    /// The value cache of each group other than 0, if it is smaller than `value-cache-bytes`.
+    /// The size of the value cache in each group other than 0. `None` means `value-cache-bytes`.
     pub(crate) group_value_cache_bytes: Option<u64>,
     pub(crate) write_behind_bytes: usize,
     pub(crate) log_cache_bytes: usize,

@@ -79,7 +79,7 @@ impl ReferencedFiles {
         Ok(resolved.into())
     }
 
-    /// Returns the length of what `resolve` returns. It reads only the blocks that have lost records.
+    /// Returns the length of the block that `reference` stands for. It reads only the blocks that have lost records.
     pub(super) fn measure(&mut self, reference: &Reference) -> Result<u64, Fault> {
         let mut length = 1;
         for extent in &reference.extents {
