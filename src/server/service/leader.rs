@@ -4,7 +4,7 @@
 //! Invariant: a keep-alive is answered by the member that tracks the lease's deadline, after it has confirmed its
 //! leadership.
 
-use super::cluster::disk_space::Resource;
+use super::cluster::capacity::Resource;
 use super::questions::Question;
 use super::{Context, Service};
 use crate::model::log::LeasePolicy;

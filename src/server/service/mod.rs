@@ -75,7 +75,7 @@ use audit::Audit;
 use auth::{AuthState, PasswordState, PlanLock, TokenState};
 use backup::BackupState;
 use backup::continuous::ContinuousBackupState;
-use cluster::disk_space::DiskState;
+use cluster::capacity::DiskState;
 use cluster::memory::MemoryState;
 use erasure::ErasureState;
 use groups::LocalGroups;

@@ -153,7 +153,7 @@ pub(in crate::node) fn start_background_tasks(
     tasks.spawn_until_stop("memory watch", watch);
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
     tasks.spawn_until_stop("disk watch", watch);
-    tasks.spawn_until_stop("disk room", service::cluster::disk_space::run(service.clone()));
+    tasks.spawn_until_stop("disk room", service::cluster::capacity::run(service.clone()));
     let (auditing, reopen) = (TaskSet::new(), Arc::new(Notify::new()));
     if let Some(output) = files.audit_log {
         auditing.spawn("audit log", audit_writer::run(audit.clone(), output, reopen.clone(), auditing.clone()));

@@ -4,7 +4,7 @@
 use crate::env::TaskSet;
 use crate::model::limits::DISK_RESERVE_BYTES_DEFAULT;
 use crate::node::config::Settings;
-use crate::service::cluster::disk_space::Headroom;
+use crate::service::cluster::capacity::Headroom;
 use crate::service::{DiskSpace, Service};
 use crate::telemetry::Metrics;
 use crate::telemetry::memory;

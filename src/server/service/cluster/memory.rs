@@ -5,7 +5,7 @@
 
 use crate::model::log::{Op, Txn};
 use crate::model::{KeyRange, Rejection, RejectionKind};
-use crate::service::cluster::disk_space::Resource;
+use crate::service::cluster::capacity::Resource;
 use crate::service::{Memory, Service};
 use crate::telemetry::memory::MemoryUse;
 use parking_lot::Mutex;
@@ -198,7 +198,10 @@ mod tests {
 
     #[test]
     fn deleted_data_makes_room_even_if_its_memory_is_not_returned() {
-        assert_eq!(measure([(85, 1000), (86, 950), (86, 800), (86, 950), (86, 1000)]), [true, true, false, false, true]);
+        assert_eq!(
+            measure([(85, 1000), (86, 950), (86, 800), (86, 950), (86, 1000)]),
+            [true, true, false, false, true]
+        );
         assert_eq!(measure([(85, 1000), (88, 500), (97, 600)]), [true, false, true], "unless it is not reused");
     }
 }

@@ -1,7 +1,7 @@
 //! What all members share: the membership, join tokens, the replicated settings and disk space. It must not know the
 //! keys that the cluster stores.
 
-pub(crate) mod disk_space;
+pub(crate) mod capacity;
 pub(super) mod join_tokens;
 pub(super) mod membership;
 pub(crate) mod memory;

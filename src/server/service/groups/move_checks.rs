@@ -6,7 +6,7 @@
 use super::mover::PREPARE_TIMEOUT;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::{Failure, NamespaceId, Rejection, RejectionKind};
-use crate::service::cluster::disk_space::Headroom;
+use crate::service::cluster::capacity::Headroom;
 use crate::service::namespaces::NamespaceReport;
 use crate::service::questions::{Question, ReportRequest};
 use crate::service::{Groups, NamespaceUsage};

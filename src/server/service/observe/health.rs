@@ -7,7 +7,7 @@ use super::certificates::CERTIFICATE;
 use crate::machine::LimitUsage;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::DivergenceStatus;
-use crate::service::cluster::disk_space::Resource;
+use crate::service::cluster::capacity::Resource;
 use crate::service::{Certificates, Check, Context, Health, Service, Status, to_millis};
 use crate::telemetry::limits::LimitSample;
 use futures_util::future::OptionFuture;
