@@ -23,18 +23,15 @@ const ENTRY_BYTES: u64 = 250;
 const HISTORY_SHARE: u64 = 16;
 /// What each deleted key takes until its delete has been applied and published.
 const DELETE_BYTES_PER_KEY: u64 = 700;
-/// A delete of up to this many keys is never refused, so that there is always a way to shrink.
+/// A delete of up to this many keys is never held back, so that there is always a way to shrink.
 const DELETE_KEYS_MIN: u64 = 1_000;
-/// From `HARD_PERCENT` on, such a delete waits this long for each key. Deletes take memory until a running snapshot has
-/// ended and compaction has caught up, and must not outrun those.
-const SMALL_DELETE_WAIT_PER_KEY: Duration = Duration::from_millis(10);
 /// Larger deletes may take the use up to this share of the limit. It is well below `HARD_PERCENT`, or the deletes that
 /// make room could stop growth for good.
 const DELETE_PERCENT: u64 = 92;
 /// One that does not fit waits for this share of its timeout, because the deletes before it return their memory only
 /// after a second or two.
 const DELETE_WAIT_PERCENT: u32 = 75;
-const DELETE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const DELETE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Default)]
 pub(in crate::service) struct MemoryState {
@@ -115,35 +112,21 @@ impl Memory<'_> {
         Some((limit_bytes / 100 * STOP_PERCENT).saturating_sub(used_bytes))
     }
 
-    /// Returns at most how many keys `txn` deletes, if it must call `wait_until_delete_fits` first.
-    pub(in crate::service) fn count_risky_deletes(self, txn: &Txn) -> Option<u64> {
-        let keys = count_deleted_keys(txn, &|range| self.core.view().count_keys_in(range));
-        (keys > DELETE_KEYS_MIN || (keys > 0 && self.is_at_hard_limit())).then_some(keys)
+    /// Returns at most how many keys the range deletes of `txn` remove, if they are enough to need `wait_until_delete_fits`.
+    pub(in crate::service) fn count_large_delete(self, txn: &Txn) -> Option<u64> {
+        Some(count_deleted_keys(txn, &|range| self.core.view().count_keys_in(range)))
+            .filter(|keys| *keys > DELETE_KEYS_MIN)
     }
 
-    fn is_at_hard_limit(self) -> bool {
-        self.state.latest.lock().is_some_and(|memory| memory.percent() >= HARD_PERCENT)
-    }
-
-    /// Waits until this member has the memory to delete `keys` keys. If that takes too long, a small delete goes ahead,
-    /// and a large one is refused.
+    /// Waits until this member has the memory to delete `keys` keys, or refuses.
     pub(in crate::service) async fn wait_until_delete_fits(
         self,
         keys: u64,
         timeout: Duration,
     ) -> Result<(), Rejection> {
-        let (clock, patience) = (&self.core.parts().clock, timeout * DELETE_WAIT_PERCENT / 100);
-        let began = clock.monotonic();
-        let is_over = |wait| clock.monotonic() >= began + wait || self.core.shutdown_token().is_cancelled();
-        if keys <= DELETE_KEYS_MIN {
-            let wait = patience.min(SMALL_DELETE_WAIT_PER_KEY * u32::try_from(keys).unwrap_or(u32::MAX));
-            while self.is_at_hard_limit() && !is_over(wait) {
-                tokio::time::sleep(DELETE_POLL_INTERVAL).await;
-            }
-            return Ok(());
-        }
+        let deadline = self.core.parts().clock.monotonic() + timeout * DELETE_WAIT_PERCENT / 100;
         while let Err(keys_max) = self.reserve_for_delete(keys) {
-            if is_over(patience) {
+            if self.core.parts().clock.monotonic() >= deadline || self.core.shutdown_token().is_cancelled() {
                 return Err(RejectionKind::DeleteTooLarge.with_problem(format!(
                     "this member has too little memory left to delete more than {keys_max} keys at once. Delete narrower \
                      prefixes or ranges, and compact after each"
@@ -167,10 +150,10 @@ impl Memory<'_> {
     }
 }
 
-/// Returns at most how many keys a transaction deletes.
+/// Returns at most how many keys the range deletes of a transaction remove.
 fn count_deleted_keys(txn: &Txn, count_keys_in: &dyn Fn(&KeyRange) -> u64) -> u64 {
     let count = |op: &Op| match op {
-        Op::Delete { range, .. } => range.single_key().map_or_else(|| count_keys_in(range), |_| 1),
+        Op::Delete { range, .. } if range.single_key().is_none() => count_keys_in(range),
         Op::Txn(inner) => count_deleted_keys(inner, count_keys_in),
         _ => 0,
     };
@@ -181,7 +164,7 @@ fn count_deleted_keys(txn: &Txn, count_keys_in: &dyn Fn(&KeyRange) -> u64) -> u6
 mod tests {
     use super::*;
 
-    /// Takes measurements of the use in percent and the data's size. Returns whether memory is low after each.
+    /// Takes measurements of the use in percent and the size of the data. Returns whether memory is low after each.
     fn measure<const N: usize>(measurements: [(u64, u64); N]) -> [bool; N] {
         let mut pressure = Pressure::default();
         measurements.map(|(percent, data_bytes)| {

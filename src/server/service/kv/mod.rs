@@ -29,7 +29,7 @@ impl Kv<'_> {
         if can_grow_store(&txn) {
             self.service.disk().ensure_cluster_has_space()?;
         }
-        if let Some(keys) = self.service.memory().count_risky_deletes(&txn) {
+        if let Some(keys) = self.service.memory().count_large_delete(&txn) {
             Box::pin(self.service.memory().wait_until_delete_fits(keys, context.timeout)).await?;
         }
         self.validate_new_guards(&txn)?;
