@@ -66,6 +66,10 @@ install_python_linters() {
     install_python_program mypy 2.5.0
 }
 
+install_helm() {
+    install_python_program helm-binary 3.17.2.post3
+}
+
 install_c_compiler() {
     install_program cc gcc || { echo 'Rust needs a C compiler to link: install gcc' >&2; return 1; }
 }

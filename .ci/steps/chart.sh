@@ -2,7 +2,7 @@
 # The Helm chart, and the Kubernetes manifests that are generated from it.
 
 prepare() {
-    install_python_program helm-binary 3.17.2.post3
+    install_helm
     install_python_program kubernetes-validate 1.37.0
 }
 

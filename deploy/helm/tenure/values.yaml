@@ -7,9 +7,22 @@ image:
 imagePullSecrets: []
 
 # The number of members. Use an odd number: 3 members tolerate one failure, and 5 tolerate two.
-# When you scale up, the new members join as learners. Run `tenure member promote` to make them voters.
-# Before you scale down, run `tenure member remove` for each member that will go away.
+# With autopilot, change it with `helm upgrade`, in either direction. See docs/helm.md.
 replicas: 3
+
+autopilot:
+  # Turns autopilot on in a new cluster, and drains members before `helm upgrade` removes their pods. In a cluster that
+  # was created without autopilot, also run `tenure autopilot on`.
+  # If this is false, run `tenure member promote` after you scale up, and `tenure member remove` before you scale down.
+  enabled: true
+  # The pod label that names a member's zone. Kubernetes 1.35 and later copy this one from the node. A member whose pod
+  # lacks the label has no zone.
+  zoneLabel: topology.kubernetes.io/zone
+  # How long the Job waits for members to drain. Helm's own --timeout applies too.
+  drainWait: 10m
+  # The number of members before this upgrade. Set it when you scale down with a tool that renders the chart without
+  # access to the Kubernetes API, such as Argo CD. Helm finds the number by itself.
+  previousReplicas: 0
 
 # The data volume of each member. You cannot change these two values after the installation.
 persistence:
@@ -25,6 +38,13 @@ resources:
 extraArgs: []
 # Extra environment variables, in the format of a container's `env`.
 extraEnv: []
+# Extra volumes of the members, in the formats of a pod's `volumes` and a container's `volumeMounts`.
+extraVolumes: []
+extraVolumeMounts: []
+
+# The address that the members listen on. [::] accepts both IPv4 and IPv6. 0.0.0.0 accepts only IPv4, and needs no
+# IPv6 support in the kernel.
+listenHost: "[::]"
 
 tls:
   # The name of a Secret with tls.crt and tls.key, in the format that cert-manager uses. If you set it, clients must use
@@ -36,11 +56,50 @@ tls:
   secretName: ""
   # Requires clients to present a certificate that is signed by a CA in the Secret's ca.crt.
   clientCertificates: false
+  # The name of a Secret with the client certificate (tls.crt and tls.key) of the chart's Jobs. If you leave it empty,
+  # they present the members' certificate, which must then be valid for client authentication too.
+  # Its common name must not be the name of a user other than root.
+  clientSecretName: ""
+
+auth:
+  # The name of a Secret that holds root's password under the key `password`. If you set it, a Job turns authentication
+  # on, and the Job that drains members logs in with it. If authentication is on already, the password is not changed.
+  rootPasswordSecretName: ""
+
+backup:
+  # Where the members write continuous backups: s3://bucket/path, gs://…, az://…, or a directory in one of the
+  # extraVolumes that all members share. Leave it empty for no backups.
+  to: ""
+  # How far back you can restore, the time between full backups, and the minimum number of those to keep. The defaults
+  # are 7d, 1d and 2.
+  keep: ""
+  every: ""
+  images: null
+  # The name of a Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID. Not needed if the service
+  # account has access to the bucket.
+  credentialsSecretName: ""
+  # The name of a Secret that holds an age identity or a passphrase under the key `key`, to encrypt the backups.
+  keySecretName: ""
+
+# These objects need the Prometheus Operator. Give them the labels that your Prometheus selects.
+metrics:
+  serviceMonitor:
+    enabled: false
+    labels: {}
+    # Leave this empty to use Prometheus's default.
+    interval: ""
+  # The alert rules cover all Tenure clusters that a Prometheus scrapes, so enable them in only one release.
+  prometheusRule:
+    enabled: false
+    labels: {}
 
 # The name of a Secret that holds the cluster's shared secret under the key `secret`. Generate the value with
 # `openssl rand -hex 32`. Members use it to verify each other, and reject a member whose secret is missing or different.
-# You need it to add members while authentication is on.
 clusterSecretName: ""
+# Generates a cluster secret if clusterSecretName is empty. It is kept over upgrades and after `helm uninstall`. A tool
+# that renders the chart without access to the Kubernetes API would get a new one each time: set clusterSecretName then.
+# Without any cluster secret, a member cannot rejoin by itself after it has lost its volume.
+generateClusterSecret: true
 
 podAnnotations: {}
 podLabels: {}
@@ -48,6 +107,11 @@ priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 affinity: {}
+
+# Labels and annotations for the pods of the chart's Jobs, for example to keep a service mesh's sidecar out of them.
+jobs:
+  podAnnotations: {}
+  podLabels: {}
 
 service:
   type: ClusterIP
@@ -66,7 +130,7 @@ podDisruptionBudget:
 networkPolicy:
   enabled: true
   # The sources that may connect to the client port, in the format of a NetworkPolicy's `from`. The default allows all
-  # pods in this namespace.
+  # pods in this namespace. The chart's Jobs are always allowed.
   clients:
     - podSelector: {}
   # The sources that may connect to port 2381, which serves only health checks and metrics. Add the namespace of your

@@ -18,3 +18,30 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{- define "tenure.serviceAccount" -}}
 {{ .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "tenure.name" .) "") }}
 {{- end }}
+
+{{/* The pods of the Jobs have another name, so that the Services and the StatefulSet do not select them. */}}
+{{- define "tenure.jobSelector" -}}
+app.kubernetes.io/name: {{ .Chart.Name }}-job
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{- define "tenure.image" -}}
+{{ .Values.image.repository }}{{ with .Values.image.tag }}:{{ . }}{{ end }}
+{{- end }}
+
+{{/*
+`helm upgrade --reuse-values` ignores this chart's defaults, so values that an older chart did not have may be missing.
+That is why the templates write (.Values.section).key, and why the next two treat a missing value as true.
+*/}}
+{{- define "tenure.hasAutopilot" -}}
+{{ if ne (toString (.Values.autopilot).enabled) "false" }}true{{ end }}
+{{- end }}
+
+{{/* The name of the Secret with the cluster secret. It is empty if the members have none. */}}
+{{- define "tenure.clusterSecret" -}}
+{{- if .Values.clusterSecretName }}
+{{- .Values.clusterSecretName }}
+{{- else if ne (toString .Values.generateClusterSecret) "false" }}
+{{- include "tenure.name" . }}-cluster-secret
+{{- end }}
+{{- end }}

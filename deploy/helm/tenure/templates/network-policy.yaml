@@ -20,6 +20,11 @@ spec:
         - { protocol: TCP, port: 2380 }
     - from:
         {{- toYaml .Values.networkPolicy.clients | nindent 8 }}
+        {{- if or (include "tenure.hasAutopilot" .) (.Values.auth).rootPasswordSecretName }}
+        - podSelector:
+            matchLabels:
+              {{- include "tenure.jobSelector" . | nindent 14 }}
+        {{- end }}
       ports:
         - { protocol: TCP, port: 2379 }
     {{- with .Values.networkPolicy.metrics }}

@@ -13,6 +13,8 @@ spec:
     {{- include "tenure.selector" . | nindent 4 }}
   ports:
     - { name: peer, port: 2380, targetPort: peer }
+    # Metrics are served here, because the other Service may be a load balancer.
+    - { name: metrics, port: 2381, targetPort: metrics }
 ---
 apiVersion: v1
 kind: Service

@@ -1,8 +1,17 @@
 {{- $name := include "tenure.name" . }}
 {{- $tls := .Values.tls.secretName }}
-{{- $members := list }}
-{{- range $n := until (int .Values.replicas) }}
-{{- $members = append $members (printf "http://%s-%d.%s-peer:2380" $name $n $name) }}
+{{- $clusterSecret := include "tenure.clusterSecret" . }}
+{{- $host := .Values.listenHost | default "[::]" }}
+{{- $backup := .Values.backup | default dict }}
+{{- /*
+Members without a cluster secret cannot admit a new pod that has one. They would never get it either, because a rolling
+update waits for the new pods first.
+*/}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $hasSecret := contains "TENURE_CLUSTER_SECRET_FILE" (toJson .spec.template) }}
+{{- if and $clusterSecret (not $hasSecret) (gt (int .spec.replicas) 0) (gt (int $.Values.replicas) (int .spec.replicas)) }}
+{{- fail (printf "this upgrade gives the members a cluster secret, so it cannot also add members: upgrade with replicas=%d first, and wait for the rollout" (int .spec.replicas)) }}
+{{- end }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -79,12 +88,17 @@ spec:
               {{- include "tenure.selector" . | nindent 14 }}
       containers:
         - name: tenure
-          image: {{ .Values.image.repository }}{{ with .Values.image.tag }}:{{ . }}{{ end }}
+          image: {{ include "tenure.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - serve
             {{- with .Values.extraArgs }}
             {{- toYaml . | nindent 12 }}
+            {{- end }}
+          envFrom:
+            - configMapRef: { name: {{ $name }}-members }
+            {{- with $backup.credentialsSecretName }}
+            - secretRef: { name: {{ . | quote }} }
             {{- end }}
           env:
             - name: TENURE_NAME
@@ -92,9 +106,9 @@ spec:
             - name: TENURE_DATA_DIR
               value: /var/lib/tenure/data
             - name: TENURE_LISTEN_CLIENT
-              value: 0.0.0.0:2379
+              value: "{{ $host }}:2379"
             - name: TENURE_LISTEN_PEER
-              value: 0.0.0.0:2380
+              value: "{{ $host }}:2380"
             - name: TENURE_ADVERTISE_CLIENT
               value: {{ ternary "https" "http" (ne $tls "") }}://$(TENURE_NAME).{{ $name }}-peer:2379
             - name: TENURE_ADVERTISE_PEER
@@ -121,21 +135,29 @@ spec:
             {{- end }}
             # This port serves only health and metrics. Probes and Prometheus need no certificate, and see no data.
             - name: TENURE_LISTEN_METRICS
-              value: http://0.0.0.0:2381
-            {{- if eq (len $members) 1 }}
-            # List the only member explicitly, so that a second pod cannot bootstrap a separate cluster.
-            - name: TENURE_INITIAL_CLUSTER
-              value: {{ $name }}-0={{ first $members }}
-            {{- else }}
-            # This many members bootstrap the cluster together. Members that start later join it.
-            - name: TENURE_BOOTSTRAP_EXPECT
-              value: {{ len $members | quote }}
-            - name: TENURE_JOIN
-              value: {{ join "," $members }}
-            {{- end }}
-            {{- if .Values.clusterSecretName }}
+              value: "http://{{ $host }}:2381"
+            {{- if $clusterSecret }}
             - name: TENURE_CLUSTER_SECRET_FILE
               value: /etc/tenure/cluster/secret
+            {{- end }}
+            {{- if include "tenure.hasAutopilot" . }}
+            # This takes effect only when the members create a new cluster.
+            - name: TENURE_AUTOPILOT
+              value: "true"
+            {{- with (.Values.autopilot).zoneLabel }}
+            - name: TENURE_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['{{ . }}']" } }
+            {{- end }}
+            {{- end }}
+            {{- range $setting := list "to" "keep" "every" "images" }}
+            {{- with get $backup $setting }}
+            - name: TENURE_BACKUP_{{ upper $setting }}
+              value: {{ . | quote }}
+            {{- end }}
+            {{- end }}
+            {{- if $backup.keySecretName }}
+            - name: TENURE_BACKUP_KEY_FILE
+              value: /etc/tenure/backup/key
             {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
@@ -170,18 +192,31 @@ spec:
             {{- if $tls }}
             - { name: tls, mountPath: /etc/tenure/tls, readOnly: true }
             {{- end }}
-            {{- if .Values.clusterSecretName }}
+            {{- if $clusterSecret }}
             - { name: cluster, mountPath: /etc/tenure/cluster, readOnly: true }
             {{- end }}
-      {{- if or $tls .Values.clusterSecretName }}
+            {{- if $backup.keySecretName }}
+            - { name: backup-key, mountPath: /etc/tenure/backup, readOnly: true }
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      {{- if or $tls $clusterSecret $backup.keySecretName .Values.extraVolumes }}
       volumes:
         {{- with $tls }}
         - name: tls
           secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
         {{- end }}
-        {{- with .Values.clusterSecretName }}
+        {{- with $clusterSecret }}
         - name: cluster
           secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with $backup.keySecretName }}
+        - name: backup-key
+          secret: { secretName: {{ . | quote }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- end }}
   volumeClaimTemplates:

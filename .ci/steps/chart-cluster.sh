@@ -1,0 +1,15 @@
+# shellcheck shell=bash
+# The chart's command lines in network namespaces: scaling, a lost volume, TLS, IPv6. For changes to it or to autopilot.
+
+prepare() {
+    is_root || skip_step 'the whole step' 'creating network namespaces takes root'
+    require_program ip iproute2
+    require_program unshare util-linux
+    install_helm
+    install_python_program PyYAML 6.0.3
+    build_binary
+}
+
+check() {
+    PATH=$TOOLS/helm-binary/bin:$PATH "$TOOLS/PyYAML/bin/python" scripts/chart.py
+}

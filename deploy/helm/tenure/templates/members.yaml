@@ -1,0 +1,21 @@
+{{- $name := include "tenure.name" . }}
+{{- $members := list }}
+{{- range $n := until (int .Values.replicas) }}
+{{- $members = append $members (printf "http://%s-%d.%s-peer:2380" $name $n $name) }}
+{{- end }}
+# The settings that depend on the number of members. In the pod template, they would restart every member when it changes.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-members
+  labels:
+    {{- include "tenure.labels" . | nindent 4 }}
+data:
+  {{- if eq (len $members) 1 }}
+  # List the only member explicitly, so that a second pod cannot bootstrap a separate cluster.
+  TENURE_INITIAL_CLUSTER: {{ $name }}-0={{ first $members }}
+  {{- else }}
+  # This many members bootstrap the cluster together. Members that start later join it.
+  TENURE_BOOTSTRAP_EXPECT: {{ len $members | quote }}
+  TENURE_JOIN: {{ join "," $members }}
+  {{- end }}
