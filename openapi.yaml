@@ -4911,6 +4911,107 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+  /v1/cluster/members/{id}/drain:
+    parameters:
+      - $ref: '#/components/parameters/MemberId'
+      - $ref: '#/components/parameters/NameEncoding'
+    post:
+      operationId: memberDrain
+      tags: [cluster]
+      summary: Drain a member
+      description: |
+        Has autopilot hand the member's vote, replicas and leaders over to the others. It responds at once. The drain is
+        complete when `GET /v1/autopilot` shows the member as `drained`. It is safe to repeat this request.
+      x-curl: |
+        curl -X POST localhost:2379/v1/cluster/members/n1/drain   # → 409 {…"code":"cannot-drain"…
+      parameters:
+        - name: remove
+          in: query
+          description: Also remove the member from the cluster once it is drained and has stopped.
+          schema: { type: boolean, default: false }
+          example: true
+        - name: force
+          in: query
+          description: Drain the member even if fewer than three others remain.
+          schema: { type: boolean, default: false }
+          example: true
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      requestBody:
+        description: The fields, if they are not given as query parameters.
+        required: false
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/MemberDrain' }
+            examples:
+              fields: { value: { remove: true } }
+      responses:
+        '200':
+          description: The drain has begun.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Autopilot' }
+              examples:
+                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add group 1 on n1, reason: 0 of 1 groups exist }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/MemberNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/DrainConflict' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+    delete:
+      operationId: memberDrainCancel
+      tags: [cluster]
+      summary: Cancel a member's drain
+      description: |
+        Lets the member get its share again. It has no effect on a member that is not being drained.
+      x-curl: |
+        curl -X DELETE localhost:2379/v1/cluster/members/n1/drain   # → 200 {"state":"off"…
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The member is not being drained.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Autopilot' }
+              examples:
+                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add group 1 on n1, reason: 0 of 1 groups exist }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/MemberNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
   /v1/cluster/leader:
     post:
       operationId: leaderMove
@@ -4969,6 +5070,90 @@ paths:
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
 
+  /v1/autopilot:
+    get:
+      operationId: autopilotGet
+      tags: [cluster]
+      summary: Get autopilot's settings, plan and latest steps
+      description: |
+        The leader of group 0 answers. While autopilot is off or paused, `next` is the step that it would take.
+      x-curl: |
+        curl localhost:2379/v1/autopilot   # → 200 {"state":"off"…
+      parameters:
+        - $ref: '#/components/parameters/UserNamespace'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: Autopilot's status.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Autopilot' }
+              examples:
+                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add group 1 on n1, reason: 0 of 1 groups exist }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+    patch:
+      operationId: autopilotPatch
+      tags: [cluster]
+      summary: Turn autopilot on or off, pause it, or change its settings
+      description: |
+        Fields that you leave out keep their values. All members must run 0.4.0 or later.
+      x-curl: |
+        curl -X PATCH --json '{"dead_after":"30m"}' localhost:2379/v1/autopilot   # → 200 {"state":"off"…"dead_after_ms":1800000…
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/AutopilotPatch' }
+            examples:
+              fields: { value: { state: 'on', groups: 12, dead_after: 30m } }
+      responses:
+        '200':
+          description: The settings were changed.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Autopilot' }
+              examples:
+                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add group 1 on n1, reason: 0 of 1 groups exist }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
   /v1/groups:
     get:
       operationId: groupList
@@ -8598,6 +8783,35 @@ components:
                 retryable: false
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+    DrainConflict:
+      description: |
+        Autopilot is off, or too few members would remain. Nothing was changed. `code` is `cannot-drain`.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+      content:
+        application/problem+json:
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [cannot-drain] }
+          examples:
+            cannot-drain:
+              value:
+                type: urn:tenure:problem:cannot-drain
+                code: cannot-drain
+                title: 'Member cannot be drained'
+                status: 409
+                detail: 'n1 is the last member: add another first'
+                applied: 'no'
+                retryable: false
+                revision: 21
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     MemberConflict:
       description: |
         The cluster's current state does not allow this change. Nothing was changed.
@@ -11585,6 +11799,108 @@ components:
         wait: { $ref: '#/components/schemas/DurationOrSeconds' }
         max_lag: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
       additionalProperties: false
+    MemberDrain:
+      type: object
+      properties:
+        remove: { type: boolean }
+        force: { type: boolean }
+      additionalProperties: false
+    AutopilotPatch:
+      type: object
+      properties:
+        state: { type: string, enum: ['on', paused, 'off'] }
+        voters:
+          description: Learners are promoted until group 0 has this many voters.
+          type: integer
+          enum: [3, 5]
+        groups:
+          description: The number of groups that autopilot places.
+          type: integer
+          minimum: 0
+          maximum: 64
+        replicas:
+          description: The number of replicas in each of those groups.
+          type: integer
+          enum: [3, 5]
+        dead_after: { $ref: '#/components/schemas/DurationOrSeconds' }
+        stable_after: { $ref: '#/components/schemas/DurationOrSeconds' }
+        bandwidth:
+          description: The bytes per second that are sent to a new replica. At least 1 MiB, or 0 for no limit.
+          type: integer
+          format: int64
+          minimum: 0
+      additionalProperties: false
+    Autopilot:
+      type: object
+      required: [state, voters, groups, replicas, dead_after_ms, stable_after_ms, bandwidth, waiting, members, managed_groups, steps]
+      properties:
+        state: { type: string, enum: ['on', paused, 'off'] }
+        voters: { type: integer }
+        groups: { type: integer }
+        replicas: { type: integer }
+        dead_after_ms:
+          description: A member that has been down for this long is replaced.
+          type: integer
+          format: int64
+        stable_after_ms:
+          description: A member gets votes, replicas and leaders once it has been healthy for this long.
+          type: integer
+          format: int64
+        bandwidth: { type: integer, format: int64 }
+        next: { $ref: '#/components/schemas/AutopilotStep' }
+        waiting:
+          description: What holds up further steps. If it is empty and there is no `next`, autopilot has nothing to do.
+          type: array
+          items:
+            type: object
+            required: [text, needs_operator]
+            properties:
+              text: { type: string }
+              needs_operator: { type: boolean }
+        members:
+          type: array
+          items: { $ref: '#/components/schemas/AutopilotMember' }
+        managed_groups:
+          description: The groups that autopilot places. The others are on members that an operator has named.
+          type: array
+          items: { type: integer }
+        steps:
+          description: The latest 50 steps, newest first.
+          type: array
+          items: { $ref: '#/components/schemas/AutopilotStep' }
+    AutopilotStep:
+      type: object
+      required: [action, text, reason]
+      properties:
+        time:
+          description: When the step was taken. The next step has none.
+          type: string
+          format: date-time
+        action:
+          description: Such as `set-voters`, `replace-member`, `remove-member`, `add-group`, `place-group`, `remove-group` or `move-leader`.
+          type: string
+        text: { type: string }
+        reason: { type: string }
+    AutopilotMember:
+      type: object
+      required: [id, name, zone, role, health, drain, groups, leads]
+      properties:
+        id: { type: string }
+        name: { type: string }
+        zone: { type: [string, 'null'] }
+        role: { type: string, enum: [voter, learner] }
+        health: { type: string, enum: [stable, starting, unready, down, dead] }
+        drain:
+          description: Null, or one of `draining`, `drained` and `replaced`. The last is a member that has lost its disk.
+          type: [string, 'null']
+        groups:
+          description: The groups other than 0 that the member holds or should hold.
+          type: array
+          items: { type: integer }
+        leads:
+          description: The groups that the member leads.
+          type: array
+          items: { type: integer }
     LeaderMove:
       type: object
       properties:
@@ -12128,6 +12444,12 @@ components:
           description: The group that stores the namespace.
           type: integer
           minimum: 0
+        suggested_group:
+          description: |
+            The group that a hash of the name selects today. It is given only for a namespace in group 0 other than
+            `default`, and only if the cluster has other groups.
+          type: integer
+          minimum: 0
         members:
           description: The members that serve the namespace without relaying. Omitted in the list of namespaces.
           type: array
@@ -12366,7 +12688,15 @@ components:
           format: date-time
         alarms:
           type: array
-          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster, memory-low, memory-full, values-damaged] }
+          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster, memory-low, memory-full, values-damaged, autopilot-blocked] }
+        autopilot:
+          description: Autopilot's state. It is left out while autopilot is off.
+          type: string
+          enum: ['on', paused]
+        autopilot_blockers:
+          description: What keeps autopilot from going on until an operator acts. Only the leader knows.
+          type: array
+          items: { type: string }
         missing:
           description: The voters that cannot be reached, while there is no quorum.
           type: array
@@ -13068,7 +13398,7 @@ components:
             disk-stalled, timeout, revision-not-reached, outcome-unknown, storage-full, fenced, cost-over-burst, rate-limited, lock-held, leader-exists, not-leader, limit-mismatch, claim-not-found,
             member-not-found, member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter, bad-snapshot, user-not-found, role-not-found, token-not-found, user-exists, role-exists,
             namespace-not-found, namespace-exists, limit-reached, root-needed, auth-off, claim-lost, fence-required,
-            group-not-found, member-holds-replica, move-undone, schema-violation, memory-full]
+            group-not-found, member-holds-replica, move-undone, schema-violation, memory-full, cannot-drain]
         title: { type: string, minLength: 1 }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, minLength: 1 }

@@ -77,6 +77,12 @@ simulated BlankReplicaKeepsNumber 'replica number' groups_keep_every_invariant
 simulated RightsAnsweredEarly rights groups_keep_every_invariant
 simulated FrozenAcceptsWrites 'two places' moves_keep_every_invariant
 simulated CopyOpensEarly 'two places' moves_keep_every_invariant
+# The small cluster finds these sooner.
+export TENURE_LONG=0
+simulated WipedMemberKeepsId 'old id' autopilot_keeps_every_invariant
+simulated ReplicaRemovedEarly tolerance autopilot_keeps_every_invariant
+simulated LeaderSentToStartingMember 'early leader' autopilot_keeps_every_invariant
+export TENURE_LONG=1
 # A run stops at the first violation, so a wide range costs time only if a bug is hard to find.
 export TENURE_SIM_SEEDS=1..400
 # A stale read can show in `default`, in a claim that it confirms, or in the counter of another namespace.

@@ -280,6 +280,14 @@ groups:
           summary: "{{ $labels.instance }} has a damaged value file"
           description: It cannot send a snapshot or start again. Replace the member. Its log names the file.
 
+      - alert: TenureAutopilotBlocked
+        expr: tenure_alarm{alarm="autopilot-blocked"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Autopilot cannot go on until an operator acts
+          description: Run `tenure autopilot plan`, which says what it is waiting for.
+
       - alert: TenureSnapshotFailed
         expr: tenure_alarm{alarm="snapshot-failed"} == 1
         for: 10m

@@ -140,6 +140,9 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
             commands::cluster::member::show_or_move_leader(&mut session, leader.command.as_ref()).await
         }
         Command::Group(command) => commands::cluster::groups::run_group_command(&mut session, &command).await,
+        Command::Autopilot(command) => {
+            commands::cluster::autopilot::run_autopilot_command(&mut session, &command).await
+        }
         Command::Auth(AuthCommand::Status) => commands::access::auth::show_status(&mut session).await,
         Command::Auth(AuthCommand::Disable) => commands::access::auth::disable(&mut session).await,
         Command::Auth(AuthCommand::CanI(can)) | Command::Can(can) => {

@@ -38,7 +38,15 @@ pub(crate) const CLUSTER_ID: u64 = 0x7e57;
 /// The member that bootstraps the cluster. It does so again if a power cut wipes its log.
 const FOUNDER: MemberId = 1;
 /// The start time of the simulated wall clocks.
-const EPOCH_MS: u64 = 1_700_000_000_000;
+pub(crate) const EPOCH_MS: u64 = 1_700_000_000_000;
+
+/// A member that has lost its disk comes back with an id that is this much higher, and with the same name.
+pub(crate) const LIFE_STEP: MemberId = 100;
+
+/// Returns the number in a member's name.
+pub(crate) fn slot_of(id: MemberId) -> u64 {
+    id % LIFE_STEP
+}
 
 /// Builds a runtime whose time is paused between ticks.
 pub(crate) fn build_paused_runtime() -> Runtime {
@@ -97,7 +105,7 @@ impl Publisher for ChangePublisher {
 pub(crate) struct Process {
     runtime: Option<Runtime>,
     origin: Instant,
-    began_us: u64,
+    pub(crate) began_us: u64,
     reached_us: u64,
     pub(crate) consensus: Consensus,
     pub(crate) wal: Wal,
@@ -170,9 +178,9 @@ pub(crate) struct Environment {
 }
 
 pub(crate) fn build_member(id: MemberId) -> Member {
-    let url = |what: &str| format!("http://{what}-{id}");
+    let url = |what: &str| format!("http://{what}-{}", slot_of(id));
     Member {
-        name: format!("m{id}"),
+        name: format!("m{}", slot_of(id)),
         peer_url: url("peer"),
         client_url: url("client"),
         incarnation: Incarnation::from_key_hash(id.into()),
@@ -338,7 +346,7 @@ impl Host {
                 key: Arc::new(MemberKey::generate_pem().and_then(|key| MemberKey::from_pem(&key)).unwrap()),
             },
             service::Options {
-                member: service::Member { cluster_id: CLUSTER_ID, id, name: format!("m{id}").into() },
+                member: service::Member { cluster_id: CLUSTER_ID, id, name: build_member(id).name.into() },
                 admission_bytes: 64 << 20,
                 token_ttl: Duration::from_secs(300),
                 signed: Default::default(),
@@ -369,6 +377,10 @@ impl Host {
                 fatal,
             };
             tasks.spawn_until_stop("groups", supervisor.run());
+        }
+        if swarm.autopilot {
+            let (service, zone) = (service.clone(), format!("zone-{}", slot_of(id) % super::autopilot::ZONES));
+            tasks.spawn_until_stop("autopilot", tenure::internal::autopilot::run(service, zone));
         }
         Ok((origin, groups, service, wal))
     }

@@ -1,4 +1,4 @@
-//! The seeded simulation. It runs the real consensus adapter, service and state machine for three to six members, under
+//! The seeded simulation. It runs the real consensus adapter, service and state machine for three or more members, under
 //! faults, with simulated disks, an in-memory transport and simulated clocks.
 //!
 //! Each seed is one run. `TENURE_SIM_SEEDS` selects one seed or an inclusive range `first..last`, and
@@ -13,6 +13,7 @@
     reason = "a test harness: it reports to the terminal, fails by panics, and is where simulated time is made"
 )]
 
+mod autopilot;
 mod backups;
 mod client;
 mod groups;
@@ -152,6 +153,13 @@ fn moves_keep_every_invariant() {
     eprintln!("moves, and faults after each step: {counts:?}");
     assert!(reports.iter().any(|report| report.namespace_writes > 0), "nothing happened");
     assert!(reports.len() < 8 || counts.iter().all(|(_, count)| *count > 0), "too little happened");
+}
+
+#[test]
+fn autopilot_keeps_every_invariant() {
+    let seeds = select_seed_range(tenure_test_support::settings::short_or_long(1, 2));
+    let reports = run_seeds("autopilot", seeds, autopilot::run_seed);
+    assert!(reports.iter().all(|report| report.namespace_writes > 0 && report.faults > 0), "nothing happened");
 }
 
 #[test]

@@ -83,6 +83,7 @@ pub(crate) struct RunParameters {
     pub(crate) large_values: bool,
     /// Whether the members run replicas of other groups.
     pub(crate) groups: bool,
+    pub(crate) autopilot: bool,
     pub(crate) backups: Option<Arc<BackupSetup>>,
 }
 
@@ -125,6 +126,7 @@ impl RunParameters {
             namespaces: rng.percent_chance(50),
             large_values: rng.percent_chance(50),
             groups: false,
+            autopilot: false,
             backups: None,
         }
     }

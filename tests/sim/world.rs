@@ -11,6 +11,7 @@ use super::ledger::WriteOutcome;
 use super::nemesis::Nemesis;
 use super::net::Net;
 use super::operator::MembershipRequests;
+use super::replicas::ReplicaDisks;
 use super::rng::Rng;
 use super::swarm::RunParameters;
 use bytes::Bytes;
@@ -158,6 +159,15 @@ impl World {
         self.hosts.values().filter(|host| host.is_up()).map(|host| host.id).collect()
     }
 
+    pub(crate) fn is_paused(&self, id: MemberId) -> bool {
+        self.hosts[&id].paused_until_us > self.now_us()
+    }
+
+    /// Whether a member's process was started before this moment, and has not been killed.
+    pub(crate) fn has_run_since(&self, id: MemberId, moment_us: u64) -> bool {
+        self.hosts[&id].process.as_ref().is_some_and(|process| process.began_us <= moment_us)
+    }
+
     /// Returns the members that have not been removed.
     pub(crate) fn unremoved_members(&self) -> Vec<MemberId> {
         self.hosts.values().filter(|host| !host.is_removed).map(|host| host.id).collect()
@@ -229,7 +239,7 @@ impl World {
         }
     }
 
-    fn start_host(&mut self, id: MemberId) {
+    pub(crate) fn start_host(&mut self, id: MemberId) {
         let rng = self.rng.fork();
         let host = self.hosts.entry(id).or_insert_with(|| Host::new(id, rng));
         if let Err(error) = host.start(&self.setting) {
@@ -317,11 +327,14 @@ impl World {
         for id in boot {
             self.start_host(id);
         }
-        for id in retire {
-            self.kill(id, None, u64::MAX);
-            if let Some(host) = self.hosts.get_mut(&id) {
-                host.is_removed = true;
-            }
+        retire.into_iter().for_each(|id| self.retire_host(id));
+    }
+
+    /// Stops a host for good.
+    pub(crate) fn retire_host(&mut self, id: MemberId) {
+        self.kill(id, None, u64::MAX);
+        if let Some(host) = self.hosts.get_mut(&id) {
+            (host.is_removed, host.replica_disks) = (true, ReplicaDisks::default());
         }
     }
 
@@ -341,6 +354,10 @@ impl World {
         }
         drop(book);
         found.into_iter().for_each(|violation| self.setting.ledger.record_violation(violation));
+    }
+
+    pub(crate) fn record_violation(&self, violation: String) {
+        self.setting.ledger.record_violation(violation);
     }
 
     pub(crate) fn has_violations(&self) -> bool {

@@ -42,8 +42,7 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# The address that the members listen on. [::] accepts both IPv4 and IPv6. 0.0.0.0 accepts only IPv4, and needs no
-# IPv6 support in the kernel.
+# The address that the members listen on. [::] accepts both IPv4 and IPv6. 0.0.0.0 accepts only IPv4.
 listenHost: "[::]"
 
 tls:
@@ -58,7 +57,6 @@ tls:
   clientCertificates: false
   # The name of a Secret with the client certificate (tls.crt and tls.key) of the chart's Jobs. If you leave it empty,
   # they present the members' certificate, which must then be valid for client authentication too.
-  # Its common name must not be the name of a user other than root.
   clientSecretName: ""
 
 auth:

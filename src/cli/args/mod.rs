@@ -192,6 +192,9 @@ pub(crate) enum Command {
     /// Manage Raft groups, which spread namespaces over the members
     #[command(subcommand)]
     Group(GroupCommand),
+    /// Let the cluster promote, replace and drain members, and place groups, by itself
+    #[command(subcommand)]
+    Autopilot(AutopilotCommand),
     /// Discard old versions of keys to free space
     Compact(Compact),
     /// Show a hash of each endpoint's data, to compare members

@@ -25,6 +25,12 @@ pub(crate) enum NamespaceCommand {
     /// Move a namespace to another group; its clients wait while the data is copied
     #[command(visible_alias = "mv", after_help = MOVE_HELP)]
     Move(NamespaceMove),
+    /// Move all namespaces of group 0 to the other groups, one at a time; `default` stays
+    Spread {
+        /// Undo a move if the namespace's clients have to wait longer than this, at most 10m
+        #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_max_pause)]
+        max_pause: Duration,
+    },
     /// Delete a namespace and everything in it
     #[command(visible_alias = "rm")]
     Delete(NamespaceDelete),

@@ -58,7 +58,8 @@ pub(crate) fn hint_for_problem(problem: &Problem) -> Option<String> {
         "member-not-found" => "`tenure member ls` lists the members",
         "group-not-found" => "`tenure group ls` lists the groups",
         "member-holds-replica" => {
-            "move those groups to other members first, with `tenure group set GROUP --on MEMBER,…`"
+            "move those groups to other members first, with `tenure group set GROUP --on MEMBER,…`, or with \
+             `tenure member drain` if autopilot is on"
         }
         "user-not-found" => "`tenure user ls` lists the users",
         "lease-not-found" => "it may have expired; `tenure lease ls` lists the leases",

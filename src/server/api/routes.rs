@@ -8,7 +8,7 @@ use super::call::{Call, Outcome};
 use super::operation::{Effect, OperationDef, Route};
 use super::ops::{self, health, metrics, openapi};
 use super::rest::access::{accounts, auth, guests, oidc};
-use super::rest::cluster::{backups, erasure, groups, maintenance, members, namespaces, reports, top};
+use super::rest::cluster::{autopilot, backups, erasure, groups, maintenance, members, namespaces, reports, top};
 use super::rest::leases::{self, hold};
 use super::rest::{
     apply, changes, claims, counters, history, import, kv, list, ratelimits, revert, schemas, ttl, txn, watch,
@@ -160,8 +160,15 @@ operations! {
         WritesUnfenced, Operators, Cluster, is_on_call_duty = true => members::promote_member;
     MemberReplace POST "/v1/cluster/members/{id}/replace" "memberReplace":
         WritesUnfenced, Operators, Cluster => members::replace_member;
+    MemberDrain POST "/v1/cluster/members/{id}/drain" "memberDrain":
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => autopilot::drain_member;
+    MemberDrainCancel DELETE "/v1/cluster/members/{id}/drain" "memberDrainCancel":
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => autopilot::cancel_drain;
     LeaderMove POST "/v1/cluster/leader" "leaderMove":
         WritesUnfenced, Operators, Cluster, is_on_call_duty = true => members::transfer_leadership;
+
+    AutopilotGet GET "/v1/autopilot" "autopilotGet": Reads, Users, Cluster, is_monitoring = true => autopilot::get;
+    AutopilotPatch PATCH "/v1/autopilot" "autopilotPatch": WritesUnfenced, Operators, Cluster => autopilot::patch;
 
     GroupList GET "/v1/groups" "groupList": Reads, Users, Cluster, is_monitoring = true => groups::list;
     GroupAdd POST "/v1/groups" "groupAdd": WritesUnfenced, Operators, Cluster => groups::add;

@@ -16,6 +16,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use rustix::io::Errno;
 use socket2::{SockRef, TcpKeepalive};
 use std::convert::Infallible;
 use std::error::Error;
@@ -85,8 +86,15 @@ struct BoundSocket {
 }
 
 impl Listener {
-    pub async fn bind(address: SocketAddr) -> io::Result<Self> {
-        let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    /// `[::]` means all addresses, also on a system without IPv6.
+    pub async fn bind(mut address: SocketAddr) -> io::Result<Self> {
+        let socket = match if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() } {
+            Err(error) if address.ip().is_unspecified() && Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT) => {
+                address.set_ip(std::net::Ipv4Addr::UNSPECIFIED.into());
+                TcpSocket::new_v4()?
+            }
+            socket => socket?,
+        };
         // A restarted member takes its port back at once.
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;

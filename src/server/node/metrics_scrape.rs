@@ -2,13 +2,13 @@
 
 use crate::raft::Consensus;
 use crate::service::{
-    BACKUP, CERTIFICATE, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE, Service,
-    VALUES_DAMAGED, WRONG_CLUSTER,
+    AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED,
+    SPLIT_RESTORE, Service, VALUES_DAMAGED, WRONG_CLUSTER,
 };
 use crate::telemetry::member::{MemberSample, ReplicationStatus};
 
 /// Every alarm that `Status::alarms` can contain.
-const ALARMS: [&str; 13] = [
+const ALARMS: [&str; 14] = [
     "storage-full",
     "corrupt",
     "slow-disk",
@@ -22,6 +22,7 @@ const ALARMS: [&str; 13] = [
     MEMORY_LOW,
     MEMORY_FULL,
     VALUES_DAMAGED,
+    AUTOPILOT_BLOCKED,
 ];
 
 pub(super) fn collect_for_metrics(service: &Service, consensus: &Consensus) -> MemberSample {

@@ -30,7 +30,7 @@ pub(crate) use tasks::audit_writer::Target as AuditTarget;
 pub use tasks::{reload, rescue};
 
 use crate::api;
-use crate::env::TaskSet;
+use crate::env::{TaskSet, set_timer_grid};
 use crate::net::{Limits, Listener};
 use crate::raft::Groups;
 use crate::telemetry::{self, LogControl, Metrics, Registry};
@@ -49,6 +49,8 @@ use tokio_util::sync::CancellationToken;
 
 /// The share of the shutdown timeout that open requests may take.
 const DRAIN_PERCENT: u32 = 60;
+/// How often openraft checks its timers.
+const TICKS_PER_HEARTBEAT: u32 = 5;
 /// How long the audit log may take to write its last lines.
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -91,6 +93,7 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     // From here on SIGHUP does not end the process. It is handled once there is something to reload.
     let hangup = listen_for_signal(SignalKind::hangup())?;
     data_dir::etcd_dir::refuse_new_store_in_place_of_etcd(&config)?;
+    set_timer_grid(config.heartbeat / TICKS_PER_HEARTBEAT);
     let ports = start::bind_ports(config).await?;
     let mut registry = Registry::default();
     let node = start::open_data_dir(ports.config, Metrics::new(&mut registry))?;
@@ -119,12 +122,19 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
         "rescue",
         tasks::rescue::serve_password_reset(config.data_dir.clone(), state.service.clone()),
     );
+    let service = state.service.clone();
     let handlers = api::Handlers::new(state, Arc::new(start::wiring::start_relay(&node, &raft)));
     peers.door.set_relay_handler(handlers.for_relayed_requests());
     monitor.serve(&handlers, tasks);
 
     let listener = listener.with_disconnect_token(background.disconnect);
     let result = serve_until_stopped(&node, listener, handlers, &raft.groups).await;
+    if matches!(result, Err(NodeError::Removed))
+        && service.autopilot().is_leaving()
+        && let Err(error) = data_dir::departure::mark_departed(&config.data_dir)
+    {
+        tracing::warn!(%error, "could not mark the data directory: empty it before this member joins again");
+    }
     raft.transport.shutdown().await;
     peers.port.shut_down().await;
     background.audit_tasks.stop(AUDIT_FLUSH_TIMEOUT).await;

@@ -1,5 +1,5 @@
 //! Answers requests ("questions") from other members by passing each to its topic. Only the leader answers those about
-//! lease times, backups and restores. Every member answers those about watchers, namespace ports, disk space and itself.
+//! lease times, backups, restores and autopilot. Every member answers those about watchers, namespace ports, disk space and itself.
 //!
 //! Invariant: a keep-alive is answered by the member that tracks the lease's deadline, after it has confirmed its
 //! leadership.
@@ -52,7 +52,11 @@ pub(super) fn register_handlers(service: &Service) {
                 | Question::NamespacePorts
                 | Question::Report(_)
                 | Question::Erase(_)
+                | Question::TakeLeadership { .. }
                 | Question::Replica { .. } => Err(Fault::Invariant("that is asked of every member".to_owned()).into()),
+                Question::AutopilotStatus => {
+                    Ok(codec::encode(&service.autopilot().describe_as_leader().await?)?.into())
+                }
                 Question::BackupAlarm => Ok(codec::encode(&service.health().backup_alarm())?.into()),
                 Question::Left(ids) => {
                     let left: Vec<Option<u64>> = ids.into_iter().map(|id| service.lease().remaining_ms(id)).collect();
@@ -77,6 +81,10 @@ pub(super) fn register_handlers(service: &Service) {
             }
             Question::MemoryRoom { member, room } => {
                 service.inspect(|service| service.disk().record_member_report(Resource::Memory, member, room));
+                Ok(Bytes::new())
+            }
+            Question::TakeLeadership { group } => {
+                service.inspect(|service| service.autopilot().request_leadership(group));
                 Ok(Bytes::new())
             }
             Question::NamespacePorts => {

@@ -12,6 +12,7 @@
 mod admission;
 pub mod audit;
 pub mod auth;
+pub(crate) mod autopilot;
 pub(crate) mod backup;
 pub mod claims;
 pub(crate) mod cluster;
@@ -58,8 +59,10 @@ pub use namespaces::NamespaceUsage;
 pub(crate) use namespaces::request_limit::{CountedRequest, Sender};
 pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails};
 pub use observe::certificates::{CERTIFICATE, CertificateEnd, Certificates};
+pub(crate) use observe::health::{
+    AUTOPILOT_BLOCKED, DISK_LOW, MEMORY_FULL, MEMORY_LOW, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
+};
 pub use observe::health::{BACKUP, NAMESPACE_STOPPED, SLOW_DISK, SNAPSHOT_FAILED};
-pub(crate) use observe::health::{DISK_LOW, MEMORY_FULL, MEMORY_LOW, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER};
 pub use observe::top;
 pub use observe::top::{PrefixSize, Top};
 pub(crate) use rules::secrets::Secrets;
@@ -73,6 +76,7 @@ use crate::model::{Failure, limits};
 use admission::Budget;
 use audit::Audit;
 use auth::{AuthState, PasswordState, PlanLock, TokenState};
+use autopilot::AutopilotState;
 use backup::BackupState;
 use backup::continuous::ContinuousBackupState;
 use cluster::capacity::DiskState;
@@ -163,6 +167,8 @@ topics! {
     pub namespace_table => NamespaceTable(service) { shares: Shares };
     /// Lists and changes the members of the cluster.
     pub membership => Membership(service);
+    /// Promotes, replaces and drains members, and places groups, without an operator.
+    pub(crate) autopilot => Autopilot(service) { autopilot: Arc<AutopilotState> };
     /// Knows the ports on which members serve single namespaces.
     pub(crate) ports => Ports(service) { ports: Arc<KnownPorts> };
     /// Reports whether authentication is on, and what a caller may do.
@@ -216,6 +222,7 @@ impl Service {
         Self::start(State {
             admission: Arc::new(Budget::new(options.admission_bytes)),
             auth: AuthState::new(options.signed),
+            autopilot: Arc::default(),
             backups: Arc::default(),
             cluster: None,
             continuous_backup: Arc::default(),
@@ -244,6 +251,7 @@ impl Service {
         Self::start(State {
             admission: Arc::clone(&member.admission),
             auth: AuthState::new(member.auth.jwt_config.clone()),
+            autopilot: Arc::clone(&member.autopilot),
             backups: Arc::clone(&member.backups),
             cluster: Some(self.default_namespace_handle()),
             continuous_backup: Arc::clone(&member.continuous_backup),

@@ -53,6 +53,10 @@ pub(super) enum Question {
     Erase(Option<EraseOrder>),
     /// Like `Room`, from a member that is or was low on memory.
     MemoryRoom { member: u64, room: Room },
+    /// Asks the leader of group 0 for an `AutopilotStatus`.
+    AutopilotStatus,
+    /// Asks any member to take over the leadership of a group. The answer is empty, and does not wait for that.
+    TakeLeadership { group: GroupId },
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -75,6 +79,8 @@ pub(super) enum ReportRequest {
     Headroom,
     /// The answer is an `Option<CopyProgress>`, for the moving namespace that the member is sending.
     CopyProgress,
+    /// The answer is autopilot's `MemberReport`.
+    Autopilot,
 }
 
 impl Question {

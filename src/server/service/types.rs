@@ -65,7 +65,7 @@ impl Context {
     ///
     /// # Errors
     /// `Unaudited`: the audit log is strict and cannot be written.
-    fn ensure_auditable(&self) -> Result<(), Failure> {
+    pub(super) fn ensure_auditable(&self) -> Result<(), Failure> {
         self.trail.as_ref().map_or(Ok(()), |trail| trail.ensure_auditable())
     }
 
@@ -344,7 +344,7 @@ pub struct MemberPatch {
     pub client_url: Option<String>,
 }
 
-pub(super) fn to_millis(duration: Duration) -> u64 {
+pub(crate) fn to_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -125,6 +125,12 @@ pub(crate) enum LaterMutant {
     ValueFileNotSynced,
     /// A value file is removed although the older snapshot refers to it.
     ValueFileRemovedEarly,
+    /// A member that has lost its disk comes back under its old id, and so votes again.
+    WipedMemberKeepsId,
+    /// A group removes a replica before its successor votes.
+    ReplicaRemovedEarly,
+    /// Autopilot makes a member a leader that has only just started.
+    LeaderSentToStartingMember,
 }
 
 impl LaterMutant {
@@ -142,6 +148,9 @@ impl LaterMutant {
         Self::BackupForgetsMove,
         Self::ValueFileNotSynced,
         Self::ValueFileRemovedEarly,
+        Self::WipedMemberKeepsId,
+        Self::ReplicaRemovedEarly,
+        Self::LeaderSentToStartingMember,
     ];
 
     fn from_name(name: &str) -> Option<Self> {

@@ -8,8 +8,10 @@
 //! - Backups, restores and recovery, probes and metrics: `backups`.
 //! - `compact --erase`, with and without groups: `erasure`.
 //! - A group's only replica, or group 0, is gone: `outages`.
+//! - The cluster looks after itself: `autopilot`.
 
 mod auth;
+mod autopilot;
 mod backups;
 mod erasure;
 mod etcd_streams;

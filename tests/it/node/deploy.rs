@@ -101,7 +101,7 @@ fn kubernetes_manifest_has_valid_settings_probes_and_services() {
     assert_eq!(set["spec"]["podManagementPolicy"], "Parallel", "in order, a quorum never starts");
     let pod = &set["spec"]["template"]["spec"];
     let container = &pod["containers"][0];
-    let environment: Vec<(String, String)> = container["env"]
+    let mut environment: Vec<(String, String)> = container["env"]
         .as_array()
         .unwrap()
         .iter()
@@ -110,6 +110,10 @@ fn kubernetes_manifest_has_valid_settings_probes_and_services() {
             (variable["name"].as_str().unwrap().to_owned(), value)
         })
         .collect();
+    let members = find_kubernetes_object("ConfigMap");
+    assert_eq!(container["envFrom"][0]["configMapRef"]["name"], members["metadata"]["name"]);
+    let variables = members["data"].as_object().unwrap().iter();
+    environment.extend(variables.map(|(name, value)| (name.clone(), value.as_str().unwrap().to_owned())));
     resolve_env_settings(&environment);
     let value = |wanted: &str| environment.iter().find(|(name, _)| name == wanted).unwrap().1.as_str();
     let members: Vec<&str> = value("TENURE_JOIN").split(',').collect();

@@ -56,7 +56,7 @@ pub(super) async fn check_fenced_writes(run: &mut ContractChecker) {
     let is_elsewhere = |operation: &Operation| {
         let id = operation.id.as_str();
         matches!(id, "leaseKeepalive" | "leaseHold" | "leaderMove" | "restore" | "lockClaimPut" | "semaphoreClaimPut")
-            || ["member", "group", "auth", "user", "guest", "role", "token", "namespace", "erase"]
+            || ["member", "group", "autopilot", "auth", "user", "guest", "role", "token", "namespace", "erase"]
                 .iter()
                 .any(|of| id.starts_with(of))
     };

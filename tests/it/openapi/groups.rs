@@ -11,6 +11,7 @@ pub(super) async fn check_all_operations(run: &mut ContractChecker) {
     check_namespaces(run).await;
     check_moving(run).await;
     check_changing(run).await;
+    check_autopilot(run).await;
 }
 
 async fn check_adding(run: &mut ContractChecker) {
@@ -70,5 +71,22 @@ async fn check_changing(run: &mut ContractChecker) {
     assert_eq!(refused.error_code().as_deref(), Some("member-holds-replica"));
     for (group, status) in [(0, 400), (1, 400), (2, 200), (2, 404)] {
         run.call_and_check("groupDelete", &format!("/v1/groups/{group}"), NO_HEADERS, "", status).await;
+    }
+}
+
+async fn check_autopilot(run: &mut ContractChecker) {
+    let (target, drain) = ("/v1/autopilot", "/v1/cluster/members/n6/drain");
+    assert_eq!(run.call_and_check("autopilotGet", target, NO_HEADERS, "", 200).await.json()["state"], "off");
+    run.call_and_check("memberDrain", drain, NO_HEADERS, "", 409).await;
+    for body in [r#"{"state":"paused"}"#, r#"{"state":"up"}"#, r#"{"voters":4}"#, r#"{"groups":-1}"#, r#"{"zone":"a"}"#]
+    {
+        run.call_and_check("autopilotPatch", target, JSON, body, 400).await;
+    }
+    run.call_and_check("autopilotPatch", target, JSON, r#"{"state":"on","groups":0,"dead_after":"1h"}"#, 200).await;
+    let drained = run.call_and_check("memberDrain", drain, JSON, r#"{"force":true}"#, 200).await.json();
+    assert!(drained["members"].as_array().unwrap().iter().any(|member| member["drain"] == "drained"), "{drained}");
+    run.call_and_check("memberDrainCancel", drain, NO_HEADERS, "", 200).await;
+    for operation in ["memberDrain", "memberDrainCancel"] {
+        run.call_and_check(operation, "/v1/cluster/members/n9/drain", NO_HEADERS, "", 404).await;
     }
 }

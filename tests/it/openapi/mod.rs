@@ -320,6 +320,7 @@ fn is_mutating(operation: &Operation) -> bool {
         )
         || matches!(operation.id.as_str(), "namespaceAdd" | "namespacePatch" | "namespaceDelete" | "namespaceMove")
         || matches!(operation.id.as_str(), "groupAdd" | "groupPatch" | "groupDelete" | "groupLeaderMove")
+        || matches!(operation.id.as_str(), "autopilotPatch" | "memberDrain" | "memberDrainCancel")
         || coordination::is_claim_mutation(operation)
 }
 

@@ -60,7 +60,8 @@ pub(crate) fn enable(global: &Global) -> Result<(), CliError> {
     session.reject_curl("turning authentication on")?;
     block_on(async {
         match session.send(&Request::new(Method::Get, AUTH)).await {
-            // With authentication on, an anonymous client cannot read this status.
+            // With authentication on, an anonymous client cannot read this status, nor can most users of a certificate.
+            Err(CliError::Client(error)) if error.has_code("forbidden") => return report_already_on(&mut session),
             Err(CliError::Client(Error::Refused(problem))) if problem.status == 401 => {
                 return report_already_on(&mut session);
             }

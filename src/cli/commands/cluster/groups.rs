@@ -2,6 +2,7 @@
 //!
 //! This module must not know how the server changes a group.
 
+use super::autopilot::AUTOPILOT;
 use super::member::MEMBER_CHANGE_TIMEOUT;
 use crate::args::{GroupCommand, GroupPlacement};
 use crate::client::{Method, Request, format_api_duration};
@@ -20,6 +21,7 @@ pub(crate) async fn run_group_command(session: &mut Session, command: &GroupComm
         GroupCommand::List => list_groups(session).await,
         GroupCommand::Add(placement) => place_group(session, Method::Post, GROUPS, placement).await,
         GroupCommand::Set { group, placement } => {
+            note_if_managed(session, *group).await;
             place_group(session, Method::Patch, &format!("{GROUPS}/{group}"), placement).await
         }
         GroupCommand::Remove { group } => {
@@ -27,6 +29,15 @@ pub(crate) async fn run_group_command(session: &mut Session, command: &GroupComm
             send_and_print(session, &request, |_| vec![format!("group {group} is removed")]).await.map(drop)
         }
         GroupCommand::Leader { group, to } => move_leader(session, *group, to.as_deref()).await,
+    }
+}
+
+async fn note_if_managed(session: &Session, group: u64) {
+    let status = fetch_or_null(session, &Request::new(Method::Get, AUTOPILOT)).await;
+    if status["state"] != "off" && array_items(&status["managed_groups"]).contains(&json!(group)) {
+        print_note(&format!(
+            "after this change, autopilot no longer moves group {group}, and adds another in its place"
+        ));
     }
 }
 

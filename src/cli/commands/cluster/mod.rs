@@ -1,5 +1,6 @@
 //! The commands that inspect and operate a cluster.
 
+pub(crate) mod autopilot;
 pub(crate) mod config;
 pub(crate) mod doctor;
 mod erase;

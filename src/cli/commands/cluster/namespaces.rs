@@ -1,7 +1,7 @@
 //! `namespace`: managing namespaces and their limits.
 
 use super::groups::format_move;
-use crate::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceSet};
+use crate::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceName, NamespaceSet};
 use crate::client::{Client, Method, Request, format_api_duration};
 use crate::commands::access::tokens::{json_request, resource_path, send_and_print, send_and_report};
 use crate::commands::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
@@ -89,6 +89,7 @@ pub(crate) async fn run_namespace_command(session: &mut Session, command: &Names
             .await
         }
         NamespaceCommand::Move(wanted) => move_namespace(session, wanted).await,
+        NamespaceCommand::Spread { max_pause } => spread_namespaces(session, *max_pause).await,
         NamespaceCommand::Delete(delete) => {
             let name = &delete.of.name;
             let request = Request::new(Method::Delete, resource_path(NAMESPACES, name))
@@ -140,6 +141,26 @@ async fn move_namespace(session: &mut Session, wanted: &NamespaceMove) -> Result
         moved = send_and_print(session, &request, |_| vec![said]) => moved.map(drop).map_err(explain_failed_move),
         never = progress => match never {},
     }
+}
+
+/// Moves each namespace of group 0 to the group that it would be created in today. Stops at the first failure.
+async fn spread_namespaces(session: &mut Session, max_pause: Duration) -> Result<(), CliError> {
+    session.reject_curl("spreading namespaces")?;
+    let listed: Value = session.send(&Request::new(Method::Get, NAMESPACES)).await?.json()?;
+    let is_due = |namespace: &&Value| !is_outside_group_zero(namespace) && namespace["name"] != "default";
+    let due: Vec<&Value> = array_items(&listed["namespaces"]).iter().filter(is_due).collect();
+    if due.is_empty() {
+        print_note("there is nothing to move: group 0 holds only `default`");
+    }
+    for namespace in due {
+        let Some(group) = namespace["suggested_group"].as_u64().filter(|group| *group > 0) else {
+            let hint = "run `tenure autopilot on`, and wait until `tenure group ls` shows the groups as ready";
+            return Err(CliError::other("there is no group to move namespaces to").with_hint(hint.to_owned()));
+        };
+        let of = NamespaceName { name: format_cell(&namespace["name"]) };
+        move_namespace(session, &NamespaceMove { of, group, max_pause }).await?;
+    }
+    Ok(())
 }
 
 /// Prints a line whenever the move into `group` has advanced. A quick move prints nothing.

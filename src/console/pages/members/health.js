@@ -23,6 +23,7 @@ const ALARMS = {
   "clock-skew": "The clock differs from the other members'. Run NTP.",
   "slow-disk": "The disk is not responding. Check the host's kernel log.",
   "values-damaged": "A value file is damaged, and the member could not start again. Replace it.",
+  "autopilot-blocked": "Autopilot cannot go on until you act. Its card on Members says why.",
   "snapshot-failed": "A snapshot could not be written, and the log grows until one can.",
   certificate: "A certificate expires soon, or a newer one could not be read.",
   "split-restore": "One restore has created two clusters, and both accept writes. Keep only one.",

@@ -10,6 +10,7 @@ import { CopyAsCurl } from "../../parts/copy.js";
 import { Empty, Loaded, Notice, Problem } from "../../parts/feedback.js";
 import { Ago } from "../../parts/figures.js";
 import { Card, PageHeader } from "../../parts/layout.js";
+import { Autopilot } from "./autopilot.js";
 import { MemberCard } from "./card.js";
 import { LEADERS_MAX, leaders, useCluster, useGroups, useReports } from "./cluster.js";
 import { AddMemberDialog, MakeLeaderDialog } from "./dialogs.js";
@@ -39,6 +40,7 @@ export default function Members() {
         ${data.members.map((member) => html`<${MemberCard} key=${member.id} member=${member} report=${reportOf(member.name)}
           groupIds=${listHeldGroups(groups, member.name)} onMakeLeader=${isOnCall() ? () => setNextLeader(member) : undefined} />`)}
       </div>
+      <${Autopilot} />
       ${groups.length > 0 && html`<${Groups} groups=${groups} />`}
       <div class="columns">${isOnCall() ? html`<${Advice} />` : html`<${MissingRights} />`}<${Leaders} /></div>
       ${isOnCall() && !canAdd && html`<p class="dim">To add a member, you need the role operator or root.</p>`}

@@ -112,6 +112,7 @@ embed! {
     "pages/login/page.js",
     "pages/login/provider.js",
     "pages/login/session.js",
+    "pages/members/autopilot.js",
     "pages/members/card.js",
     "pages/members/cluster.js",
     "pages/members/dialogs.js",

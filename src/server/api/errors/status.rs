@@ -81,6 +81,7 @@ codes! {
     GroupNotFound,
     MemberHoldsReplica,
     MoveUndone,
+    CannotDrain,
     BadSnapshot,
     Unauthenticated,
     UserNotFound,
@@ -243,6 +244,8 @@ impl Code {
                 .with_hint("first give its groups other members, with PATCH /v1/groups/ID, and wait until they are ready"),
             Self::MoveUndone => new_code_info(409, "move-undone", "Move undone")
                 .with_hint("check with GET /v1/groups that both groups have a leader; for a large namespace, raise `max_pause`"),
+            Self::CannotDrain => new_code_info(409, "cannot-drain", "Member cannot be drained")
+                .with_hint("a drain needs autopilot (PATCH /v1/autopilot), and three other members unless you set `force`"),
             Self::StorageFull => new_code_info(507, "storage-full", "Storage full"),
             Self::CostOverBurst => new_code_info(400, "cost-over-burst", "Cost over burst")
                 .with_hint("a request cannot acquire more than `burst` permits at once: raise `burst` or lower `cost`"),
@@ -441,6 +444,7 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
             Some(RejectionKind::MemberHoldsReplica) => Code::MemberHoldsReplica,
             Some(RejectionKind::MemoryFull | RejectionKind::DeleteTooLarge) => Code::MemoryFull,
             Some(RejectionKind::MoveUndone) => Code::MoveUndone,
+            Some(RejectionKind::CannotDrain) => Code::CannotDrain,
             Some(RejectionKind::NamespaceClosed | RejectionKind::SchemaUnchecked) => Code::ChangeInProgress,
             Some(RejectionKind::SchemaViolation) => {
                 let Violations { listed, omitted } = Violations::from_rejection(rejection).unwrap_or_default();
@@ -553,6 +557,7 @@ mod tests {
 404 group-not-found
 409 member-holds-replica
 409 move-undone
+409 cannot-drain
 400 bad-snapshot
 401 unauthenticated
 404 user-not-found

@@ -7,8 +7,8 @@ use crate::api::errors::status::Code;
 use crate::api::json::Writer;
 use crate::api::rest::codec::query::{AllowedParams, Query};
 use crate::service::{
-    BACKUP, CERTIFICATE, Check, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE,
-    VALUES_DAMAGED, WRONG_CLUSTER,
+    AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, Check, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
+    SNAPSHOT_FAILED, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
 };
 use hyper::StatusCode;
 use std::time::Duration;
@@ -128,8 +128,18 @@ pub(crate) async fn health(call: &mut Call) -> Outcome {
     // A stopped namespace is reported by that namespace's own health check, not by the cluster's.
     let is_elsewhere = |alarm: &str| alarm == NAMESPACE_STOPPED && call.service.namespace().is_none();
     let alarms = status.alarms.iter().filter(|alarm| {
-        ![SNAPSHOT_FAILED, CERTIFICATE, BACKUP, SPLIT_RESTORE, DISK_LOW, MEMORY_LOW, VALUES_DAMAGED, WRONG_CLUSTER]
-            .contains(*alarm)
+        ![
+            SNAPSHOT_FAILED,
+            CERTIFICATE,
+            BACKUP,
+            SPLIT_RESTORE,
+            DISK_LOW,
+            MEMORY_LOW,
+            VALUES_DAMAGED,
+            WRONG_CLUSTER,
+            AUTOPILOT_BLOCKED,
+        ]
+        .contains(*alarm)
             && !is_elsewhere(alarm)
     });
     let alarm = alarms.map(|alarm| etcd_alarm_name(alarm)).find(|alarm| !excluded.contains(alarm));

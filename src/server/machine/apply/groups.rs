@@ -5,6 +5,7 @@
 //! descend from one founder. `Machines` creates and deletes the stores themselves. This module must not know which group
 //! it runs in.
 
+use super::autopilot::apply_autopilot_command;
 use crate::machine::error::MachineError;
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4};
@@ -31,9 +32,10 @@ impl Machine {
             GroupCommand::Follow(update) => return self.follow_cluster(&update),
             _ if numbers.feature_level < FEATURE_LEVEL_0_3 => return Err(Rejection::upgrade_needed().into()),
             GroupCommand::Add { members } => namespaces.change_groups(sum, |table| add_group(table, members))?,
-            GroupCommand::SetMembers { group, members } => {
-                namespaces.change_groups(sum, |table| set_members(table, group, members))?
-            }
+            GroupCommand::SetMembers { group, members } => namespaces.change_groups(sum, |table| {
+                table.stop_managing(group);
+                set_members(table, group, members)
+            })?,
             GroupCommand::Enrol { group, member, replaces } => namespaces.change_groups(sum, |table| {
                 let replica = enrol(table, group, member, replaces)?;
                 if numbers.feature_level >= FEATURE_LEVEL_0_4 {
@@ -87,6 +89,9 @@ impl Machine {
                 }
                 Ok(GROUP_0)
             })?,
+            GroupCommand::Autopilot(command) => {
+                namespaces.change_groups(sum, |table| apply_autopilot_command(table, command).map(|()| GROUP_0))?
+            }
             GroupCommand::AdvanceTime => namespaces.groups().own_group,
             GroupCommand::FinishMove { id } => namespaces.change_groups(sum, |table| finish_move(table, id))?,
             GroupCommand::UndoMove { id } => namespaces.change_groups(sum, |table| {
@@ -125,7 +130,7 @@ fn require_formed(table: &GroupTable, id: GroupId) -> Result<(), Rejection> {
     Err(invalid("group", problem))
 }
 
-fn add_group(table: &mut GroupTable, members: BTreeSet<u64>) -> Result<GroupId, Rejection> {
+pub(super) fn add_group(table: &mut GroupTable, members: BTreeSet<u64>) -> Result<GroupId, Rejection> {
     if table.groups.len() >= GROUPS_MAX {
         return Err(invalid("members", format!("the cluster has {GROUPS_MAX} groups, which is the limit")));
     }
@@ -135,7 +140,7 @@ fn add_group(table: &mut GroupTable, members: BTreeSet<u64>) -> Result<GroupId, 
     set_members(table, id, members)
 }
 
-fn remove_group(table: &mut GroupTable, id: GroupId) -> Result<Group, Rejection> {
+pub(super) fn remove_group(table: &mut GroupTable, id: GroupId) -> Result<Group, Rejection> {
     let count = table.list_namespaces_in(id).count();
     if count > 0 {
         return Err(invalid("id", format!("group {id} still has namespaces ({count}): move or delete them first")));
@@ -143,10 +148,11 @@ fn remove_group(table: &mut GroupTable, id: GroupId) -> Result<Group, Rejection>
     if table.current_move.is_some_and(|current| current.to == id) {
         return Err(Rejection::ChangeInProgress);
     }
+    table.stop_managing(id);
     table.groups.remove(&id).ok_or_else(|| Rejection::group_not_found(id))
 }
 
-fn set_members(table: &mut GroupTable, id: GroupId, members: BTreeSet<u64>) -> Result<GroupId, Rejection> {
+pub(super) fn set_members(table: &mut GroupTable, id: GroupId, members: BTreeSet<u64>) -> Result<GroupId, Rejection> {
     if ![1, 3, 5].contains(&members.len()) {
         return Err(invalid("members", format!("a group has 1, 3 or 5 members, not {}", members.len())));
     }

@@ -5,6 +5,7 @@
 //! state before it and on log time.
 
 mod auth;
+mod autopilot;
 mod compare;
 mod fence;
 mod groups;

@@ -24,9 +24,10 @@ pub(crate) enum RejectionKind {
     MemoryFull,
     /// A delete needs more memory than the member has left.
     DeleteTooLarge,
+    CannotDrain,
 }
 
-const RESERVED_FIELDS: [(RejectionKind, &str); 10] = [
+const RESERVED_FIELDS: [(RejectionKind, &str); 11] = [
     (RejectionKind::FenceRequired, "Tenure-Fence"),
     (RejectionKind::GroupNotFound, "group_id"),
     (RejectionKind::NamespaceClosed, "moving_namespace"),
@@ -37,6 +38,7 @@ const RESERVED_FIELDS: [(RejectionKind, &str); 10] = [
     (RejectionKind::SchemaViolation, "schema violation"),
     (RejectionKind::MemoryFull, "not enough memory"),
     (RejectionKind::DeleteTooLarge, "too many keys to delete"),
+    (RejectionKind::CannotDrain, "the drain is refused"),
 ];
 
 impl RejectionKind {

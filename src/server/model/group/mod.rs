@@ -3,6 +3,7 @@
 //! Invariants: group and replica ids are never reused. A member has at most one replica of a group in the table. This
 //! module must not know how replicas are started, or how they reach each other.
 
+pub(crate) mod autopilot;
 pub(crate) mod moves;
 
 use super::auth::guest::Guest;
@@ -10,6 +11,7 @@ use super::backup_policy::{BackupPolicy, FIRST_TIMELINE};
 use super::codec::Since;
 use super::log::NamespaceLimits;
 use super::{NamespaceId, Rejection, RejectionKind, Revision};
+use autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable};
 use moves::{Move, MoveId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +51,9 @@ pub(crate) struct GroupTable {
     /// The timeline that all groups are backed up to, unless it is the first. Only group 0 has it.
     #[serde(with = "Since::<5>")]
     pub(crate) later_timeline: Option<u32>,
+    /// `None` until somebody configures autopilot. Only group 0 has it.
+    #[serde(with = "Since::<5>")]
+    pub(crate) autopilot: Option<AutopilotTable>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +94,31 @@ pub(crate) struct Placement {
 impl GroupTable {
     pub(crate) fn backup_timeline(&self) -> u32 {
         self.later_timeline.unwrap_or(FIRST_TIMELINE)
+    }
+
+    pub(crate) fn autopilot_mode(&self) -> AutopilotMode {
+        self.autopilot.as_ref().map(|autopilot| autopilot.settings.mode).unwrap_or_default()
+    }
+
+    /// Whether autopilot places a group.
+    pub(crate) fn is_managed(&self, group: GroupId) -> bool {
+        self.autopilot.as_ref().is_some_and(|autopilot| autopilot.groups.contains(&group))
+    }
+
+    /// Leaves the placement of a group to the operator.
+    pub(crate) fn stop_managing(&mut self, group: GroupId) {
+        if let Some(autopilot) = &mut self.autopilot
+            && autopilot.groups.remove(&group)
+        {
+            autopilot.version += 1;
+        }
+    }
+
+    /// Returns autopilot's limit in bytes per second, if it applies to a replica. It does until the replica votes.
+    pub(crate) fn find_copy_bandwidth(&self, group: GroupId, replica: ReplicaId) -> Option<u64> {
+        let settings = self.autopilot.as_ref()?.settings;
+        let is_learner = !self.groups.get(&group)?.voters.contains(&replica);
+        (is_learner && settings.mode != AutopilotMode::Off && settings.bandwidth > 0).then_some(settings.bandwidth)
     }
 
     pub(crate) fn last_replica_id(&self) -> ReplicaId {
@@ -259,6 +289,8 @@ pub(crate) enum GroupCommand {
     /// Changes nothing but log time, so that the backup of an idle group shows that it is current. Any group takes it.
     /// Needs feature level 5.
     AdvanceTime,
+    /// Needs feature level 5.
+    Autopilot(AutopilotCommand),
 }
 
 /// Brings a group from one version of the table to a later one. It is refused unless the group is at `from_version`.

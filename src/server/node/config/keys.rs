@@ -140,6 +140,18 @@ pub const KEYS: &[KeyDef] = &[
     ),
     key("join", "URL,…", "", "Peer URLs of members to form a cluster with, or of a cluster to join; may be repeated"),
     key(
+        "autopilot",
+        "true|false",
+        "false",
+        "Turn on autopilot if this member creates a new cluster; in an existing one, run `tenure autopilot on`",
+    ),
+    key(
+        "zone",
+        "NAME",
+        "",
+        "This member's failure domain, such as a rack or an availability zone; autopilot spreads replicas over them",
+    ),
+    key(
         "peer-tls-cert",
         "FILE",
         "",

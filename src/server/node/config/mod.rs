@@ -363,6 +363,8 @@ impl SettingsParser<'_> {
             listen_peer,
             listen_peer_set: self.is_set("listen-peer"),
             forming: self.parse_forming(&name),
+            starts_autopilot: self.parse_setting("autopilot", parse::boolean, false),
+            zone: self.parse_setting("zone", parse::zone, String::new()),
             peer_tls: self.parse_peer_tls(),
             join_token: self.parse_setting("join-token", parse::join_token, None),
             cluster_secret_file: self.optional_path("cluster-secret-file"),

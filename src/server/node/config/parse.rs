@@ -107,6 +107,10 @@ pub(super) fn name(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
+pub(super) fn zone(text: &str) -> Result<String, String> {
+    if text.is_empty() { Ok(String::new()) } else { name(text) }
+}
+
 /// Parses a comma-separated list of `NAME=HOST:PORT`.
 pub(super) fn namespace_addresses(text: &str) -> Result<Vec<(String, SocketAddr)>, String> {
     let one = |text: &str| {

@@ -41,6 +41,10 @@ pub struct Settings {
     /// The advertised peer URL. Empty if it is derived from the bound address.
     pub(crate) advertise_peer: String,
     pub(crate) forming: Forming,
+    /// Whether this member turns autopilot on if it creates a cluster.
+    pub(crate) starts_autopilot: bool,
+    /// Empty if the member has none.
+    pub(crate) zone: String,
     /// The certificate files of the peer port. `None` if members authenticate each other by their keys alone.
     pub(crate) peer_tls: Option<ServerFiles>,
     pub(crate) join_token: Option<(String, Invitation)>,

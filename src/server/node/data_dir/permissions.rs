@@ -11,12 +11,21 @@ use std::path::{Path, PathBuf};
 pub(super) const KEY_FILE: &str = "peer.key";
 pub(super) const PEERS_FILE: &str = "peers";
 pub(in crate::node) const RESTORE_MARK: &str = "RESTORED";
+pub(super) const DEPARTED_MARK: &str = "DEPARTED";
 pub(in crate::node) const GROUPS_DIR: &str = "group";
 
 const GROUP_AND_WORLD_BITS: u32 = 0o077;
 const DIRS: [&str; 5] = ["wal", "snapshot", "state", "tls", GROUPS_DIR];
-const FILES: [&str; 7] =
-    ["IDENTITY", "IDENTITY.tmp", "LOCK", crate::node::tasks::rescue::SOCKET_FILE, KEY_FILE, PEERS_FILE, RESTORE_MARK];
+const FILES: [&str; 8] = [
+    "IDENTITY",
+    "IDENTITY.tmp",
+    "LOCK",
+    crate::node::tasks::rescue::SOCKET_FILE,
+    KEY_FILE,
+    PEERS_FILE,
+    RESTORE_MARK,
+    DEPARTED_MARK,
+];
 /// What `mkfs` leaves in the root of a volume.
 const LOST_AND_FOUND: &str = "lost+found";
 

@@ -63,8 +63,11 @@ async fn fetch_groups(service: &Service) -> Vec<GroupFacts> {
     if !service.groups().has_others() {
         return Vec::new();
     }
-    let to_replica =
-        |replica: ReplicaInfo| ReplicaFacts { member: replica.member, state: replica.standing.name().to_owned() };
+    let to_replica = |replica: ReplicaInfo| ReplicaFacts {
+        member: replica.member,
+        state: replica.standing.name().to_owned(),
+        role: replica.role.name().to_owned(),
+    };
     let to_facts = |group: GroupInfo| GroupFacts {
         id: group.id,
         state: group.state.name().to_owned(),

@@ -76,6 +76,9 @@ pub struct Status {
     pub snapshot_failure: Option<String>,
     pub certificates: Vec<Certificate>,
     pub certificate_failure: Option<String>,
+    /// `None` while autopilot is off.
+    pub(crate) autopilot: Option<String>,
+    pub(crate) autopilot_blockers: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -220,6 +223,8 @@ pub struct GroupFacts {
 pub struct ReplicaFacts {
     pub member: String,
     pub state: String,
+    #[serde(default)]
+    pub(crate) role: String,
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]

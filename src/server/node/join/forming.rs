@@ -89,12 +89,48 @@ async fn form_from_initial_cluster(
                 return save_restored_membership(&identity, met, reception).await;
             }
             Some(JoinOutcome::NotYet(why)) => progress.log_reason(why),
-            None => progress.log_reason(verdict.map(|()| format!("waiting for {}", missing.join(", ")))?),
+            None if verdict.is_ok() => progress.log_reason(format!("waiting for {}", missing.join(", "))),
+            None => match try_rejoin(members, reception, asker).await? {
+                Rejoin::Accepted(formed) => return Ok(formed),
+                Rejoin::NotYet(why) => progress.log_reason(why),
+                Rejoin::Refused => verdict?,
+            },
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     let cards = found_others.into_values().map(|found| (found.card.node_id, found)).collect();
     found_new_cluster(reception, asker, cards).await
+}
+
+enum Rejoin {
+    Accepted(FormedCluster),
+    NotYet(String),
+    Refused,
+}
+
+/// Asks the other initial members whether autopilot lets this one take its old place.
+async fn try_rejoin(
+    members: &[(String, String)],
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<Rejoin, NodeError> {
+    let (card, mut outcome) = (reception.own_card(), Rejoin::Refused);
+    let has_credentials = asker.secret.is_some() || asker.settings.tls.is_by_authority;
+    for (_, url) in members.iter().filter(|(name, _)| has_credentials && *name != card.name) {
+        let Ok(PeerResponse { response, .. }) = asker.send_question(url, Question::Rejoin(card.clone())).await else {
+            continue;
+        };
+        match response.answer {
+            Answer::Welcome { cluster_id, node_id } => {
+                let identity = reception.record_join(cluster_id, node_id, response.met).await?;
+                tracing::info!(cluster = format!("{cluster_id:x}"), "rejoined as a new member");
+                return Ok(Rejoin::Accepted(FormedCluster { identity, members: None }));
+            }
+            Answer::NotYet(why) => outcome = Rejoin::NotYet(format!("waiting to rejoin the cluster: {why}")),
+            _ => {}
+        }
+    }
+    Ok(outcome)
 }
 
 async fn save_restored_membership(
@@ -144,11 +180,15 @@ async fn wait_for_founder(
                 return save_restored_membership(&identity, met, reception).await;
             }
             (Some(JoinOutcome::NotYet(why)), _) => progress.log_reason(why),
-            (None, Ok((found, _))) => {
-                reject_if_in_other_cluster(&found.card, &reception.identity())?;
+            (None, Ok((found, _))) if !found.card.begun => {
                 progress.log_reason(format!("waiting for {founder} to create the cluster"));
             }
-            (None, Err(why)) => progress.log_reason(format!("waiting for {founder} ({why})")),
+            (None, described) => match (try_rejoin(members, reception, asker).await?, described) {
+                (Rejoin::Accepted(formed), _) => return Ok(formed),
+                (Rejoin::NotYet(why), Ok(_)) => progress.log_reason(why),
+                (Rejoin::Refused, Ok((found, _))) => reject_if_in_other_cluster(&found.card, &reception.identity())?,
+                (_, Err(why)) => progress.log_reason(format!("waiting for {founder} ({why})")),
+            },
         }
         reception.wait_for_adoption(RETRY_PAUSE).await;
     }

@@ -8,8 +8,8 @@ pub(super) mod wiring;
 
 use super::config::{Forming, Settings};
 use super::data_dir::identity::{DataDir, Identity};
-use super::data_dir::member_key;
 use super::data_dir::stores::{self, Stores};
+use super::data_dir::{departure, member_key};
 use super::error::{NodeError, RECOVERY_TIMEOUT, io_error, setting_error};
 use super::fatal;
 use super::join::client::FormingClient;
@@ -84,6 +84,12 @@ pub(super) struct Node {
 
 pub(super) fn open_data_dir(config: Settings, metrics: Metrics) -> Result<Node, NodeError> {
     let data = Arc::new(DataDir::open(&config.data_dir)?);
+    // Without --join, an empty member would create a cluster of its own.
+    if matches!(config.forming, Forming::Join(_) | Forming::Expect { .. })
+        && departure::clear_if_departed(&data).map_err(io_error(format!("clear {}", config.data_dir.display()), ""))?
+    {
+        tracing::info!("this member was drained and removed, so it joins as a new member");
+    }
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     // A disk that stalls a write for longer than two election timeouts is too slow for a leader.
     let disk = DiskStall::new(clock.clone(), config.election_timeout.max * 2, config.disk_stall_abort);
@@ -212,7 +218,7 @@ pub(super) async fn wait_for_cluster(
     if reception.identity().bootstrapped && !has_log {
         return Err(NodeError::LogLost);
     }
-    let formed = form_or_join_cluster(&config.forming, has_log, reception, asker);
+    let formed = Box::pin(form_or_join_cluster(&config.forming, has_log, reception, asker));
     let formed = supervisor.report_ready_if_slow(waiting::serve_while_forming(listener, tasks, formed)).await?;
     Ok(JoinedMember { formed, stores, has_log })
 }
@@ -227,6 +233,8 @@ pub(super) struct RunningRaft {
     pub(super) lessor: Arc<Lessor>,
     pub(super) hubs: Hubs,
     pub(super) identity: Identity,
+    /// Whether this start founded the cluster.
+    pub(super) has_founded: bool,
     /// Whether this start founded a cluster of one.
     pub(super) founds_alone: bool,
 }
@@ -271,6 +279,7 @@ pub(super) async fn start_raft(
     transport.set_identity(me, met.parse_introduction());
     history.set(consensus.reader());
     tasks.spawn("watch hub", hubs.default_hub().clone().run());
+    let has_founded = members.is_some();
     let founds_alone = members.as_ref().is_some_and(|members| members.len() == 1);
     if let Some(members) = members.filter(|_| !has_log) {
         consensus.membership().bootstrap(members).await?;
@@ -291,7 +300,7 @@ pub(super) async fn start_raft(
     if (founds_alone || consensus.roster().list().len() == 1) && !consensus.wait_recovered(RECOVERY_TIMEOUT).await {
         return Err(NodeError::NotRecovered);
     }
-    Ok(RunningRaft { consensus, groups, transport, snapshots, lessor, hubs, identity, founds_alone })
+    Ok(RunningRaft { consensus, groups, transport, snapshots, lessor, hubs, identity, has_founded, founds_alone })
 }
 
 pub(super) fn build_machine_options(config: &Settings) -> machine::Options {

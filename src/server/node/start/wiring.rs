@@ -149,6 +149,8 @@ pub(in crate::node) fn start_background_tasks(
     service.erasure().set_files(Arc::new(loose_files));
     let supervisor = build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe(), backups);
     tasks.spawn_until_stop("groups", supervisor.run());
+    start_autopilot(node, raft, &service);
+    reception.accept_rejoins(service.clone());
     let watch = memory_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect.clone());
     tasks.spawn_until_stop("memory watch", watch);
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
@@ -177,6 +179,15 @@ pub(in crate::node) fn start_background_tasks(
     let reload =
         reload::Targets { settings, auto_compact, shown, logs, service, disk: disk.clone(), reopen_signals: rereads };
     BackgroundTasks { disconnect, audit_tasks: auditing, reload }
+}
+
+fn start_autopilot(Node { config, tasks, .. }: &Node, raft: &RunningRaft, service: &Service) {
+    let (pilot, zone) = (service.clone(), config.zone.clone());
+    tasks.spawn_until_stop("autopilot", async move { pilot.autopilot().run(zone).await });
+    if config.starts_autopilot && raft.has_founded {
+        let founder = service.clone();
+        tasks.spawn_until_stop("autopilot switch", async move { founder.autopilot().turn_on_in_new_cluster().await });
+    }
 }
 
 fn build_group_supervisor(

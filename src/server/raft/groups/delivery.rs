@@ -93,7 +93,7 @@ impl Groups {
             return members;
         }
         let (cluster, is_superseded) = (self.cluster().clone(), Box::new(|_, _| false));
-        Arc::new(GroupTransport { group, cluster, members, is_superseded })
+        Arc::new(GroupTransport { group, cluster, members, is_superseded, find_bandwidth: Arc::new(|_| None) })
     }
 }
 

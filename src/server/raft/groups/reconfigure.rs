@@ -2,17 +2,21 @@
 //! up, and remove a voter that is no longer wanted.
 //!
 //! Invariants: a step depends only on the current membership, so any leader continues where another stopped; a voter is
-//! removed only while the group has more voters than it should. It must not know why a replica is wanted.
+//! removed only while the group has more voters than it should; a replica counts only for what it has applied. It must not know why a replica is wanted.
 
-use crate::model::Failure;
 use crate::model::group::ReplicaId;
+use crate::model::{Failure, Why};
 use crate::raft::handle::consensus::Consensus;
 use crate::raft::handle::membership::LAG_MAX;
 use crate::raft::protocol::message::{Change, MemberState};
 use crate::raft::protocol::types::Member;
-use std::collections::BTreeMap;
+use crate::storage::mutant::LaterMutant;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
+
+const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum MembershipStep {
@@ -43,7 +47,8 @@ pub(crate) fn plan_membership_step(
     let is_unwanted = |state: &&&MemberState| !wanted.contains_key(&state.id);
     let leaves_quorum = |leaving: &&&MemberState| {
         let reachable = voters.iter().filter(|voter| voter.id != leaving.id && voter.in_reach).count();
-        voters.len() > size && reachable > (voters.len() - 1) / 2
+        let is_surplus = voters.len() > size || (voters.len() == size && LaterMutant::ReplicaRemovedEarly.is_active());
+        is_surplus && reachable > (voters.len() - 1) / 2
     };
     // An unreachable voter goes first, and the leader last.
     let surplus =
@@ -51,8 +56,7 @@ pub(crate) fn plan_membership_step(
     if let Some(leaving) = learners.iter().find(is_unwanted).or(surplus) {
         return Some(MembershipStep::Remove(leaving.id));
     }
-    let has_caught_up = |state: &&&MemberState| state.matched.is_some() && state.in_reach && state.lag <= LAG_MAX;
-    if let Some(learner) = learners.iter().find(has_caught_up) {
+    if let Some(learner) = learners.iter().find(|learner| learner.is_caught_up()) {
         return Some(MembershipStep::Promote(learner.id));
     }
     // Only one learner is sent the data at a time.
@@ -71,10 +75,40 @@ pub(crate) async fn take_membership_step(
 ) -> Result<(), Failure> {
     let change = match step {
         MembershipStep::SetNode(id, node) => return consensus.membership().set_node(id, node).await,
-        MembershipStep::Promote(id) => Change::Promote { id, max_lag: LAG_MAX, wait_ms: 0 },
-        MembershipStep::Remove(id) => Change::Remove { id, force: false },
+        MembershipStep::Promote(id) => {
+            wait_until_majority_applied(consensus, &[id].into(), timeout).await?;
+            Change::Promote { id, max_lag: LAG_MAX, wait_ms: 0 }
+        }
+        MembershipStep::Remove(id) => {
+            let mut voters = consensus.roster().voters();
+            if voters.remove(&id) {
+                wait_until_majority_applied(consensus, &voters, timeout).await?;
+            }
+            Change::Remove { id, force: false }
+        }
     };
     consensus.membership().change_as_leader(change, timeout).await.map(drop)
+}
+
+/// Waits until a majority of `replicas` has applied as much as this one has now. A matching log is not enough: a few
+/// entries can hold much data, and the entry of a move or a restore only names a file, which a replica fetches later.
+async fn wait_until_majority_applied(
+    consensus: &Consensus,
+    replicas: &BTreeSet<ReplicaId>,
+    timeout: Duration,
+) -> Result<(), Failure> {
+    let index = consensus.state().applied;
+    let wait = async {
+        loop {
+            let reports = consensus.roster().describe_all(REPORT_TIMEOUT).await;
+            let done = reports.iter().filter(|(id, report)| replicas.contains(id) && report.applied >= index);
+            if done.count() > replicas.len() / 2 {
+                return;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    tokio::time::timeout(timeout, wait).await.map_err(|_| Failure::not_proposed(Why::Timeout))
 }
 
 #[cfg(test)]

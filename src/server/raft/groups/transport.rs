@@ -10,12 +10,15 @@ use crate::raft::handle::consensus::Consensus;
 use crate::raft::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError};
 use crate::raft::protocol::types::{Member, MemberId};
 use bytes::Bytes;
-use futures_util::StreamExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, StreamExt};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Shorter pauses are added up, because a timer is only accurate to a millisecond.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
 
 /// Builds a replica's entry in its group's membership. The member's id takes the place of the incarnation.
 pub(crate) fn build_replica_node(member: MemberId, name: String) -> Member {
@@ -35,6 +38,8 @@ pub(crate) struct GroupTransport {
     /// Whether a member runs another replica in place of this one. A connection carries one stream of appends, which a
     /// lost replica must not take from its successor while both are in the membership.
     pub(crate) is_superseded: Box<dyn Fn(MemberId, ReplicaId) -> bool + Send + Sync>,
+    /// Returns the most bytes per second to send to a replica. A stream that opens without a limit never gets one.
+    pub(crate) find_bandwidth: Arc<dyn Fn(ReplicaId) -> Option<u64> + Send + Sync>,
 }
 
 impl fmt::Debug for GroupTransport {
@@ -49,6 +54,21 @@ impl GroupTransport {
         let missing = || TransportError::Unreachable(format!("{} is not a member", replica.member.name));
         Ok(Peer { id, member: self.cluster.roster().get(id).ok_or_else(missing)? })
     }
+}
+
+/// Delays each message by the time that it takes at the replica's current limit.
+fn limit_bandwidth(
+    requests: BoxStream<'static, Bytes>,
+    find_bandwidth: impl Fn() -> Option<u64> + Send + 'static,
+) -> BoxStream<'static, Bytes> {
+    let mut owed = Duration::ZERO;
+    let paced = requests.then(move |request| {
+        let micros = find_bandwidth().and_then(|rate| (request.len() as u64 * 1_000_000).checked_div(rate));
+        owed += Duration::from_micros(micros.unwrap_or(0));
+        let pause = (owed >= PAUSE_MIN).then(|| tokio::time::sleep(std::mem::take(&mut owed)));
+        OptionFuture::from(pause).map(|_| request)
+    });
+    paced.boxed()
 }
 
 fn not_running_error() -> TransportError {
@@ -86,8 +106,27 @@ impl Transport for GroupTransport {
             return Box::pin(std::future::ready(Err(not_running_error())));
         }
         let address = Address { group: self.group, replica: peer.id }.prepend_to(&[]);
+        let (find_bandwidth, replica) = (Arc::clone(&self.find_bandwidth), peer.id);
+        let requests = match find_bandwidth(replica) {
+            Some(_) => limit_bandwidth(requests, move || find_bandwidth(replica)),
+            None => requests,
+        };
         let requests = stream::iter([address]).chain(requests).boxed();
         let opened = self.find_member(&peer).map(|member| self.members.stream(member, lane, requests, timeout));
         Box::pin(async move { Ok(opened?.await?.map(check_response).boxed()) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn small_and_large_messages_are_sent_at_the_limit() {
+        for (count, bytes) in [(3, 1_000_000), (3_000, 1_000)] {
+            let (messages, began) = (vec![Bytes::from(vec![0; bytes]); count], tokio::time::Instant::now());
+            assert_eq!(limit_bandwidth(stream::iter(messages).boxed(), || Some(1_000_000)).count().await, count);
+            assert_eq!(began.elapsed().as_secs(), 3);
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Tracks the current leader, and transfers leadership to a named voter or to the most up-to-date one.
 
+use crate::env::start_aligned_interval;
 use crate::model::{Failure, Fault, Why};
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
@@ -116,7 +117,7 @@ impl Leadership {
     }
 
     /// Whether this member would accept a transfer.
-    pub(super) fn can_accept_transfer(&self) -> bool {
+    pub(crate) fn can_accept_transfer(&self) -> bool {
         !self.resigned.load(Ordering::SeqCst) && self.replica.ensure_ready().is_ok()
     }
 
@@ -186,8 +187,7 @@ pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sende
     let (link, metrics) = (&replica.link, &replica.metrics);
     let mut server = link.raft.server_metrics();
     let (mut known, mut leads_since) = (None, None);
-    let mut looks = tokio::time::interval(replica.options.heartbeat);
-    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut looks = start_aligned_interval(replica.options.heartbeat);
     loop {
         let (leader, leads, term) = {
             let server = server.borrow_watched();

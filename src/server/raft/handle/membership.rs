@@ -3,6 +3,7 @@
 //! Invariants: new members start as learners; a name stands for one member and an id is never used twice; no change
 //! leaves fewer than a majority of the voters reachable, unless it is forced.
 
+use crate::model::group::autopilot::AutopilotMode;
 use crate::model::{Failure, Fault, Outcome, Rejection, Why};
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::{Replica, retry_until_leader};
@@ -29,6 +30,12 @@ const RECONCILE_EVERY: Duration = Duration::from_secs(1);
 /// How many entries a learner may lag behind and still be promoted automatically.
 pub(in crate::raft) const LAG_MAX: u64 = 1_000;
 
+impl MemberState {
+    pub(crate) fn is_caught_up(&self) -> bool {
+        self.matched.is_some() && self.in_reach && self.lag <= LAG_MAX
+    }
+}
+
 fn require_stable_voters(metrics: &RaftMetrics<Types>) -> Result<BTreeSet<MemberId>, Failure> {
     match metrics.membership_config.membership().get_joint_config().as_slice() {
         [voters] => Ok(voters.clone()),
@@ -48,6 +55,13 @@ fn learner_behind_error(lag_entries: u64, reachable: bool) -> Failure {
 
 fn member_not_found_error(id: MemberId) -> Failure {
     Rejection::MemberNotFound(format!("{id:x}")).into()
+}
+
+/// What happens to the members that lose their vote in a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum FormerVoters {
+    Leave,
+    BecomeLearners,
 }
 
 /// Changes the set of members.
@@ -112,6 +126,24 @@ impl Membership {
     pub(in crate::raft) async fn set_node(&self, id: MemberId, member: Member) -> Result<(), Failure> {
         let _one_at_a_time = self.change_lock.try_lock().map_err(|_| Rejection::ChangeInProgress)?;
         self.submit_change(ChangeMembers::SetNodes([(id, member)].into())).await
+    }
+
+    /// On the leader, changes the voters from `old` to `new`, which must include this member. Those that lose their
+    /// vote stay as learners.
+    pub(crate) async fn set_voters(&self, old: BTreeSet<MemberId>, new: BTreeSet<MemberId>) -> Result<(), Failure> {
+        let _one_at_a_time = self.change_lock.try_lock().map_err(|_| Rejection::ChangeInProgress)?;
+        if require_stable_voters(&self.replica.link.raft.metrics().borrow_watched())? != old {
+            return Err(Rejection::ChangeInProgress.into());
+        }
+        self.require_reachable_quorum(&new, false).await?;
+        // With this flag, a member would get its vote back at once.
+        let mut flagged = self.roster.list();
+        flagged.retain(|id, member| old.contains(id) && !new.contains(id) && member.incarnation.has_auto_promote());
+        if !flagged.is_empty() {
+            flagged.values_mut().for_each(|member| member.incarnation = member.incarnation.without_auto_promote());
+            self.submit_change(ChangeMembers::SetNodes(flagged)).await?;
+        }
+        self.submit_change_with(ChangeMembers::ReplaceAllVoters(new), FormerVoters::BecomeLearners).await
     }
 
     pub(in crate::raft) async fn change_as_leader(
@@ -335,10 +367,18 @@ impl Membership {
     }
 
     async fn submit_change(&self, change: ChangeMembers<MemberId, Member>) -> Result<(), Failure> {
+        self.submit_change_with(change, FormerVoters::Leave).await
+    }
+
+    async fn submit_change_with(
+        &self,
+        change: ChangeMembers<MemberId, Member>,
+        former_voters: FormerVoters,
+    ) -> Result<(), Failure> {
         let membership = || *self.replica.link.server_metrics.borrow_watched().membership_config.log_id();
         let before = membership();
-        // A removed voter does not stay on as a learner.
-        let submitted = self.replica.link.raft.change_membership(change, false).await;
+        let submitted =
+            self.replica.link.raft.change_membership(change, former_voters == FormerVoters::BecomeLearners).await;
         match submitted {
             Ok(_) => Ok(()),
             Err(RaftError::Fatal(_)) => Err(Failure::Unavailable { why: Why::ShuttingDown, outcome: Outcome::Unknown }),
@@ -378,7 +418,11 @@ impl Membership {
     async fn finish_joint_change(&self, voters: BTreeSet<MemberId>) {
         let Ok(_one_at_a_time) = self.change_lock.try_lock() else { return };
         tracing::info!("finishing a membership change that an earlier leader began");
-        if let Err(failure) = self.submit_change(ChangeMembers::ReplaceAllVoters(voters)).await {
+        // The log does not say what the change was for. Autopilot must not lose a member that it only demotes.
+        let table = self.replica.link.applier.default_reader().view().group_table().clone();
+        let is_on_autopilot = table.autopilot_mode() != AutopilotMode::Off;
+        let former_voters = if is_on_autopilot { FormerVoters::BecomeLearners } else { FormerVoters::Leave };
+        if let Err(failure) = self.submit_change_with(ChangeMembers::ReplaceAllVoters(voters), former_voters).await {
             tracing::warn!(%failure, "failed to finish the membership change, retrying");
         }
     }
@@ -386,12 +430,8 @@ impl Membership {
     async fn promote_learners(&self) {
         let states = self.roster.local_states().unwrap_or_default();
         let is_due = |state: &&MemberState| {
-            let (incarnation, is_heard) = (state.member.incarnation, state.matched.is_some() && state.in_reach);
-            !state.voter
-                && incarnation.has_auto_promote()
-                && !incarnation.is_awaiting_join()
-                && is_heard
-                && state.lag <= LAG_MAX
+            let incarnation = state.member.incarnation;
+            !state.voter && incarnation.has_auto_promote() && !incarnation.is_awaiting_join() && state.is_caught_up()
         };
         for state in states.iter().filter(is_due) {
             let change = Change::Promote { id: state.id, max_lag: LAG_MAX, wait_ms: 0 };

@@ -8,6 +8,7 @@
 //! Invariants: nothing here waits for the disk; a stall ends as soon as the write does; proposals from before the stall
 //! keep their own deadlines.
 
+use crate::env::start_aligned_interval;
 use crate::model::Fault;
 use crate::raft::settings::DiskStall;
 use crate::storage::Fatal;
@@ -16,8 +17,8 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many times the watchdog checks the disk within the stall threshold.
-const CHECKS_PER_THRESHOLD: u32 = 8;
+/// How many times the watchdog checks the disk within the stall threshold. By default, the checks fall on the timer grid.
+const CHECKS_PER_THRESHOLD: u32 = 10;
 /// The shortest interval between two checks.
 const TICK_MIN: Duration = Duration::from_millis(10);
 
@@ -70,8 +71,7 @@ impl StallTracker {
 /// Runs the watchdog until it is stopped.
 pub(crate) async fn run_watchdog(stall: DiskStall, raft: Arc<impl TransferLeadership>, metrics: Metrics, fatal: Fatal) {
     let after = stall.threshold();
-    let mut ticks = tokio::time::interval((after / CHECKS_PER_THRESHOLD).max(TICK_MIN));
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticks = start_aligned_interval((after / CHECKS_PER_THRESHOLD).max(TICK_MIN));
     let mut course = StallTracker::default();
     loop {
         ticks.tick().await;

@@ -52,7 +52,7 @@ impl Incarnation {
         self.without_auto_promote() == other.without_auto_promote()
     }
 
-    fn without_auto_promote(self) -> Self {
+    pub(in crate::raft) fn without_auto_promote(self) -> Self {
         Self(self.0 & !AUTO_PROMOTE_FLAG)
     }
 }

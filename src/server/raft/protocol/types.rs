@@ -6,9 +6,10 @@
 use crate::model::LogPosition;
 use crate::model::log::Outcome;
 use crate::raft::protocol::incarnation::Incarnation;
+use crate::raft::protocol::runtime::AlignedRuntime;
 use bytes::Bytes;
 use openraft::alias::{LogIdOf, StoredMembershipOf, VoteOf};
-use openraft::impls::{BoxedErrorSource, InlineBatch, TokioRuntime, leader_id_adv};
+use openraft::impls::{BoxedErrorSource, InlineBatch, leader_id_adv};
 use openraft::raft::responder::Responder;
 use openraft::{EntryPayload, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
@@ -42,7 +43,7 @@ impl RaftTypeConfig for Types {
     type Vote = openraft::Vote<Self::LeaderId>;
     type Payload = Payload;
     type Entry = openraft::Entry<Self::LeaderId, Payload>;
-    type AsyncRuntime = TokioRuntime;
+    type AsyncRuntime = AlignedRuntime;
     type Responder<T>
         = Callback<T>
     where

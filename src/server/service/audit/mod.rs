@@ -189,6 +189,15 @@ impl Audit {
         trail.finish(Ending::Done, "");
     }
 
+    /// Logs a step that autopilot has taken.
+    pub(in crate::service) fn log_autopilot_step(&self, description: &str) {
+        let Some(log) = &self.log else { return };
+        let request = Request { api: "member", operation: "autopilot_step", administers: true, ..Request::default() };
+        let trail = Trail::new(Some(Arc::clone(log)), Vec::new(), &request);
+        trail.record_message(description);
+        trail.finish(Ending::Done, "");
+    }
+
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.log.is_some()

@@ -5,6 +5,7 @@
 
 use super::GroupInfo;
 use crate::machine::FEATURE_LEVEL_0_3;
+use crate::model::group::autopilot::AutopilotCommand;
 use crate::model::group::{GROUP_0, Group, GroupCommand, GroupId, GroupTable};
 use crate::model::log::{Command, Reply};
 use crate::model::{Failure, Rejection, RejectionKind, Why};
@@ -32,7 +33,7 @@ impl Groups<'_> {
         self.change_and_describe(context, GroupCommand::Add { members }, wait).await
     }
 
-    /// Changes a group's members. Waits at most `wait` until it runs on exactly these.
+    /// Changes a group's members. Waits at most `wait` until it runs on exactly these. Autopilot no longer places it.
     ///
     /// # Errors
     /// The same as for `add`, or `Invalid` for group 0 or an unknown group.
@@ -174,7 +175,11 @@ impl Groups<'_> {
             table.list_groups_on(old).filter(|(_, group)| group.members.contains(&old))
         {
             let members = members.iter().map(|member| if *member == old { new } else { *member }).collect();
-            self.propose(&GroupCommand::SetMembers { group, members }, context.timeout).await?;
+            let command = match table.is_managed(group) {
+                true => GroupCommand::Autopilot(AutopilotCommand::HandOver { group, members }),
+                false => GroupCommand::SetMembers { group, members },
+            };
+            self.propose(&command, context.timeout).await?;
         }
         Ok(table.list_groups_on(old).next().is_some())
     }

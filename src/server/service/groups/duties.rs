@@ -87,9 +87,10 @@ impl Groups<'_> {
         match self.plan_membership_work() {
             Some(Work::Report(report)) => self.propose(&report, STEP_TIMEOUT).await.map(drop),
             Some(Work::Change(step)) => {
-                tracing::info!(group = self.core.group_id(), %step, "changing the group's membership");
-                let taken = take_membership_step(&self.core.parts().consensus, step, STEP_TIMEOUT);
-                tokio::time::timeout(STEP_TIMEOUT, taken).await.unwrap_or(Err(Failure::not_proposed(Why::Timeout)))
+                let taken = take_membership_step(&self.core.parts().consensus, step.clone(), STEP_TIMEOUT);
+                tokio::time::timeout(STEP_TIMEOUT, taken).await.unwrap_or(Err(Failure::not_proposed(Why::Timeout)))?;
+                tracing::info!(group = self.core.group_id(), %step, "changed the group's membership");
+                Ok(())
             }
             None => Ok(()),
         }

@@ -47,10 +47,14 @@ pub(super) struct LocalGroups {
     raft: OnceLock<raft::Groups>,
 }
 
+/// Returns the weight of a group for a namespace or a member. In rendezvous hashing, the highest weight wins.
+pub(super) fn weigh_for_rendezvous(group: GroupId, name: &str) -> [u8; 32] {
+    Sha256::new().chain_update(group.to_be_bytes()).chain_update(name).finalize().into()
+}
+
 /// Chooses a group by rendezvous hashing, so that a new group takes only its share of the names.
 fn choose_group(groups: impl Iterator<Item = GroupId>, namespace: &str) -> GroupId {
-    let weight = |id: &GroupId| Sha256::new().chain_update(id.to_be_bytes()).chain_update(namespace).finalize();
-    groups.max_by_key(weight).unwrap_or(GROUP_0)
+    groups.max_by_key(|group| weigh_for_rendezvous(*group, namespace)).unwrap_or(GROUP_0)
 }
 
 impl Groups<'_> {
@@ -113,10 +117,12 @@ impl Groups<'_> {
         id != GROUP_0 && self.core.cluster_view().group_table().copied_version > known()
     }
 
-    pub(super) fn choose_for_namespace(self, name: &str) -> GroupId {
+    /// Prefers the groups that autopilot places, because an operator's own are meant for particular namespaces.
+    pub(crate) fn choose_for_namespace(self, name: &str) -> GroupId {
         let table = self.core.group_table();
         let usable = table.groups.iter().filter(|(_, group)| group.stage == Stage::Formed && !self.is_lost(group));
-        choose_group(usable.map(|(id, _)| *id), name)
+        let (managed, named): (Vec<_>, Vec<_>) = usable.map(|(id, _)| *id).partition(|id| table.is_managed(*id));
+        choose_group(if managed.is_empty() { named } else { managed }.into_iter(), name)
     }
 
     /// Whether a majority of the group's voters have lost their files or left the cluster, so that it cannot serve again.

@@ -167,5 +167,7 @@ impl RunningReplica {
 fn build_group_transport(group: GroupId, cluster: &Consensus, members: Arc<dyn Transport>) -> GroupTransport {
     let table = cluster.reader();
     let is_superseded = move |member, replica| table.view().group_table().is_replica_superseded(group, member, replica);
-    GroupTransport { group, cluster: cluster.clone(), members, is_superseded: Box::new(is_superseded) }
+    let table = cluster.reader();
+    let find_bandwidth = Arc::new(move |replica| table.view().group_table().find_copy_bandwidth(group, replica));
+    GroupTransport { group, cluster: cluster.clone(), members, is_superseded: Box::new(is_superseded), find_bandwidth }
 }

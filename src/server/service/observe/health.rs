@@ -36,6 +36,8 @@ pub(crate) const MEMORY_LOW: &str = "memory-low";
 pub(crate) const MEMORY_FULL: &str = "memory-full";
 /// A value file of this member is damaged.
 pub(crate) const VALUES_DAMAGED: &str = "values-damaged";
+/// Autopilot cannot go on until an operator acts. Only the leader raises it.
+pub(crate) const AUTOPILOT_BLOCKED: &str = "autopilot-blocked";
 /// This store runs where another cluster expects one of its members.
 pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
 const NEAR_LIMIT_PERCENT: u64 = 80;
@@ -225,6 +227,9 @@ impl<'a> Health<'a> {
         }
         if self.backup_alarm().is_some() {
             alarms.push(BACKUP);
+        }
+        if !self.service.autopilot().list_blockers().is_empty() {
+            alarms.push(AUTOPILOT_BLOCKED);
         }
         let is_any_damaged = || replicas.iter().any(|replica| replica.namespace_table().is_any_damaged());
         let is_stopped = if self.core.is_default() { is_any_damaged() } else { self.core.view().is_stopped() };

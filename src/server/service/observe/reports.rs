@@ -200,6 +200,7 @@ impl Reports<'_> {
             ReportRequest::GroupProgress => codec::encode(&self.service.continuous_backup().list_own_progress()),
             ReportRequest::Headroom => codec::encode(&self.service.disk().headroom()),
             ReportRequest::CopyProgress => codec::encode(&self.service.groups().own_copy_progress()),
+            ReportRequest::Autopilot => codec::encode(&self.service.autopilot().build_own_report()),
             ReportRequest::Samples => codec::encode(&self.state.samples.lock().list()),
             ReportRequest::AuditLines { namespace, limit } => {
                 codec::encode(&self.service.audit().list_recent_lines(namespace, limit))

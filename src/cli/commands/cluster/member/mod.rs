@@ -1,10 +1,12 @@
 //! `member` and `leader`: showing and changing membership and leadership.
 
+mod drain;
 mod remove;
 mod replace;
 
 use crate::args::{LeaderCommand, MemberAdd, MemberCommand};
 use crate::client::{Method, Request, format_api_duration, quote};
+use crate::commands::access::tokens::fetch_or_null;
 use crate::commands::listing::{fetch_and_print_list, format_cell};
 use crate::exit::CliError;
 use crate::output::Mode;
@@ -33,7 +35,9 @@ pub(crate) async fn run_member_command(session: &mut Session, command: &MemberCo
             session.out.print_line(format!("added {name} as a learner; on its host run"))?;
             session.out.print_line(format!("  {}", format_cell(&added["join"])))?;
             print_note(SYSTEMD_HINT);
-            print_note(&format!("once it has caught up: tenure member promote {}", quote(name.as_bytes())));
+            if fetch_or_null(session, &Request::new(Method::Get, "/v1/status")).await["autopilot"] != "on" {
+                print_note(&format!("once it has caught up: tenure member promote {}", quote(name.as_bytes())));
+            }
             Ok(())
         }
         MemberCommand::Promote(promote) => {
@@ -46,6 +50,7 @@ pub(crate) async fn run_member_command(session: &mut Session, command: &MemberCo
             }
             Ok(())
         }
+        MemberCommand::Drain(args) => drain::drain_members(session, args).await,
         MemberCommand::Remove(args) => remove::remove_member(session, args).await,
         MemberCommand::Replace(args) => replace::replace_member(session, args).await,
     }

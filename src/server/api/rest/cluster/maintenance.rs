@@ -7,10 +7,12 @@ use crate::api::errors::problem::Problem;
 use crate::api::errors::status::Code;
 use crate::api::json::Writer;
 use crate::api::receive::BodyReader;
+use crate::api::rest::access::accounts::write_string_array;
 use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::api::rest::codec::query::{AllowedParams, parse_choice};
 use crate::api::{ETCD_VERSION, receive};
 use crate::env::format_timestamp as wall_moment;
+use crate::model::group::autopilot::AutopilotMode;
 use crate::net::tls::format_unix_seconds;
 use crate::service::{
     CompactTarget, FEATURE_LEVEL_MAX, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service,
@@ -120,6 +122,11 @@ pub(super) fn render_status(service: &Service, now_ms: u64) -> Writer {
     json.begin_array();
     status.alarms.iter().for_each(|alarm| json.write_string_item(alarm));
     json.end_array();
+    let autopilot = service.autopilot();
+    if autopilot.mode() != AutopilotMode::Off {
+        json.write_string("autopilot", autopilot.mode().name());
+        write_string_array(&mut json, "autopilot_blockers", &autopilot.list_blockers());
+    }
     if !status.missing.is_empty() {
         json.write_field_name("missing");
         json.begin_array();

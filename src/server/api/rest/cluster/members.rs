@@ -29,7 +29,7 @@ const WAIT_DEFAULT: Duration = Duration::from_secs(60);
 const WAIT_MAX: Duration = Duration::from_secs(600);
 const MAX_LAG_DEFAULT: u64 = 1000;
 
-fn member_name_from_path(call: &Call) -> Result<String, Problem> {
+pub(super) fn member_name_from_path(call: &Call) -> Result<String, Problem> {
     call.require_name("id", "member")
 }
 

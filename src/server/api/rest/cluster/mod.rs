@@ -1,5 +1,6 @@
 //! The operations for those who run the cluster: members, groups, namespaces, backups and diagnostics.
 
+pub(in crate::api) mod autopilot;
 pub(in crate::api) mod backups;
 pub(in crate::api) mod erasure;
 pub(in crate::api) mod groups;

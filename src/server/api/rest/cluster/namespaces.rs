@@ -11,8 +11,9 @@ use crate::api::rest::access::accounts::{
 };
 use crate::api::rest::codec::fields::Fields;
 use crate::api::rest::codec::query::AllowedParams;
-use crate::model::group::GroupId;
+use crate::model::group::{GROUP_0, GroupId};
 use crate::model::log::NamespaceLimits;
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::namespace::NamespaceColor;
 use crate::service::{Answer, KnownMember, LimitsAndHosts, NamespaceDetails};
 use crate::service::{Context, Service, mark_outcome_unknown};
@@ -158,6 +159,9 @@ fn write_namespace(
         json.write_bool("unavailable", true);
     }
     json.write_u64("group", group);
+    if group == GROUP_0 && &*info.name != DEFAULT_NAME && service.groups().has_others() {
+        json.write_u64("suggested_group", service.groups().choose_for_namespace(&info.name));
+    }
     if let Some(holders) = holders {
         json.write_field_name("members");
         json.begin_array();

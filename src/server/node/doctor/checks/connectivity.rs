@@ -1,6 +1,7 @@
 //! Checks which members are reachable, which vote, and whether they agree on state, time and release.
 
 use super::LAG_ENTRIES_MAX;
+use super::autopilot::is_autopilot;
 use super::groups::{describe_outage, name_group_0, name_groups_on};
 use super::maintenance::advice_for_tls_failure;
 use crate::model::quote;
@@ -190,6 +191,9 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
         let advice = match name_groups_on(examined, name) {
             Some(groups) => format!("start it again; it is a member of {groups}"),
             None if examined.has_unknown_groups() => "start it again".to_owned(),
+            None if is_autopilot(examined, "on") => {
+                "it holds nothing: start it again, or remove it with `tenure member remove`".to_owned()
+            }
             None => "start it again; it is a learner, so nothing else depends on it".to_owned(),
         };
         return Some(Finding::new(Level::Soon, "unreachable", problem).with_members([name]).with_advice(advice));
@@ -206,7 +210,8 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
         spare => format!("; {spare} more may fail before nothing can be written{place}"),
     };
     let advice = "start it again, or look at its host and network. If its disk is lost, let a new one take its place";
-    let command = format_replace_command(name);
+    let command =
+        if is_autopilot(examined, "on") { "tenure autopilot plan".to_owned() } else { format_replace_command(name) };
     Some(
         Finding::new(Level::Now, "unreachable", problem + &rest)
             .with_members([name])
@@ -308,10 +313,12 @@ pub(super) fn check_leader_changes(examined: &ClusterFacts) -> Vec<Finding> {
     let first = examined.leader().and_then(|(_, own)| {
         check_election_rate(own, own.metrics_after.value("tenure_raft_leader_changes_total"), "the leader")
     });
-    let others = examined.group_leaders().filter_map(|(group, own)| {
-        let changes = own.metrics_after.value_in_group("leader_changes_total", group);
-        check_election_rate(own, changes, &format!("the leader of group {group}"))
-    });
+    // The metrics do not tell autopilot's transfers from elections.
+    let others =
+        examined.group_leaders().filter(|(_, own)| own.status.autopilot.is_none()).filter_map(|(group, own)| {
+            let changes = own.metrics_after.value_in_group("leader_changes_total", group);
+            check_election_rate(own, changes, &format!("the leader of group {group}"))
+        });
     first.into_iter().chain(others).collect()
 }
 
@@ -382,7 +389,9 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
             let problem = format!("{count} members vote, of which {may_fail} may fail: no more than of {fewer}");
             let advice = "add a voter, or remove one";
             let command = "tenure member add NAME http://HOST:2380";
-            findings.push(Finding::new(Level::Soon, "even-voters", problem).with_advice(advice).with_command(command));
+            // Autopilot leaves an even number, because taking a vote away would gain nothing.
+            let level = if is_autopilot(examined, "on") { Level::Note } else { Level::Soon };
+            findings.push(Finding::new(level, "even-voters", problem).with_advice(advice).with_command(command));
         }
         _ => {}
     }
@@ -395,6 +404,7 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
     let is_ready = |member: &&MemberFacts| {
         member.info.role == "learner"
             && name_groups_on(examined, &member.info.name).is_none()
+            && !is_autopilot(examined, "on")
             && !examined.has_unknown_groups()
             && member.report.is_some()
             && member.info.lag_entries.is_some_and(|lag| lag <= LAG_ENTRIES_MAX)

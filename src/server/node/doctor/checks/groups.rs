@@ -1,6 +1,7 @@
 //! Checks the Raft groups other than 0.
 
 use super::LAG_ENTRIES_MAX;
+use super::autopilot::is_autopilot;
 use crate::node::doctor::facts::{ClusterFacts, GroupFacts};
 use crate::node::doctor::finding::{Finding, Level, join_with_and};
 
@@ -11,16 +12,18 @@ pub(super) fn check_groups(examined: &ClusterFacts) -> Vec<Finding> {
         return vec![finding.with_advice("try again").with_command("tenure group ls")];
     }
     let others = examined.groups.iter().filter(|group| group.id != 0);
-    let can_change_members = examined.view.leader.is_some();
-    let findings =
-        others.filter_map(|group| check_group(group, can_change_members).or_else(|| check_lag(examined, group)));
+    let findings = others.filter_map(|group| check_group(examined, group).or_else(|| check_lag(examined, group)));
     findings.chain(find_move(examined)).collect()
 }
 
-fn check_group(group: &GroupFacts, can_change_members: bool) -> Option<Finding> {
+fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
+    let can_change_members = examined.view.leader.is_some();
     let GroupFacts { id, state, leader, namespaces, .. } = group;
     let is_up = |member: &&String| group.replicas.iter().any(|up| up.member == **member && up.state != "unreachable");
-    let down: Vec<&String> = group.members.iter().filter(|member| !is_up(member)).collect();
+    // A replica that is leaving may still vote.
+    let voters = || group.replicas.iter().filter(|replica| replica.role != "learner").map(|replica| &replica.member);
+    let leaving = voters().filter(|voter| !group.members.contains(voter));
+    let down: Vec<&String> = group.members.iter().chain(leaving).filter(|member| !is_up(member)).collect();
     let level = if *namespaces > 0 { Level::Now } else { Level::Soon };
     let finding = if state == "lost" {
         let finding = Finding::new(level, "group-lost", format!("group {id} has lost its majority for good"));
@@ -43,10 +46,13 @@ fn check_group(group: &GroupFacts, can_change_members: bool) -> Option<Finding> 
         let problem = format!("group {id} has no leader: {effect}");
         Finding::new(level, "group-no-leader", problem).with_advice(advice)
     } else if !down.is_empty() {
-        let is_at_risk = state == "ready" && down.len() >= group.members.len() / 2;
+        let is_at_risk = state != "forming" && voters().filter(is_up).count() <= group.members.len() / 2 + 1;
         let risk = if is_at_risk { "; if another one fails, the group is unavailable" } else { "" };
         let problem = format!("group {id} has no running replica on {}{risk}", join_with_and(&down));
-        let advice = "start those members, or choose others with `tenure group set`";
+        let advice = match is_autopilot(examined, "on") {
+            true => "start those members, or see with `tenure autopilot plan` when they are replaced",
+            false => "start those members, or choose others with `tenure group set`",
+        };
         Finding::new(if is_at_risk { level } else { Level::Soon }, "group-replica-down", problem).with_advice(advice)
     } else if state != "ready" {
         Finding::new(Level::Note, "group-changing", format!("group {id} is {state}"))
@@ -86,7 +92,8 @@ fn name_groups(examined: &ClusterFacts, is_wanted: impl Fn(&GroupFacts) -> bool)
 
 /// Names the groups that run on a member, as in "groups 1 and 2".
 pub(super) fn name_groups_on(examined: &ClusterFacts, member: &String) -> Option<String> {
-    name_groups(examined, |group| group.members.contains(member))
+    let has_replica = |group: &GroupFacts| group.replicas.iter().any(|replica| replica.member == *member);
+    name_groups(examined, |group| group.members.contains(member) || has_replica(group))
 }
 
 /// Says what it means that group 0 has no leader.
@@ -148,6 +155,8 @@ mod tests {
         assert_eq!(judge(&json!({"id": 0, "leader": null}), &["n5"]), []);
         assert_eq!(judge(&json!({}), &["n5"]), [(Level::Now, "group-replica-down", names(&["n5"]))]);
         assert_eq!(judge(&json!({"members": ["n4"]}), &[]), [(Level::Note, "single", vec![])]);
+        let moving = json!({"state": "changing", "members": ["n4", "n6", "n7"]});
+        assert_eq!(judge(&moving, &["n5"]), [(Level::Now, "group-replica-down", names(&["n7", "n5"]))]);
         let down = ["n5", "n6"];
         assert_eq!(judge(&json!({"leader": null}), &down), [(Level::Now, "group-no-leader", names(&down))]);
         assert_eq!(judge(&json!({"leader": null, "state": "lost"}), &down), [(Level::Now, "group-lost", names(&down))]);

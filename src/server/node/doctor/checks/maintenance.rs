@@ -36,6 +36,8 @@ const PER_MEMBER_SETTINGS: &[&str] = &[
     "bootstrap-expect",
     "join",
     "join-token",
+    "autopilot",
+    "zone",
     "log-format",
     "log-level",
     "memory-limit",

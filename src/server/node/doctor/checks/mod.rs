@@ -1,5 +1,6 @@
 //! Turns the collected facts into findings. Every check is a pure function of its argument.
 
+mod autopilot;
 mod connectivity;
 mod groups;
 mod maintenance;
@@ -29,6 +30,7 @@ const CHECKS: &[Check] = &[
     connectivity::check_quorum,
     groups::check_groups,
     connectivity::check_reachability,
+    autopilot::check_autopilot,
     connectivity::check_corruption_alarms,
     resources::check_slow_fsyncs,
     connectivity::check_replication_lag,

@@ -10,14 +10,15 @@ pub(in crate::node) use restored::{Report, RestoreState, Stage};
 use super::secret::{Proof, Secret};
 use crate::env::{Clock, TaskSet};
 use crate::model::limits::MEMBER_NAME_BYTES_MAX;
-use crate::model::{Why, codec};
+use crate::model::{Rejection, Why, codec};
 use crate::net::tls::MemberKey;
 use crate::node::data_dir::identity::{DataDir, Identity};
 use crate::node::data_dir::member_key::Met;
 use crate::node::error::NodeError;
 use crate::peer::{Introduction, MeetHandler};
 use crate::raft::{Consensus, Incarnation, Member, MemberId};
-use crate::service::Invitation;
+use crate::service::autopilot::Readmission;
+use crate::service::{Invitation, Service};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -76,6 +77,8 @@ pub(in crate::node) enum Question {
     JoinRestored(Report),
     /// Says that the sender's cluster expects one of its members at the receiver's address.
     Expect(Expectation),
+    /// Asks to take the place of the member with the sender's name. Unlike `Join`, it adds no new name.
+    Rejoin(Card),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -100,6 +103,8 @@ pub(in crate::node) enum Answer {
     /// Another data directory has joined under that name.
     NameTaken,
     Noted,
+    /// The sender of `Rejoin` should ask again, for this reason.
+    NotYet(String),
 }
 
 /// A request over TLS: the question and its credentials.
@@ -161,6 +166,7 @@ struct Inner {
     /// The latest `Expect` message from another cluster.
     expectation: watch::Sender<Option<Expectation>>,
     consensus: OnceLock<Consensus>,
+    service: OnceLock<Service>,
 }
 
 impl fmt::Debug for Inner {
@@ -221,6 +227,7 @@ impl JoinHandler {
             restore,
             expectation: watch::Sender::new(None),
             consensus,
+            service: OnceLock::new(),
         }))
     }
 
@@ -231,6 +238,11 @@ impl JoinHandler {
     /// Starts accepting join requests.
     pub(in crate::node) fn accept_joins(&self, consensus: Consensus) {
         self.0.consensus.get_or_init(|| consensus);
+    }
+
+    /// Starts accepting members that have lost their disks.
+    pub(in crate::node) fn accept_rejoins(&self, service: Service) {
+        self.0.service.get_or_init(|| service);
     }
 
     pub(in crate::node) fn own_card(&self) -> Card {
@@ -374,6 +386,11 @@ impl JoinHandler {
                     .map(|()| Told::new(Answer::Adopted))
             }
             Question::Join(card) => self.handle_join(card, asked.token.as_deref(), visitor).await,
+            Question::Rejoin(card) => match self.readmit(&card, visitor).await {
+                Readmission::Accepted(id) => self.build_welcome(id, visitor.key).await,
+                Readmission::NotYet(why) => Ok(Told::new(Answer::NotYet(why))),
+                Readmission::NotApplicable => Err(format!("autopilot does not readmit {}", card.name)),
+            },
             Question::Session => Ok(Told::new(Answer::Session(self.0.credentials.session))),
         }
     }
@@ -418,20 +435,44 @@ impl JoinHandler {
         if card.begun && card.cluster_id != self.identity().cluster_id {
             return Err(format!("{} and {} belong to different clusters", card.name, self.0.card.name));
         }
-        let (cluster_id, members) = (self.identity().cluster_id, consensus.roster().list());
+        let members = consensus.roster().list();
         // While members are identified by incarnation number, one of them may run a release without keys.
         let key = visitor.key.filter(|_| self.is_identified_by_key(&members));
         let member = card.to_member(key);
         let is_known = members.values().any(|known| known.incarnation.is_same_directory(member.incarnation));
         let place = if is_known { None } else { self.authorize_join(token, visitor, consensus, &members).await? };
+        if !is_known && place.is_none() {
+            match self.readmit(&card, visitor).await {
+                Readmission::Accepted(id) => return self.build_welcome(id, key).await,
+                Readmission::NotYet(why) => return Err(why),
+                Readmission::NotApplicable => {}
+            }
+        }
         let joined = consensus.membership().add_joining(place.unwrap_or(card.node_id), member, JOIN_TIMEOUT).await;
         let refused = |failure: crate::model::Failure| match failure {
             crate::model::Failure::Unavailable { why: Why::NoLeader, .. } => "the cluster has no leader now".to_owned(),
+            crate::model::Failure::Rejected(Rejection::MemberExists(name)) => format!(
+                "a member named {name} already exists. If it has lost its disk, run `tenure member replace`; autopilot \
+                 replaces it only if all members have --cluster-secret-file or certificates"
+            ),
             other => other.to_string(),
         };
-        let node_id = joined.map_err(refused)?;
-        let mut told = Told::new(Answer::Welcome { cluster_id, node_id });
-        if let Some(key) = key {
+        self.build_welcome(joined.map_err(refused)?, key).await
+    }
+
+    /// Only the cluster secret or a certificate lets a member take the place of another.
+    async fn readmit(&self, card: &Card, visitor: Requester) -> Readmission {
+        let is_proven = visitor.key.is_some() && (visitor.has_proven_secret || self.0.credentials.uses_peer_ca);
+        match self.0.service.get() {
+            _ if !is_proven || card.begun => Readmission::NotApplicable,
+            Some(service) => service.autopilot().readmit(card.node_id, card.to_member(visitor.key)).await,
+            None => Readmission::NotYet(format!("{} is still starting", self.0.card.name)),
+        }
+    }
+
+    async fn build_welcome(&self, node_id: MemberId, key: Option<u128>) -> Result<Told, String> {
+        let mut told = Told::new(Answer::Welcome { cluster_id: self.identity().cluster_id, node_id });
+        if let Some((key, consensus)) = key.zip(self.0.consensus.get()) {
             told.met = self.build_introduction(consensus, node_id, key).await?;
         }
         Ok(told)

@@ -1,5 +1,9 @@
 //! The arguments of the commands that inspect and operate a cluster.
 
+mod autopilot;
+
+pub(crate) use autopilot::{AutopilotCommand, AutopilotSettings, MemberDrain};
+
 use crate::node::config::parse;
 use crate::parse_time::RevisionOrTime;
 use crate::server_flags::ServerFlags;
@@ -47,6 +51,9 @@ pub(crate) enum MemberCommand {
     Add(MemberAdd),
     /// Promote a learner to a voter once it has caught up
     Promote(MemberPromote),
+    /// Hand a member's vote, replicas and leaders over to the others, so that you can remove it
+    #[command(after_help = autopilot::DRAIN_HELP)]
+    Drain(MemberDrain),
     /// Remove a member from the cluster, even if it is the leader
     Remove(MemberRemove),
     /// Replace a voter: print the command that starts the new member, wait for it to catch up, and remove the old one

@@ -2,6 +2,8 @@
 //!
 //! **This module is not offered to other programs.** Anything in it may change or go away in any release.
 
+pub mod autopilot;
+
 pub use crate::backup::rebuild::RestoreRequest;
 pub use crate::backup::rebuild::summary::{Ending, GroupMoment, RestoreSummary, RestoredNamespace};
 pub use crate::backup::survey::{ImageStatus, TimelineStatus, describe_location, fetch_group_ends};

@@ -1,0 +1,106 @@
+//! `member drain`, which marks members and then follows autopilot's progress.
+//!
+//! This module must not know which steps a drain takes.
+
+use super::replace::MEMBERS;
+use crate::args::MemberDrain;
+use crate::client::{Method, Request, quote};
+use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::cluster::autopilot::{AUTOPILOT, describe_next_steps};
+use crate::commands::listing::{array_items, format_cell};
+use crate::env::host_time;
+use crate::exit::{CliError, OUTCOME_UNKNOWN};
+use crate::output::Mode;
+use crate::session::{Session, print_note};
+use serde_json::Value;
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(super) async fn drain_members(session: &mut Session, args: &MemberDrain) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let (mut status, mut marked) = (Value::Null, Vec::new());
+    for member in &args.members {
+        let method = if args.cancel { Method::Delete } else { Method::Post };
+        let request = Request::for_named_resource(method, MEMBERS, member, "/drain");
+        match session.send_or_print_curl(&request.flag("remove", args.remove).flag("force", args.force)).await {
+            Ok(None) => {}
+            Ok(Some(answer)) => {
+                status = answer.json()?;
+                marked.push(member.as_str());
+            }
+            Err(CliError::Client(error)) if args.ignore_missing && error.has_code("member-not-found") => {
+                print_note(&format!("skipped {member}, which is not a member"));
+            }
+            Err(error) => return Err(explain_refusal(error, if args.cancel { &[] } else { &marked })),
+        }
+    }
+    if !args.cancel && !marked.is_empty() {
+        status = wait_until_drained(session, &marked, status, args.wait).await?;
+    }
+    if mode != Mode::Human {
+        return if marked.is_empty() { Ok(()) } else { session.out.print_json(&status) };
+    }
+    marked.iter().try_for_each(|member| {
+        session.out.print_line(match args {
+            MemberDrain { cancel: true, .. } => format!("{member} is not being drained now"),
+            MemberDrain { remove: true, .. } => format!("{member} is drained, and will be removed when you stop it"),
+            _ => format!("{member} is drained: you can stop or remove it"),
+        })
+    })
+}
+
+fn explain_refusal(error: CliError, draining: &[&str]) -> CliError {
+    if !draining.is_empty() {
+        let names: Vec<String> = draining.iter().map(|name| quote(name.as_bytes())).collect();
+        print_note(&format!(
+            "the other drains have begun; to stop them, run `tenure member drain {} --cancel`",
+            names.join(" ")
+        ));
+    }
+    let hint = match &error {
+        CliError::Client(refusal) if refusal.has_code("cannot-drain") => {
+            "`tenure autopilot status` shows whether autopilot is on, and which members remain; --force allows fewer than three"
+        }
+        _ => return error,
+    };
+    error.with_hint(hint.to_owned())
+}
+
+/// Prints progress until none of `members` holds anything. Returns the last status.
+async fn wait_until_drained(
+    session: &Session,
+    members: &[&str],
+    mut status: Value,
+    wait: Duration,
+) -> Result<Value, CliError> {
+    let (deadline, mut printed) = (host_time() + wait, Vec::new());
+    loop {
+        let is_named = |known: &&Value| {
+            let id = u64::from_str_radix(&format_cell(&known["id"]), 16).ok();
+            members.iter().any(|member| known["name"] == *member || u64::from_str_radix(member, 16).ok() == id)
+        };
+        let left = array_items(&status["members"]).iter().filter(is_named);
+        let Some(busy) = left.into_iter().find(|known| known["drain"] != "drained") else { return Ok(status) };
+        let name = format_cell(&busy["name"]);
+        if busy["drain"].is_null() {
+            return Err(CliError::other(format!("the drain of {name} was cancelled")));
+        }
+        if host_time() >= deadline {
+            let hint =
+                "the drain continues while autopilot is on; `tenure autopilot plan` shows what it is waiting for";
+            let message = format!("{name} is not drained yet");
+            return Err(CliError::Failed { message, hint: Some(hint.to_owned()), code: OUTCOME_UNKNOWN });
+        }
+        let lines = match status["state"].as_str() {
+            Some("on") => describe_next_steps(&status),
+            _ => vec![format!("waiting: autopilot is {}", format_cell(&status["state"]))],
+        };
+        lines.iter().filter(|line| !printed.contains(*line)).for_each(|line| print_note(line));
+        printed = lines;
+        tokio::time::sleep(POLL_INTERVAL).await;
+        // The cluster may be between two leaders.
+        let newer = fetch_or_null(session, &Request::new(Method::Get, AUTOPILOT)).await;
+        status = if newer.is_null() { status } else { newer };
+    }
+}

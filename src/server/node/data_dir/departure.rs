@@ -1,0 +1,39 @@
+//! Lets a member that was drained and removed join again when somebody starts it on its old data directory, as
+//! Kubernetes does with the volume that it kept after scaling down.
+//!
+//! Invariants: only what every other member has too is deleted, so the replicas of other groups stay; the marker goes
+//! last, so an interrupted start clears the directory again. It must not know why the member was removed.
+
+use super::identity::DataDir;
+use super::permissions::{DEPARTED_MARK, KEY_FILE, PEERS_FILE, RESTORE_MARK};
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+pub(in crate::node) fn mark_departed(root: &Path) -> io::Result<()> {
+    File::create(root.join(DEPARTED_MARK))?;
+    File::open(root)?.sync_all()
+}
+
+/// Empties a directory that has the marker. Returns whether it had.
+pub(in crate::node) fn clear_if_departed(data: &DataDir) -> io::Result<bool> {
+    let marker = data.root.join(DEPARTED_MARK);
+    if !marker.try_exists()? {
+        return Ok(false);
+    }
+    for dir in [data.wal(), data.snapshot()] {
+        for entry in fs::read_dir(&dir)? {
+            let path = entry?.path();
+            if path.is_dir() { fs::remove_dir_all(path)? } else { fs::remove_file(path)? }
+        }
+        File::open(dir)?.sync_all()?;
+    }
+    for file in ["IDENTITY", KEY_FILE, PEERS_FILE, RESTORE_MARK].map(|file| data.root.join(file)) {
+        if file.try_exists()? {
+            fs::remove_file(file)?;
+        }
+    }
+    File::open(&data.root)?.sync_all()?;
+    fs::remove_file(marker)?;
+    File::open(&data.root)?.sync_all().map(|()| true)
+}

@@ -1,0 +1,103 @@
+//! An operator's requests: changing autopilot's settings, and draining members.
+//!
+//! Invariant: a request is one entry in group 0's log, and does not wait for its effect. The API layer has checked the
+//! caller's rights. It must not know which steps follow.
+
+use super::steps::STEP_TIMEOUT;
+use crate::machine::FEATURE_LEVEL_0_4;
+use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotPatch, Departure};
+use crate::model::{Failure, Rejection, RejectionKind};
+use crate::service::{Autopilot, Context};
+use std::time::Duration;
+
+/// With fewer members, no group survives a failure.
+const MEMBERS_MIN: usize = 3;
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct DrainOptions {
+    /// Remove the member once it is drained and has stopped.
+    pub(crate) removes: bool,
+    /// Allow fewer than three members to remain.
+    pub(crate) is_forced: bool,
+}
+
+fn refusal(problem: String) -> Failure {
+    RejectionKind::CannotDrain.with_problem(problem).into()
+}
+
+impl Autopilot<'_> {
+    /// # Errors
+    /// `Invalid` for a setting that is out of range, or while a member runs a release without autopilot.
+    pub(crate) async fn configure(self, context: &Context, patch: AutopilotPatch) -> Result<(), Failure> {
+        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
+        context.ensure_auditable()?;
+        self.propose(AutopilotCommand::Configure(patch), context.timeout).await?;
+        tracing::info!(state = patch.mode.map(AutopilotMode::name), "autopilot's settings were changed");
+        Ok(())
+    }
+
+    /// Turns autopilot on in a cluster that this member has just created, unless an operator is quicker.
+    pub(crate) async fn turn_on_in_new_cluster(self) {
+        let patch = AutopilotPatch { mode: Some(AutopilotMode::On), ..AutopilotPatch::default() };
+        while self.core.group_table().autopilot.is_none() {
+            if self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_4 {
+                self.configure(&Context::system(STEP_TIMEOUT), patch).await.ok();
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Has a member hand everything over. It gets nothing new until the drain is cancelled.
+    ///
+    /// # Errors
+    /// If there is no such member, autopilot is off, or too few members would remain.
+    pub(crate) async fn drain(self, context: &Context, id_or_name: &str, options: DrainOptions) -> Result<(), Failure> {
+        let (member, name) = self.find_drainable(context, id_or_name).await?;
+        let table = self.read_table();
+        if table.settings.mode == AutopilotMode::Off {
+            return Err(refusal("autopilot is off, and it does the draining: turn it on first".to_owned()));
+        }
+        let mut others = self.core.cluster().roster().list();
+        others.retain(|id, other| {
+            *id != member && !table.departures.contains_key(id) && !other.incarnation.is_awaiting_join()
+        });
+        if others.is_empty() {
+            return Err(refusal(format!("{name} is the last member: add another first")));
+        }
+        if others.len() < MEMBERS_MIN && !options.is_forced && !table.departures.contains_key(&member) {
+            return Err(refusal(format!(
+                "without {name}, the cluster would not survive a failure: add another member first, or force the drain"
+            )));
+        }
+        let departure = Some(if options.removes { Departure::Leaving } else { Departure::Draining });
+        self.propose(AutopilotCommand::SetDeparture { member, departure }, context.timeout).await
+    }
+
+    /// # Errors
+    /// If there is no such member.
+    pub(crate) async fn cancel_drain(self, context: &Context, id_or_name: &str) -> Result<(), Failure> {
+        let (member, _) = self.find_drainable(context, id_or_name).await?;
+        if !self.read_table().departures.contains_key(&member) {
+            return Ok(());
+        }
+        self.propose(AutopilotCommand::SetDeparture { member, departure: None }, context.timeout).await
+    }
+
+    /// Returns the member's id and name.
+    async fn find_drainable(self, context: &Context, id_or_name: &str) -> Result<(u64, String), Failure> {
+        context.audit_member_change(id_or_name)?;
+        self.core.cluster().read_barrier(context.timeout).await?;
+        let (id, member) = self.service.roster().find(id_or_name)?;
+        if let Some(Departure::Replaced { .. }) = self.read_table().departures.get(&id) {
+            let problem = format!("{} has lost its disk, and is being replaced already", member.name);
+            return Err(Rejection::Invalid { field: "id".to_owned(), problem }.into());
+        }
+        Ok((id, member.name))
+    }
+
+    /// Whether an operator has asked for this member to be drained and then removed.
+    pub(crate) fn is_leaving(self) -> bool {
+        self.read_table().departures.get(&self.core.member().id) == Some(&Departure::Leaving)
+    }
+}

@@ -1,0 +1,200 @@
+//! Collects the facts: each member tracks its own health, and the leader asks all of them.
+//!
+//! Invariants: a member counts as dead only after one leader has found it silent for the whole time; only monotonic
+//! clocks are used. It must not judge the facts.
+
+use super::facts::{ClusterFacts, GroupFacts, MemberFacts, MemberHealth};
+use crate::model::group::autopilot::{AutopilotSettings, AutopilotTable};
+use crate::model::group::{Group, GroupId, GroupTable, Stage};
+use crate::model::{Failure, Why, codec};
+use crate::raft::MemberState;
+use crate::service::cluster::capacity::Resource;
+use crate::service::questions::{Question, ReportRequest};
+use crate::service::{Autopilot, Service, to_millis};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+/// A member that cannot serve for at most this long, as during an election, still counts as healthy.
+const HEALTH_GAP_MAX: Duration = Duration::from_secs(3);
+/// If nobody was asked for this long, a silent member may have been running in between.
+const OBSERVATION_GAP_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Default)]
+pub(super) struct OwnHealth {
+    pub(super) zone: String,
+    /// The first and the last check of the latest run of successful ones.
+    healthy_between: Option<(Duration, Duration)>,
+    /// What was committed at the last successful check. The next one succeeds only once that has been applied.
+    due_index: Option<u64>,
+}
+
+/// What a member tells the leader.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::service) struct MemberReport {
+    id: u64,
+    version: String,
+    zone: String,
+    healthy_for_ms: Option<u64>,
+    has_room: bool,
+    /// The term of each group that it leads, other than group 0.
+    led_terms: BTreeMap<GroupId, u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Observations {
+    /// The term in which this member has collected them.
+    term: u64,
+    collected_at: Option<Duration>,
+    members: BTreeMap<u64, Observation>,
+}
+
+#[derive(Debug, Default)]
+struct Observation {
+    /// The latest report, which may be from before the member fell silent.
+    report: Option<MemberReport>,
+    silent_since: Option<Duration>,
+    is_healthy: bool,
+    last_unhealthy_at: Option<Duration>,
+}
+
+impl Observation {
+    fn update(&mut self, report: Option<MemberReport>, state: &MemberState, now: Duration) {
+        self.is_healthy = state.is_caught_up() && report.as_ref().is_some_and(|report| report.healthy_for_ms.is_some());
+        // A member that answers Raft but gives no report is still starting.
+        self.silent_since = self.silent_since.or(Some(now)).filter(|_| report.is_none() && !state.in_reach);
+        self.last_unhealthy_at = if self.is_healthy { self.last_unhealthy_at } else { Some(now) };
+        self.report = report.or(self.report.take());
+    }
+
+    fn judge_health(&self, settings: AutopilotSettings, now: Duration) -> MemberHealth {
+        let ms_since = |moment| to_millis(now.saturating_sub(moment));
+        let own_ms = self.report.as_ref().and_then(|report| report.healthy_for_ms).unwrap_or(0);
+        let healthy_ms = self.last_unhealthy_at.map_or(own_ms, |moment| own_ms.min(ms_since(moment)));
+        match self.silent_since {
+            Some(since) if ms_since(since) >= settings.dead_after_ms => MemberHealth::Dead,
+            Some(_) => MemberHealth::Down,
+            None if !self.is_healthy => MemberHealth::Unready,
+            None if healthy_ms < settings.stable_after_ms => MemberHealth::Starting,
+            None => MemberHealth::Stable,
+        }
+    }
+}
+
+impl Observations {
+    fn find_leader(&self, group: GroupId) -> Option<u64> {
+        let answering = self.members.iter().filter(|(_, seen)| seen.silent_since.is_none());
+        let claims = answering.filter_map(|(id, seen)| Some((*seen.report.as_ref()?.led_terms.get(&group)?, *id)));
+        // A deposed leader may not have noticed yet.
+        claims.max().map(|(_, member)| member)
+    }
+
+    fn describe_member(&self, state: &MemberState, table: &AutopilotTable, now: Duration) -> MemberFacts {
+        let seen = self.members.get(&state.id);
+        let report = seen.and_then(|seen| seen.report.as_ref());
+        MemberFacts {
+            name: state.member.name.clone(),
+            zone: report.map(|report| &report.zone).or(table.zones.get(&state.id)).cloned().unwrap_or_default(),
+            version: report.map(|report| report.version.clone()),
+            is_voter: state.voter,
+            health: seen.map_or(MemberHealth::Down, |seen| seen.judge_health(table.settings, now)),
+            departure: table.departures.get(&state.id).cloned(),
+            has_room: report.is_some_and(|report| report.has_room),
+        }
+    }
+
+    fn describe_group(&self, id: GroupId, group: &Group, table: &GroupTable) -> GroupFacts {
+        GroupFacts {
+            is_managed: table.is_managed(id),
+            is_formed: group.stage == Stage::Formed,
+            is_in_use: table.list_namespaces_in(id).next().is_some()
+                || !group.pending_deletions.is_empty()
+                || table.current_move.is_some_and(|current| current.to == id),
+            is_settled: group.is_settled(),
+            members: group.members.clone(),
+            replicas: group.replicas.keys().copied().collect(),
+            voters: group.list_holders().collect(),
+            leader: self.find_leader(id),
+        }
+    }
+}
+
+impl Autopilot<'_> {
+    /// Call this more often than once in `HEALTH_GAP_MAX`.
+    pub(super) fn check_own_health(self) {
+        let (cluster, now) = (self.core.cluster(), self.now());
+        let (state, mut own) = (cluster.state(), self.state.own.lock());
+        if cluster.leader().can_accept_transfer() && state.leader.is_some() && state.applied >= own.due_index {
+            own.due_index = state.committed;
+            let run = own.healthy_between.filter(|(_, last)| now.saturating_sub(*last) <= HEALTH_GAP_MAX);
+            own.healthy_between = Some((run.map_or(now, |(first, _)| first), now));
+        }
+    }
+
+    pub(in crate::service) fn build_own_report(self) -> MemberReport {
+        self.check_own_health();
+        let find_led_term = |replica: Service| {
+            let state = replica.core.parts().consensus.state();
+            state.is_confirmed_leader().then(|| (replica.core.group_id(), state.term))
+        };
+        let led_terms = self.service.groups().list_running().into_iter().filter_map(find_led_term).collect();
+        let has_room = !self.service.disk().is_low_on(Resource::Disk) && !self.service.memory().is_near_limit();
+        let (now, own) = (self.now(), self.state.own.lock());
+        let run = own.healthy_between.filter(|(_, last)| now.saturating_sub(*last) <= HEALTH_GAP_MAX);
+        MemberReport {
+            id: self.core.member().id,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            zone: own.zone.clone(),
+            healthy_for_ms: run.map(|(first, last)| to_millis(last.saturating_sub(first))),
+            has_room,
+            led_terms,
+        }
+    }
+
+    /// On the leader, returns the facts and the table that they come from. It asks the members again unless their
+    /// answers are newer than `age_max`.
+    pub(super) async fn collect_facts(self, age_max: Duration) -> Result<(ClusterFacts, AutopilotTable), Failure> {
+        let (cluster, mut observed) = (self.core.cluster(), self.state.observed.lock().await);
+        let is_newer =
+            |seen: &Observations, age| seen.collected_at.is_some_and(|at| self.now().saturating_sub(at) < age);
+        let term = cluster.state().term;
+        if observed.term != term || !is_newer(&observed, OBSERVATION_GAP_MAX) {
+            *observed = Observations { term, ..Observations::default() };
+        }
+        let reports = if is_newer(&observed, age_max) { None } else { Some(self.collect_reports().await?) };
+        // This proves that a majority still follows this member.
+        cluster.read_barrier(BARRIER_TIMEOUT).await?;
+        let states = cluster.roster().local_states().ok_or(Failure::not_proposed(Why::NoLeader))?;
+        let now = self.now();
+        if let Some(mut reports) = reports {
+            observed.members.retain(|id, _| states.iter().any(|state| state.id == *id));
+            for state in &states {
+                observed.members.entry(state.id).or_default().update(reports.remove(&state.id), state, now);
+            }
+            observed.collected_at = Some(now);
+        }
+        let groups = self.core.group_table();
+        let table = groups.autopilot.clone().unwrap_or_default();
+        let facts = ClusterFacts {
+            settings: table.settings,
+            leader: self.core.member().id,
+            members: states.iter().map(|state| (state.id, observed.describe_member(state, &table, now))).collect(),
+            groups: groups
+                .groups
+                .iter()
+                .map(|(id, group)| (*id, observed.describe_group(*id, group, &groups)))
+                .collect(),
+            next_group: groups.last_group + 1,
+        };
+        Ok((facts, table))
+    }
+
+    async fn collect_reports(self) -> Result<BTreeMap<u64, MemberReport>, Failure> {
+        let question = codec::encode(&Question::Report(ReportRequest::Autopilot))?;
+        let answers = self.core.cluster().questions().ask_others(question.into(), ANSWER_TIMEOUT).await;
+        let reports = answers.iter().filter_map(|answer| codec::decode("a member's report", answer).ok());
+        Ok(reports.chain([self.build_own_report()]).map(|report: MemberReport| (report.id, report)).collect())
+    }
+}

@@ -1,0 +1,250 @@
+//! The rules for where the groups run.
+//!
+//! A replica goes to the zone with the fewest of its group's replicas, and there to a member that holds the fewest.
+//! Rendezvous hashing chooses among those. A replica then stays until it has to move, so a member that joins causes no
+//! more moves than its share. Invariants: a step replaces at most one member of a group; a group on named members moves
+//! only to the successor of a member that lost its disk. It must not know how much data or load a group has.
+
+use super::{Action, Plan, fit_odd_size, omit_member, replace_member, suggest_more_members};
+use crate::model::group::autopilot::GroupChange;
+use crate::model::group::{GROUPS_MAX, GROUPS_PER_MEMBER_MAX, GroupId};
+use crate::service::autopilot::facts::{ClusterFacts, GroupFacts, MemberHealth};
+use crate::service::groups::weigh_for_rendezvous;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+fn list_managed_groups(facts: &ClusterFacts) -> impl DoubleEndedIterator<Item = (GroupId, &GroupFacts)> {
+    facts.groups.iter().filter(|(_, group)| group.is_managed).map(|(id, group)| (*id, group))
+}
+
+/// Returns the managed groups that serve, and that need no repair.
+fn list_sound_groups(facts: &ClusterFacts) -> impl Iterator<Item = (GroupId, &GroupFacts)> {
+    list_managed_groups(facts).filter(|(_, group)| {
+        group.is_settled && group.leader.is_some() && group.members.iter().all(|member| facts.is_staying(*member))
+    })
+}
+
+fn count_replicas_on(facts: &ClusterFacts, member: u64) -> usize {
+    facts.groups.values().filter(|group| group.members.contains(&member)).count()
+}
+
+/// Returns the number of replicas that a group should have.
+fn choose_size(facts: &ClusterFacts) -> usize {
+    let is_counted = |member: &&u64| facts.is_staying(**member) || facts.holds_anything(**member);
+    fit_odd_size(
+        facts.settings.replicas,
+        facts.select_members(|member| !member.is_drained()).iter().filter(is_counted).count(),
+    )
+}
+
+/// Chooses the member for one more replica of a group that is on `members`.
+fn choose_member(facts: &ClusterFacts, id: GroupId, members: &BTreeSet<u64>, health_min: MemberHealth) -> Option<u64> {
+    // A single replica stays with a voter, so that the cluster does not depend on two members instead of one.
+    let needs_voter = choose_size(facts) == 1;
+    let able = facts.select_members(|member| {
+        member.is_staying() && member.health >= health_min && member.has_room && (member.is_voter || !needs_voter)
+    });
+    let is_below_limit =
+        |member: &u64| facts.list_groups_on(*member).filter(|other| *other != id).count() < GROUPS_PER_MEMBER_MAX;
+    able.difference(members).copied().filter(is_below_limit).min_by_key(|member| {
+        let weight = weigh_for_rendezvous(id, &facts.name_of(*member));
+        (facts.count_zone_mates(*member, members), count_replicas_on(facts, *member), Reverse(weight))
+    })
+}
+
+/// Adds members until there are `size`. Returns `None` if too few are able.
+fn add_members(
+    facts: &ClusterFacts,
+    id: GroupId,
+    mut members: BTreeSet<u64>,
+    size: usize,
+    health_min: MemberHealth,
+) -> Option<BTreeSet<u64>> {
+    while members.len() < size {
+        members.insert(choose_member(facts, id, &members, health_min)?);
+    }
+    Some(members)
+}
+
+fn offer_move(facts: &ClusterFacts, id: GroupId, old: u64, new: u64, reason: String, plan: &mut Plan) {
+    let members = replace_member(&facts.groups[&id].members, old, new);
+    let text = format!("move group {id} from {} to {}", facts.name_of(old), facts.name_of(new));
+    plan.offer(Action::ChangeGroup(GroupChange::Place { group: id, members }), text, reason);
+}
+
+fn offer_resize(facts: &ClusterFacts, id: GroupId, members: BTreeSet<u64>, reason: String, plan: &mut Plan) {
+    let text = format!("run group {id} on {}", facts.join_names(members.iter().copied()));
+    plan.offer(Action::ChangeGroup(GroupChange::Place { group: id, members }), text, reason);
+}
+
+/// Says which replica is being copied. A copy to a member that is down holds up no other.
+pub(super) fn describe_running_copy(facts: &ClusterFacts) -> Option<String> {
+    facts.groups.iter().filter(|(_, group)| group.is_formed && group.leader.is_some()).find_map(|(id, group)| {
+        let is_receiving = |member: &&u64| facts.is_staying(**member) && facts.health_of(**member).is_responding();
+        let receiver = group.members.difference(&group.voters).find(is_receiving)?;
+        Some(format!("group {id} is being copied to {}", facts.name_of(*receiver)))
+    })
+}
+
+/// Keeps the plan from saying that there is nothing to wait for.
+pub(super) fn note_unready_groups(facts: &ClusterFacts, plan: &mut Plan) {
+    for (id, group) in list_managed_groups(facts) {
+        if !group.is_formed {
+            plan.wait(format!("group {id} is forming"));
+        } else if group.leader.is_none() {
+            plan.wait(format!("group {id} has no leader"));
+        } else if !group.is_settled {
+            plan.wait(format!("group {id} is changing its members"));
+        }
+    }
+}
+
+pub(super) fn replace_departing_members(facts: &ClusterFacts, plan: &mut Plan) {
+    let mut due: Vec<(GroupId, u64)> = Vec::new();
+    for (id, group) in &facts.groups {
+        due.extend(group.members.iter().filter(|member| !facts.is_staying(**member)).map(|member| (*id, *member)));
+    }
+    // Replicas that are gone come before those that still serve.
+    due.sort_by_key(|(_, old)| facts.health_of(*old));
+    due.into_iter().for_each(|(id, old)| replace_departing_member(facts, id, old, plan));
+}
+
+fn replace_departing_member(facts: &ClusterFacts, id: GroupId, old: u64, plan: &mut Plan) {
+    let (group, reason) = (&facts.groups[&id], facts.explain_departure(old));
+    let successor = facts.find_successor(old).filter(|successor| !group.members.contains(successor));
+    if group.leader.is_none() {
+        let may_return = |voter: &&u64| facts.health_of(**voter).is_responding() || facts.is_staying(**voter);
+        return match group.voters.iter().filter(may_return).count() > group.voters.len() / 2 {
+            true => plan.wait(format!("group {id} has no leader")),
+            false => plan.wait_for_operator(format!("group {id} has no majority: `tenure doctor` says what to do")),
+        };
+    }
+    if !group.is_managed && successor.is_none() {
+        return plan.wait_for_operator(format!("{reason}, but group {id} is on named members: use `tenure group set`"));
+    }
+    // The previous change ends first, unless its new replica is the one that has to go.
+    let is_changing = group.members.iter().any(|member| !group.voters.contains(member) && facts.is_staying(*member));
+    let can_pass_leadership = group.leader == Some(old) && group.voters.iter().any(|voter| facts.is_staying(*voter));
+    if (is_changing && group.voters.contains(&old)) || can_pass_leadership {
+        return;
+    }
+    if let Some(successor) = successor {
+        if facts.health_of(successor).is_healthy() {
+            offer_move(facts, id, old, successor, reason, plan);
+        }
+        return;
+    }
+    let rest = omit_member(&group.members, old);
+    let best = choose_member(facts, id, &rest, MemberHealth::Unready);
+    // While the old replica serves, there is time to wait for the best member.
+    let is_urgent = !facts.health_of(old).is_responding();
+    let stable = choose_member(facts, id, &rest, MemberHealth::Stable).filter(|new| is_urgent || Some(*new) == best);
+    if let Some(new) = stable {
+        offer_move(facts, id, old, new, reason, plan);
+    } else if facts.members.get(&old).is_some_and(|old| old.is_drained()) && choose_size(facts) < group.members.len() {
+        shrink_group(facts, id, reason, plan);
+    } else if best.is_none() && !facts.select_members(|member| member.is_voter && member.is_staying()).is_empty() {
+        plan.wait_for_operator(format!(
+            "{reason}, and no member can take its replicas: {}",
+            suggest_more_members(facts)
+        ));
+    }
+}
+
+/// Keeps the best members. They must all be healthy, so that the smaller group has a majority.
+fn shrink_group(facts: &ClusterFacts, id: GroupId, reason: String, plan: &mut Plan) {
+    let (group, size) = (&facts.groups[&id], choose_size(facts));
+    let mut members = group.members.clone();
+    members.retain(|member| facts.is_staying(*member) && facts.health_of(*member).is_healthy());
+    let rank = |member: u64, members: &_| (facts.count_zone_mates(member, members), count_replicas_on(facts, member));
+    while members.len() > size
+        && let Some(worst) = members.iter().copied().max_by_key(|member| rank(*member, &members))
+    {
+        members.remove(&worst);
+    }
+    if members.len() == size {
+        offer_resize(facts, id, members, reason, plan);
+    }
+}
+
+pub(super) fn add_groups(facts: &ClusterFacts, plan: &mut Plan) {
+    let (count, wanted, id) = (list_managed_groups(facts).count() as u64, facts.settings.groups, facts.next_group);
+    if count >= wanted {
+        return;
+    }
+    let reason = format!("{count} of {wanted} groups exist");
+    let choose = |health_min| add_members(facts, id, BTreeSet::new(), choose_size(facts), health_min);
+    if facts.groups.len() >= GROUPS_MAX {
+        plan.wait_for_operator(format!("{reason}, but a cluster has at most {GROUPS_MAX}: lower --groups"));
+    } else if let Some(members) = choose(MemberHealth::Starting) {
+        // An empty group costs nothing to move, so it does not wait for stable members.
+        let text = format!("add group {id} on {}", facts.join_names(members.iter().copied()));
+        plan.offer(Action::ChangeGroup(GroupChange::Add { members }), text, reason);
+    } else if facts.select_members(|member| member.is_staying() && !member.health.is_healthy()).is_empty() {
+        plan.wait_for_operator(format!(
+            "{reason}, but too few members have room for another (each holds at most {GROUPS_PER_MEMBER_MAX}): start \
+             more members, or lower --groups"
+        ));
+    }
+}
+
+/// Removes an empty group that is not wanted, or that cannot elect a leader any more.
+pub(super) fn remove_unwanted_groups(facts: &ClusterFacts, plan: &mut Plan) {
+    let (count, wanted) = (list_managed_groups(facts).count() as u64, facts.settings.groups);
+    for (id, group) in list_managed_groups(facts).rev().filter(|(_, group)| !group.is_in_use) {
+        let gone = group
+            .members
+            .iter()
+            .filter(|member| !facts.is_staying(**member) && !facts.health_of(**member).is_responding());
+        let reason = if count > wanted {
+            format!("{count} groups exist, and {wanted} are wanted")
+        } else if group.leader.is_none() && gone.count() > if group.is_formed { group.members.len() / 2 } else { 0 } {
+            "it has no namespaces, and too few of its members are left".to_owned()
+        } else {
+            continue;
+        };
+        return plan.offer(
+            Action::ChangeGroup(GroupChange::Remove { group: id }),
+            format!("remove group {id}"),
+            reason,
+        );
+    }
+    if count > wanted {
+        plan.wait(format!("{count} groups exist, and {wanted} are wanted, but all of them have namespaces"));
+    }
+}
+
+pub(super) fn resize_groups(facts: &ClusterFacts, plan: &mut Plan) {
+    let (size, wanted) = (choose_size(facts), facts.settings.replicas);
+    for (id, group) in list_sound_groups(facts) {
+        let reason = format!("it has {} of {wanted} replicas", group.members.len());
+        if group.members.len() as u64 > wanted {
+            shrink_group(facts, id, reason, plan);
+        } else if group.members.len() < size {
+            match add_members(facts, id, group.members.clone(), size, MemberHealth::Stable) {
+                Some(members) => offer_resize(facts, id, members, reason, plan),
+                None => plan.wait(format!("too few members have room to give each group {size} replicas")),
+            }
+        }
+    }
+}
+
+/// Makes the move that does most for the spread over zones, or else for equal shares. Each move improves one of the
+/// two and does not harm the zones, so the placement settles.
+pub(super) fn rebalance(facts: &ClusterFacts, plan: &mut Plan) {
+    let replicas = list_sound_groups(facts).flat_map(|(id, group)| group.members.iter().map(move |old| (id, *old)));
+    let moves = replicas.filter_map(|(id, old)| {
+        let rest = omit_member(&facts.groups[&id].members, old);
+        let new = choose_member(facts, id, &rest, MemberHealth::Stable)?;
+        let zone_gain = facts.count_zone_mates(old, &rest).checked_sub(facts.count_zone_mates(new, &rest))?;
+        let (held, new_held) = (count_replicas_on(facts, old), count_replicas_on(facts, new));
+        let rank = (zone_gain, held, Reverse(new_held), weigh_for_rendezvous(id, &facts.name_of(new)));
+        (zone_gain > 0 || held > new_held + 1).then_some((rank, id, old, new))
+    });
+    let Some(((zone_gain, held, Reverse(new_held), _), id, old, new)) = moves.max() else { return };
+    let reason = match zone_gain {
+        0 => format!("{} holds {held} replicas, and {} holds {new_held}", facts.name_of(old), facts.name_of(new)),
+        _ => format!("{} shares its zone with another replica of the group", facts.name_of(old)),
+    };
+    offer_move(facts, id, old, new, reason, plan);
+}

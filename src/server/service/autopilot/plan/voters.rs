@@ -1,0 +1,103 @@
+//! The rules for the voters of group 0.
+//!
+//! Invariant: a healthy voter that stays loses its vote only to a member in a better zone. It must not know the other
+//! groups.
+
+use super::{Action, Plan, fit_odd_size, omit_member, replace_member, suggest_more_members};
+use crate::service::autopilot::facts::{ClusterFacts, MemberHealth};
+use std::collections::BTreeSet;
+
+/// Only an operator's drain takes the voters below this number.
+const VOTERS_MIN: usize = 3;
+
+pub(super) fn replace_and_promote(facts: &ClusterFacts, plan: &mut Plan) {
+    let voters = facts.select_members(|member| member.is_voter);
+    let mut departing: Vec<u64> = voters.iter().copied().filter(|voter| !facts.is_staying(*voter)).collect();
+    departing.sort_by_key(|voter| facts.health_of(*voter));
+    for old in &departing {
+        hand_over_vote(facts, &voters, *old, plan);
+    }
+    if departing.is_empty() {
+        let size = fit_odd_size(facts.settings.voters, voters.len() + list_stable_learners(facts).len());
+        promote_learners(
+            facts,
+            &voters,
+            size,
+            &format!("the cluster has enough stable members for {size} voters"),
+            plan,
+        );
+    }
+}
+
+fn hand_over_vote(facts: &ClusterFacts, voters: &BTreeSet<u64>, old: u64, plan: &mut Plan) {
+    let (rest, name, reason) = (omit_member(voters, old), facts.name_of(old), facts.explain_departure(old));
+    if old == facts.leader {
+        // It first passes on the leadership, which needs a voter that stays.
+        if !rest.iter().any(|voter| facts.is_staying(*voter)) {
+            promote_learners(facts, voters, voters.len() + 1, &reason, plan);
+        }
+        return;
+    }
+    let is_surplus = voters.len() as u64 > facts.settings.voters;
+    let successor = facts.find_successor(old).filter(|successor| !voters.contains(successor));
+    let new = match successor {
+        Some(successor) => Some(successor).filter(|successor| facts.health_of(*successor).is_healthy()),
+        None => choose_learner(facts, &rest).filter(|_| !is_surplus),
+    };
+    if let Some(new) = new {
+        let text = format!("give the vote of {name} to {}", facts.name_of(new));
+        return plan.offer(Action::SetVoters(replace_member(voters, old, new)), text, reason);
+    }
+    let coming =
+        facts.select_members(|member| !member.is_voter && member.is_staying() && member.health.is_responding());
+    if successor.is_some() || (!coming.is_empty() && !is_surplus) {
+        return;
+    }
+    let remaining = facts.select_members(|member| !member.is_drained());
+    let may_shrink = voters.len() > VOTERS_MIN || (!remaining.contains(&old) && remaining.len() < voters.len());
+    if !may_shrink {
+        plan.wait_for_operator(format!("{reason}, and no member can take its vote: {}", suggest_more_members(facts)));
+    } else if rest.iter().filter(|voter| facts.health_of(**voter).is_healthy()).count() > rest.len() / 2 {
+        plan.offer(Action::SetVoters(rest), format!("make {name} a learner"), reason);
+    }
+}
+
+/// Promotes learners in one change, if there are enough to reach `size` voters.
+fn promote_learners(facts: &ClusterFacts, voters: &BTreeSet<u64>, size: usize, reason: &str, plan: &mut Plan) {
+    let mut grown = voters.clone();
+    while grown.len() < size {
+        let Some(learner) = choose_learner(facts, &grown) else { return };
+        grown.insert(learner);
+    }
+    if grown != *voters {
+        let text = format!("promote {}", facts.join_names(grown.difference(voters).copied()));
+        plan.offer(Action::SetVoters(grown), text, reason.to_owned());
+    }
+}
+
+pub(super) fn spread_over_zones(facts: &ClusterFacts, plan: &mut Plan) {
+    let voters = facts.select_members(|member| member.is_voter);
+    for old in omit_member(&voters, facts.leader) {
+        let rest = omit_member(&voters, old);
+        let is_better = |new: &u64| facts.count_zone_mates(*new, &rest) < facts.count_zone_mates(old, &rest);
+        if let Some(new) = choose_learner(facts, &rest).filter(is_better) {
+            let (name, new_name) = (facts.name_of(old), facts.name_of(new));
+            let (text, reason) = (
+                format!("give the vote of {name} to {new_name}"),
+                format!("{name} shares its zone with another voter"),
+            );
+            return plan.offer(Action::SetVoters(replace_member(&voters, old, new)), text, reason);
+        }
+    }
+}
+
+fn list_stable_learners(facts: &ClusterFacts) -> BTreeSet<u64> {
+    facts.select_members(|member| !member.is_voter && member.is_staying() && member.health == MemberHealth::Stable)
+}
+
+/// Chooses the learner whose zone has the fewest of `voters`.
+fn choose_learner(facts: &ClusterFacts, voters: &BTreeSet<u64>) -> Option<u64> {
+    let learners = list_stable_learners(facts);
+    let rank = |learner: &u64| (facts.count_zone_mates(*learner, voters), facts.name_of(*learner));
+    learners.difference(voters).copied().min_by_key(rank)
+}

@@ -1,0 +1,105 @@
+//! Describes what autopilot sees, what it would do next, and what it has done. Only the leader knows all of that.
+//!
+//! This module must not know how the description is shown to a client.
+
+use super::facts::{ClusterFacts, MemberFacts, MemberHealth};
+use super::plan::{Wait, plan_next_step};
+use crate::machine::FEATURE_LEVEL_0_4;
+use crate::model::Failure;
+use crate::model::group::GroupId;
+use crate::model::group::autopilot::{AutopilotSettings, Departure, StepRecord};
+use crate::service::questions::Question;
+use crate::service::{Answer, Autopilot, Context};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// While autopilot runs, the members' answers are always newer than this, so a request does not wait for them.
+const OBSERVATION_AGE_MAX: Duration = Duration::from_millis(3_500);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AutopilotStatus {
+    pub(crate) settings: AutopilotSettings,
+    pub(crate) next: Option<StepDescription>,
+    pub(crate) waits: Vec<Wait>,
+    /// Ordered by name.
+    pub(crate) members: Vec<MemberStatus>,
+    pub(crate) managed_groups: Vec<GroupId>,
+    /// Newest first.
+    pub(crate) recent_steps: Vec<StepRecord>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StepDescription {
+    pub(crate) action: String,
+    pub(crate) text: String,
+    pub(crate) reason: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct MemberStatus {
+    pub(crate) id: u64,
+    pub(crate) name: String,
+    pub(crate) zone: String,
+    pub(crate) is_voter: bool,
+    pub(crate) health: MemberHealth,
+    pub(crate) departure: Option<Departure>,
+    pub(crate) groups: Vec<GroupId>,
+    pub(crate) leads: Vec<GroupId>,
+}
+
+impl AutopilotStatus {
+    /// Whether there is nothing to do, and nothing to wait for.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        self.next.is_none() && self.waits.is_empty()
+    }
+}
+
+fn describe_member(facts: &ClusterFacts, id: u64, member: &MemberFacts) -> MemberStatus {
+    MemberStatus {
+        id,
+        name: member.name.clone(),
+        zone: member.zone.clone(),
+        is_voter: member.is_voter,
+        health: member.health,
+        departure: member.departure.clone(),
+        groups: facts.list_groups_on(id).collect(),
+        leads: facts.list_groups_led_by(id).collect(),
+    }
+}
+
+impl Autopilot<'_> {
+    /// # Errors
+    /// If there is no leader, or a member runs a release without autopilot.
+    pub(crate) async fn describe(self, context: &Context) -> Result<Answer<AutopilotStatus>, Failure> {
+        let cluster = self.service.default_namespace_handle();
+        cluster.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
+        let status = Question::AutopilotStatus.ask_leader(&cluster.core, context.timeout).await;
+        // The question changes nothing, so its outcome is never in doubt.
+        let status = status.map_err(|failure| match failure {
+            Failure::Unavailable { why, .. } => Failure::not_proposed(why),
+            failure => failure,
+        })?;
+        Ok(Answer::new(self.core.header(), status))
+    }
+
+    pub(in crate::service) async fn describe_as_leader(self) -> Result<AutopilotStatus, Failure> {
+        let (facts, table) = self.collect_facts(OBSERVATION_AGE_MAX).await?;
+        let plan = plan_next_step(&facts);
+        let mut members: Vec<_> =
+            facts.members.iter().map(|(id, member)| describe_member(&facts, *id, member)).collect();
+        members.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(AutopilotStatus {
+            settings: table.settings,
+            next: plan.next.map(|step| StepDescription {
+                action: step.action.name().to_owned(),
+                text: step.text,
+                reason: step.reason,
+            }),
+            waits: plan.waits,
+            members,
+            managed_groups: table.groups.into_iter().collect(),
+            recent_steps: table.recent_steps.into(),
+        })
+    }
+}
