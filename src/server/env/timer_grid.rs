@@ -1,7 +1,7 @@
 //! Lets periodic timers fire together. An idle member spends most of its CPU time on waking up, and each of its Raft
 //! groups has timers of its own.
 //!
-//! Invariant: a deadline is only ever delayed, by less than one step of the grid. This module must not know what the
+//! Invariant: a deadline or a period only ever grows, by less than one step of the grid. This module must not know what the
 //! timers are for.
 
 use std::sync::OnceLock;
@@ -22,8 +22,9 @@ pub(crate) fn align_to_grid(delay: Duration) -> Instant {
     GRID.get().map_or(deadline, |(origin, step)| deadline + pad_to_multiple(deadline.duration_since(*origin), *step))
 }
 
-/// Returns an interval that ticks on the grid if `period` is a multiple of its step. It skips missed ticks.
+/// Returns an interval that ticks on the grid, with `period` rounded up to whole steps. It skips missed ticks.
 pub(crate) fn start_aligned_interval(period: Duration) -> tokio::time::Interval {
+    let period = GRID.get().map_or(period, |(_, step)| period + pad_to_multiple(period, *step));
     let mut interval = tokio::time::interval_at(align_to_grid(Duration::ZERO), period);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     interval

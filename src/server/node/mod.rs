@@ -49,8 +49,9 @@ use tokio_util::sync::CancellationToken;
 
 /// The share of the shutdown timeout that open requests may take.
 const DRAIN_PERCENT: u32 = 60;
-/// How often openraft checks its timers.
-const TICKS_PER_HEARTBEAT: u32 = 5;
+/// The step of the timer grid, as a share of the heartbeat interval. Three steps are a little longer than that interval,
+/// so a heartbeat is due at the third even if the previous one was sent a little late.
+const TIMER_GRID_PERCENT: u32 = 35;
 /// How long the audit log may take to write its last lines.
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -93,7 +94,7 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     // From here on SIGHUP does not end the process. It is handled once there is something to reload.
     let hangup = listen_for_signal(SignalKind::hangup())?;
     data_dir::etcd_dir::refuse_new_store_in_place_of_etcd(&config)?;
-    set_timer_grid(config.heartbeat / TICKS_PER_HEARTBEAT);
+    set_timer_grid(config.heartbeat * TIMER_GRID_PERCENT / 100);
     let ports = start::bind_ports(config).await?;
     let mut registry = Registry::default();
     let node = start::open_data_dir(ports.config, Metrics::new(&mut registry))?;

@@ -17,7 +17,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many times the watchdog checks the disk within the stall threshold. By default, the checks fall on the timer grid.
+/// How many times the watchdog checks the disk within the stall threshold.
 const CHECKS_PER_THRESHOLD: u32 = 10;
 /// The shortest interval between two checks.
 const TICK_MIN: Duration = Duration::from_millis(10);

@@ -1,7 +1,8 @@
 //! openraft's runtime: tokio, with the ticks of all groups on one timer grid.
 //!
-//! openraft gives each Raft's tick a random phase, which would wake a member 50 times a second for each group. Members
-//! still differ in their phase. This module must not change anything else.
+//! openraft gives each Raft's tick a random phase, which would wake a member 50 times a second for each group. It skips
+//! the ticks that fall between two points of the grid. Members still differ in their phase. This module must not change
+//! anything else.
 
 use super::types::Types;
 use crate::env::align_to_grid;
