@@ -4960,7 +4960,7 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/Autopilot' }
               examples:
-                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add group 1 on n1, reason: 0 of 1 groups exist }] } }
+                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add Raft group 1 on n1, reason: 'autopilot manages too few groups (current: 0, target: 1)' }] } }
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -5001,7 +5001,7 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/Autopilot' }
               examples:
-                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add group 1 on n1, reason: 0 of 1 groups exist }] } }
+                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add Raft group 1 on n1, reason: 'autopilot manages too few groups (current: 0, target: 1)' }] } }
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -5098,7 +5098,7 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/Autopilot' }
               examples:
-                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add group 1 on n1, reason: 0 of 1 groups exist }] } }
+                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add Raft group 1 on n1, reason: 'autopilot manages too few groups (current: 0, target: 1)' }] } }
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -5141,7 +5141,7 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/Autopilot' }
               examples:
-                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add group 1 on n1, reason: 0 of 1 groups exist }] } }
+                one: { value: { state: 'on', voters: 5, groups: 1, replicas: 3, dead_after_ms: 600000, stable_after_ms: 60000, bandwidth: 67108864, waiting: [], members: [{ id: '0007a1c633f97b01', name: n1, zone: null, role: voter, health: stable, drain: null, groups: [1], leads: [0, 1] }], managed_groups: [1], steps: [{ time: '2026-12-29T08:15:00.000Z', action: add-group, text: add Raft group 1 on n1, reason: 'autopilot manages too few groups (current: 0, target: 1)' }] } }
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -5810,7 +5810,7 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/Verdict' }
               examples:
-                one: { value: { allowed: true, because: by the role app } }
+                one: { value: { allowed: true, because: allowed by the role app } }
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -7220,8 +7220,8 @@ paths:
                       - level: note
                         check: single
                         members: []
-                        problem: 'there is one member, and no copy of what it holds: while it is down, so is the store'
-                        advice: two more make a cluster that any one of them may leave
+                        problem: 'the cluster has only one voting member, so it is unavailable whenever that member is down'
+                        advice: add two members so that the cluster survives the loss of one
                         command: 'tenure member add NAME http://HOST:2380'
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
@@ -10293,7 +10293,7 @@ components:
                 code: limit-reached
                 title: 'Limit reached'
                 status: 507
-                detail: 'namespace team-a: the limit of 1000 for keys is reached: there are 1000, and this request adds more'
+                detail: 'namespace team-a: this request would exceed the limit on keys (1000 of 1000 in use)'
                 hint: 'remove keys, or raise the limit with `tenure namespace set team-a --max-keys N`; reads and deletes still work'
                 applied: 'no'
                 retryable: false

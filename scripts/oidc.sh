@@ -114,14 +114,14 @@ expect 'permission denied' "$TENURE_BIN" --token "$tinas" --ns other put app/a 1
 expect '"status":401' poll
 
 # Another user gets fewer permissions, and an open watch ends when its token expires.
-expect 'logged in as oidc:bob, with the roles reader' login bob
+expect 'logged in as oidc:bob, with the role reader' login bob
 expect 1 "$TENURE_BIN" get app/a
 expect 'permission' "$TENURE_BIN" put app/a 2
 bobs=$(token)
 begun=$SECONDS
 curl -sN -m $((seconds + 20)) -H "Authorization: Bearer $bobs" "$member/v1/watch?prefix=app/" >/dev/null || true
 [ $((SECONDS - begun)) -le $((seconds + 5)) ] || { echo 'a watch outlived its token' >&2; exit 1; }
-expect 'has run out' curl -s -H "Authorization: Bearer $bobs" "$member/v1/kv/app/a"
+expect 'has expired' curl -s -H "Authorization: Bearer $bobs" "$member/v1/kv/app/a"
 
 # The token is renewed without a browser. A valid token still works while the provider is down, even after the member
 # restarts.
@@ -131,5 +131,5 @@ stop provider
 stop member
 serve
 expect 1 "$TENURE_BIN" get app/a
-expect 'has run out' curl -s -H "Authorization: Bearer $anns" "$member/v1/kv/app/a"
+expect 'has expired' curl -s -H "Authorization: Bearer $anns" "$member/v1/kv/app/a"
 echo 'people of an identity provider come in'

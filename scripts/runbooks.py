@@ -306,7 +306,7 @@ class Cluster:
         self.await_ready(*self.hosts)
         members = self.tenure("member ls")
         assert members.count("voter") == members.count("https://10.") == members.count("http://10.") == len(self.hosts)
-        assert "NOW " not in self.tenure("doctor", code=None)
+        assert "CRITICAL" not in self.tenure("doctor", code=None)
         if not self.has_groups:
             return self.verify_writes("default")
         self.tenure("group ls")
@@ -337,7 +337,7 @@ def lost_disk(cluster: Cluster) -> None:
     if cluster.has_groups:
         cluster.tenure("group leader 1 n3")
     cluster.destroy("n3")
-    cluster.await_finding("n3 does not answer")
+    cluster.await_finding("n3 is unreachable")
     with cluster.spawn("member replace n3") as replace:
         assert replace.stdout
         cluster.start("n3", next(line for line in replace.stdout if line.startswith("  tenure serve")))
@@ -426,7 +426,7 @@ def full_disk(cluster: Cluster) -> None:
         run(f"mount -t tmpfs -o size=512m tmpfs {name}")
     cluster.set_up()
     fill("n3")
-    cluster.await_finding("writes go on")
+    cluster.await_finding("The member will exit")
     time.sleep(6)
     assert cluster.writer.failed == 0
     fill("n2")
@@ -434,7 +434,7 @@ def full_disk(cluster: Cluster) -> None:
         # Only group 1 has no majority with free space.
         wait_until("group 1 refuses writes", lambda: cluster.writer.loads["one"].failed > 0)
         cluster.writer.await_writes("default", "two")
-    cluster.await_finding("growth is refused")
+    cluster.await_finding("Writes that add data are refused")
     for name in cluster.hosts:
         Path(name, "ballast").unlink(missing_ok=True)
     cluster.tenure("top --once")

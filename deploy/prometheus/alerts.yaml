@@ -11,10 +11,10 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Prometheus has no member of Tenure to ask
+          summary: Prometheus has no Tenure targets
           description: >-
-            Nothing is watched. Name the job of the members so that it contains "tenure", and see whether service
-            discovery finds them.
+            No Tenure member is being monitored. Make sure that the name of the scrape job contains "tenure", and that
+            service discovery finds the members.
 
       - alert: TenureMemberNotScraped
         expr: up{job=~".*tenure.*"} == 0
@@ -23,8 +23,8 @@ groups:
         annotations:
           summary: Prometheus cannot scrape {{ $labels.instance }}
           description: >-
-            The member is down, unreachable, or its certificate has expired, and most alerts cannot fire for it.
-            Prometheus shows the error on its page of targets. Run `tenure doctor`.
+            The member is down or unreachable, or its certificate has expired. Most alerts cannot fire for it. See the
+            error on Prometheus's Targets page, and run `tenure doctor`.
 
       # If any member has a leader, there is a quorum, even if Prometheus cannot reach a majority.
       - alert: TenureInsufficientMembers
@@ -36,11 +36,11 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: A majority of {{ $labels.job }} does not answer
+          summary: A majority of the members of {{ $labels.job }} are unreachable
           description: >-
-            {{ if eq $value 0.0 }}No member can be scraped: the cluster is down, or only Prometheus cannot reach it.
-            {{- else }}The members that answer have no leader, so nothing can be written through them.{{ end }}
-            Run `tenure doctor`, and start stopped members on their data.
+            {{ if eq $value 0.0 }}No member can be scraped. Either the cluster is down, or Prometheus cannot reach it.
+            {{- else }}The reachable members have no leader, so they cannot accept writes.{{ end }}
+            Run `tenure doctor`, and start any stopped members with their existing data directories.
 
       - alert: TenureMembersDown
         expr: max without (instance, pod) (tenure_raft_member_reachable) == 0
@@ -49,18 +49,19 @@ groups:
         annotations:
           summary: Member {{ $labels.member }} of {{ $labels.job }} is down
           description: >-
-            The leader has not heard from {{ $labels.member }} for five minutes, and fewer others may fail now. Start
-            it again on its data. If its disk is lost, use `tenure member replace {{ $labels.member }}`.
+            The leader has had no contact with {{ $labels.member }} for 5 minutes, so the cluster may tolerate fewer
+            failures. Run `tenure doctor` for the next step: usually, start the member again, or replace it if its
+            disk is lost.
 
       - alert: TenureNoLeader
         expr: tenure_raft_has_leader == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} knows no leader"
+          summary: "{{ $labels.instance }} has no leader"
           description: >-
-            It neither writes nor reads, but for stale reads. `tenure status` says which voters cannot be reached. If
-            this is the only one without a leader, look at its connection to the peer ports of the others.
+            The member can serve only stale reads. Run `tenure status` to see which voters are unreachable. If the
+            other members have a leader, check the network between this member and their peer ports.
 
       # Every member reports `tenure_group_members`, so this fires even if no replica of the group is scraped.
       - alert: TenureGroupNoLeader
@@ -71,7 +72,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Group {{ $labels.group }} of {{ $labels.job }} has no leader
-          description: Its namespaces are unavailable. `tenure doctor` names the members that are missing.
+          description: The group's namespaces are unavailable. Run `tenure doctor` to see which members are down.
 
       - alert: TenureGroupReplicaMissing
         expr: |
@@ -80,8 +81,10 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Group {{ $labels.group }} of {{ $labels.job }} has only {{ $value }} working replicas
-          description: Fewer others may fail now. `tenure group ls` shows which one is missing.
+          summary: Group {{ $labels.group }} of {{ $labels.job }} is missing a replica
+          description: >-
+            The number of working replicas is down to {{ $value }}, so the group may tolerate fewer failures. Run
+            `tenure group ls` to see which replicas are missing.
 
       - alert: TenureGroupStuck
         expr: |
@@ -90,8 +93,10 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: The groups of {{ $labels.job }} have been changing for an hour
-          description: A group has not got its members, or namespaces are still moving. `tenure group ls` shows which.
+          summary: A group change in {{ $labels.job }} has not finished after an hour
+          description: >-
+            A group's members are still changing, or a namespace is still being moved. Run `tenure group ls` to see
+            which group is affected.
 
       # Allow two more changes for each restarted or new member: its leadership transfer, and the first leader it sees.
       - alert: TenureLeaderChanges
@@ -103,10 +108,10 @@ groups:
               or (up{job=~".*tenure.*"} unless up{job=~".*tenure.*"} offset 20m))
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }} had {{ $value | printf \"%.0f\" }} changes of leader in 15 minutes"
+          summary: The leader of {{ $labels.job }} changed {{ $value | printf "%.0f" }} times in 15 minutes
           description: >-
-            Writes stand still for about a second each time. Look for a slow disk, a busy processor or a lossy
-            network. Between distant sites, raise `--heartbeat` and `--election-timeout`.
+            Each election pauses writes for about a second. Check for a slow disk, high CPU load or packet loss. If
+            the members are far apart, raise `--heartbeat` and `--election-timeout`.
 
       - alert: TenureRequestsSlow
         expr: |
@@ -115,10 +120,10 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} answers {{ $labels.operation }} slowly"
+          summary: "{{ $labels.operation }} requests on {{ $labels.instance }} are slow"
           description: >-
-            One request in a hundred takes more than {{ $value | humanizeDuration }}. The latency row of the dashboard
-            shows whether the disk, the network between members or the processor is to blame.
+            The 99th percentile latency is {{ $value | humanizeDuration }}. Check the dashboard's Latency row to see
+            whether the disk, the network between members or the CPU is the cause.
 
       - alert: TenureGrpcSlow
         expr: |
@@ -127,20 +132,20 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} answers {{ $labels.grpc_method }} slowly"
+          summary: gRPC {{ $labels.grpc_method }} calls on {{ $labels.instance }} are slow
           description: >-
-            One gRPC call in a hundred takes more than {{ $value | humanizeDuration }}. The latency row of the
-            dashboard shows whether the disk, the network between members or the processor is to blame.
+            The 99th percentile latency is {{ $value | humanizeDuration }}. Check the dashboard's Latency row to see
+            whether the disk, the network between members or the CPU is the cause.
 
       - alert: TenurePeerSlow
         expr: histogram_quantile(0.99, rate(tenure_peer_round_trip_seconds_bucket[5m])) > 0.15
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} hears slowly from {{ $labels.peer }}"
+          summary: Heartbeats from {{ $labels.instance }} to {{ $labels.peer }} are slow
           description: >-
-            One heartbeat in a hundred takes {{ $value | humanizeDuration }} there and back. Every write waits for a
-            majority, so look at the network between the two and at the load of {{ $labels.peer }}.
+            The 99th percentile round-trip time is {{ $value | humanizeDuration }}. This can delay writes, which wait
+            for a majority of voters. Check the network between the two members, and the load on {{ $labels.peer }}.
 
       - alert: TenureProposalsFailed
         expr: |
@@ -149,21 +154,21 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} fails {{ $value | humanizePercentage }} of its writes"
+          summary: "{{ $value | humanizePercentage }} of writes on {{ $labels.instance }} are failing"
           description: >-
-            Clients got 503 or 504 for them. Look for alerts about the leader, the disk or the peers. With an
-            `Idempotency-Key`, clients can safely send them again.
+            Clients receive status 503 or 504. Check for other alerts about the leader, disks or peers. Clients can
+            safely retry writes that have an `Idempotency-Key`.
 
       - alert: TenureFsyncSlow
         expr: histogram_quantile(0.99, rate(tenure_wal_fsync_duration_seconds_bucket[5m])) > 0.5
         for: 10m
         labels: { severity: warning }
         annotations: &fsync
-          summary: The disk of {{ $labels.instance }} flushes slowly
+          summary: Disk fsyncs on {{ $labels.instance }} are slow
           description: >-
-            One flush of the log in a hundred takes {{ $value | humanizeDuration }}, and every write waits for one.
-            Find what else uses the disk, or give the log a faster one. If this member leads, `tenure leader move`
-            helps at once.
+            The 99th percentile fsync time of the Raft log is {{ $value | humanizeDuration }}, and every write waits
+            for an fsync. Check what else uses the disk, or move the data directory to a faster one. If this member is
+            the leader, run `tenure leader move` for immediate relief.
 
       - alert: TenureFsyncSlow
         expr: histogram_quantile(0.99, rate(tenure_wal_fsync_duration_seconds_bucket[5m])) > 1
@@ -175,29 +180,30 @@ groups:
         expr: increase(tenure_wal_stalls_total[10m]) > 0 or tenure_wal_stall_seconds > 0
         labels: { severity: warning }
         annotations:
-          summary: The disk of {{ $labels.instance }} did not answer
+          summary: The disk on {{ $labels.instance }} has stalled
           description: >-
-            A write of the log hung for longer than two election timeouts. The member gave the lead away and serves
-            again once the disk answers. Look for errors of the disk, or of the network if the volume is remote.
+            A write to the Raft log hung for longer than two election timeouts. The member gives up leadership, and
+            resumes serving when the disk responds. Check for disk errors, or for network errors if the volume is
+            remote.
 
       - alert: TenureCommitSlow
         expr: histogram_quantile(0.99, rate(tenure_engine_commit_duration_seconds_bucket[5m])) > 0.25
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} stores history slowly"
+          summary: Storage engine writes on {{ $labels.instance }} are slow
           description: >-
-            One write to the engine in a hundred takes {{ $value | humanizeDuration }}. Requests wait only when the
-            queue before it is full. Find what else uses the disk.
+            The 99th percentile commit time is {{ $value | humanizeDuration }}. Requests are delayed only if the
+            engine's write queue fills up. Check what else uses the disk.
 
       - alert: TenureQuotaLow
         expr: tenure_store_logical_bytes / tenure_store_quota_bytes > 0.95
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: The store of {{ $labels.instance }} is {{ $value | humanizePercentage }} full
+          summary: The store on {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota
           description: >-
-            At the quota, writes that make it grow are refused. Delete keys, keep less history (`tenure compact`,
+            At 100%, writes that add data are refused. Delete keys, keep less history (`tenure compact`,
             `--auto-compact`), or raise `--quota-bytes` on all members.
 
       - alert: TenureNamespaceNearLimit
@@ -205,45 +211,47 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The namespace {{ $labels.tenure_namespace }} has used 80 % of its limit of {{ $labels.limit }}
-          description: At the limit, writes that need more are refused. `tenure doctor` shows the numbers.
+          summary: Namespace {{ $labels.tenure_namespace }} has used at least 80% of its {{ $labels.limit }} limit
+          description: Writes that exceed the limit will be refused. Run `tenure doctor` to see the usage and the limit.
 
       - alert: TenureNamespaceFull
         expr: max by (job, tenure_namespace, limit) (tenure_namespace_limit_reached) == 1
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: The namespace {{ $labels.tenure_namespace }} refuses writes at its limit of {{ $labels.limit }}
-          description: Reads and deletes go on. Ask its users to make room, or raise the limit with `tenure namespace set`.
+          summary: Namespace {{ $labels.tenure_namespace }} has reached its {{ $labels.limit }} limit
+          description: >-
+            Writes that exceed the limit are being refused. Reads and deletes still work. Ask its users to delete
+            data, or raise the limit with `tenure ns set`.
 
       - alert: TenureStoreGrowing
         expr: predict_linear(tenure_store_logical_bytes[4h], 4 * 3600) > tenure_store_quota_bytes
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The store of {{ $labels.instance }} is full within four hours
+          summary: The store on {{ $labels.instance }} is predicted to reach its quota within 4 hours
           description: >-
-            If it goes on growing as in the last four hours, it reaches the quota. `tenure log` shows who writes what.
-            Raise `--quota-bytes` on all members if that is meant.
+            The prediction is based on its growth over the last 4 hours. Run `tenure log` to see recent writes. If the
+            growth is expected, raise `--quota-bytes` on all members.
 
       - alert: TenureDiskLow
         expr: tenure_disk_free_bytes < 2 * tenure_disk_reserve_bytes
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B left
+          summary: "{{ $labels.instance }} has only {{ $value | humanize1024 }}B of disk space left"
           description: >-
-            Make room, or enlarge the volume. Writes that grow the store need a majority of the voters with more than
-            `--disk-reserve-bytes` free.
+            Writes that add data are refused unless a majority of voters has more free space than
+            `--disk-reserve-bytes`. Free up disk space, or enlarge the volume.
 
       - alert: TenureMemberDiskFull
         expr: tenure_alarm{alarm="disk-low"} == 1
         labels: { severity: warning }
         annotations:
-          summary: The disk of {{ $labels.instance }} is below its reserve
+          summary: Free disk space on {{ $labels.instance }} is below the reserve
           description: >-
-            The cluster still accepts writes, through this member too. The member ends if its disk fills up. Make
-            room, or enlarge the volume.
+            The cluster still accepts writes, including through this member, but the member will exit if its disk
+            fills up. Free up disk space, or enlarge the volume.
 
       - alert: TenureMemoryLow
         expr: tenure_memory_used_bytes / (tenure_memory_limit_bytes > 0) >= 0.8
@@ -252,41 +260,44 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
           description: >-
-            Writes that add data are refused when most voters reach 85 %. Give the members more memory, or delete
-            keys and compact.
+            Writes that add data are refused when most voters reach 85%. Give the members more memory, or delete keys
+            and compact the history.
 
       - alert: TenureMemoryFull
         expr: max without (instance, pod) (tenure_alarm{alarm="memory-full"}) == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }} refuses writes that add data, because memory is nearly used up"
+          summary: "{{ $labels.job }} is low on memory and refuses writes that add data"
           description: >-
-            Reads, deletes and compaction still work. Give the members that `tenure doctor` names more memory, or
-            delete keys and compact. The alarm then clears by itself.
+            Reads, deletes and compaction still work. Run `tenure doctor` to see which members need more memory, or
+            delete keys and compact the history. The alarm then clears automatically.
 
       - alert: TenureStorageFull
         expr: max without (instance, pod) (tenure_alarm{alarm="storage-full"}) == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }} refuses writes that grow the store"
+          summary: "{{ $labels.job }} is out of storage and refuses writes that add data"
           description: >-
-            The quota is reached, or too few voters have disk space; `tenure doctor` says which. Reads, deletes and
-            compaction go on. Delete or compact, raise `--quota-bytes`, or make room; the alarm then goes by itself.
+            Either the quota is reached or too few voters have free disk space. Run `tenure doctor` to see which.
+            Reads, deletes and compaction still work. Delete keys and compact the history, raise `--quota-bytes`, or
+            free up disk space. The alarm then clears automatically.
 
       - alert: TenureValuesDamaged
         expr: tenure_alarm{alarm="values-damaged"} == 1
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has a damaged value file"
-          description: It cannot send a snapshot or start again. Replace the member. Its log names the file.
+          description: >-
+            The member cannot send snapshots to other members, and will not start again if it stops. Replace it. Its
+            log names the damaged file.
 
       - alert: TenureAutopilotBlocked
         expr: tenure_alarm{alarm="autopilot-blocked"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Autopilot cannot go on until an operator acts
-          description: Run `tenure autopilot plan`, which says what it is waiting for.
+          summary: Autopilot is blocked and needs an operator
+          description: Run `tenure autopilot plan` to see what it is waiting for.
 
       - alert: TenureSnapshotFailed
         expr: tenure_alarm{alarm="snapshot-failed"} == 1
@@ -294,91 +305,96 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot write snapshots"
-          description: It serves on, but its log grows until the disk is full. `tenure status` says why.
+          description: >-
+            The member still serves requests, but its Raft log will grow until the disk is full. Run `tenure status`
+            to see the error.
 
       - alert: TenureWatchersBehind
         expr: min_over_time(tenure_watch_lag_revisions[10m]) > 1000
         labels: { severity: warning }
         annotations:
-          summary: A watch on {{ $labels.instance }} does not keep up
+          summary: A watch on {{ $labels.instance }} is falling behind
           description: >-
-            For ten minutes its reader has been at least {{ $value }} revisions behind. Nothing is lost unless history
-            is compacted first. Find the client that reads too slowly, or let it watch fewer keys.
+            The slowest watch has been at least {{ $value }} revisions behind for 10 minutes. It will miss events only
+            if they are compacted before its client reads them. Find the client with `tenure top`, and make it read
+            faster or watch fewer keys.
 
       - alert: TenureLeasesLate
         expr: histogram_quantile(0.99, rate(tenure_lease_expiry_lateness_seconds_bucket[5m])) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Leases of {{ $labels.job }} end late
+          summary: Leases in {{ $labels.job }} are expiring late
           description: >-
-            One lease in a hundred ends {{ $value | humanizeDuration }} after its time, so locks and services of dead
-            clients stay for longer. The leader, {{ $labels.instance }}, is overloaded or its writes are slow.
+            The 99th percentile delay is {{ $value | humanizeDuration }}, so failed clients keep their locks and
+            service registrations for longer than they should. Check whether the leader, {{ $labels.instance }}, is
+            overloaded or has slow writes.
 
       - alert: TenureCorrupt
         expr: tenure_state_corrupt == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has another state than the majority"
+          summary: The data on {{ $labels.instance }} differs from the data on the majority of members
           description: >-
-            It refuses everything and takes the state of a peer by itself. Check its memory and disk, and keep its log
-            for a report. If all members say this, no state has a majority. Then bring the missing members back, or
-            remove those that are wrong.
+            The member refuses all requests, and repairs itself by copying another member's data. Check its memory and
+            disk, and keep its log for a bug report. If this alert fires for all members, no copy has a majority:
+            start the missing members, or remove the faulty ones.
 
       - alert: TenureWrongCluster
         expr: tenure_alarm{alarm="wrong-cluster"} == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} runs at the address of another cluster's member"
+          summary: "{{ $labels.instance }} is running at an address that belongs to a member of another cluster"
           description: >-
-            Usually a member has lost its disk and started as an empty store. If `tenure doctor` confirms that, stop
-            it, empty its data directory, and run `tenure member replace NAME`.
+            Usually, a member has lost its disk and restarted as an empty store. If `tenure doctor` confirms this,
+            stop the server, empty its data directory, and run `tenure member replace NAME`.
 
       - alert: TenureSplitRestore
         expr: tenure_alarm{alarm="split-restore"} == 1
         labels: { severity: critical }
         annotations:
-          summary: One restore has made two clusters, and both take writes
+          summary: A restore created two separate clusters, and both accept writes
           description: >-
-            The log of {{ $labels.instance }} names the other cluster. Choose the one to keep. Stop the members of the
-            other, and start them with an empty data directory and `--join`.
+            The other cluster is named in the log of {{ $labels.instance }}. Choose which cluster to keep. Stop the
+            members of the other one, and restart them with an empty data directory and `--join`.
 
       - alert: TenureNamespaceStopped
         expr: tenure_alarm{alarm="namespace-stopped"} == 1
         labels: { severity: critical }
         annotations:
-          summary: A namespace of {{ $labels.job }} is only read
+          summary: A namespace in {{ $labels.job }} is damaged and has become read-only
           description: >-
-            Something in it was found broken, which the log of {{ $labels.instance }} tells. Restore a backup there
-            with `tenure --ns NAME snapshot restore`.
+            See the log of {{ $labels.instance }} for details. Restore the namespace from a backup with
+            `tenure --ns NAME snapshot restore`.
 
       - alert: TenureBackupBehind
         expr: max without (instance, pod) (tenure_alarm{alarm="backup-behind"}) == 1
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The continuous backup of {{ $labels.job }} does not go on
+          summary: The continuous backup of {{ $labels.job }} is failing
           description: >-
-            The newest writes are in no backup, no whole image can be added, or the key is weak or lost.
-            `/readyz?verbose` of the leader names the cause.
+            The latest writes are not backed up, a full image cannot be created, or the encryption key is weak or
+            missing. Run `tenure doctor`, or request `/readyz?verbose` from the leader, to see the cause.
 
       - alert: TenureBackupTooOld
         expr: time() - max without (instance, pod) (tenure_backup_image_time_seconds > 0) > 2 * 86400
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The newest whole image of {{ $labels.job }} is {{ $value | humanizeDuration }} old
+          summary: The latest full backup image of {{ $labels.job }} is {{ $value | humanizeDuration }} old
           description: >-
-            One is due every day, so a restore takes long and needs every part of the log since. The log of the leader
-            says why none is added. With another `--backup-every`, change this limit, too.
+            By default, an image is created every day. A restore takes longer, and needs the entire log since the last
+            image. Check the leader's log for the cause. If you changed `--backup-every`, adjust this alert's
+            threshold.
 
       - alert: TenureGroupBackupTooOld
         expr: time() - max without (instance, pod) (tenure_group_backup_image_time_seconds > 0) > 2 * 86400
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The newest whole image of group {{ $labels.group }} is {{ $value | humanizeDuration }} old
-          description: The log of that group's leader says why none is added.
+          summary: The latest full backup image of group {{ $labels.group }} is {{ $value | humanizeDuration }} old
+          description: Check the log of the group's leader to see why it could not create a new image.
 
       # An expired certificate makes scrapes fail, so these rules use the last known value while the member is a target.
       - alert: TenureCertificateExpiring
@@ -386,10 +402,11 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations: &certificate
-          summary: A certificate of {{ $labels.instance }} ends soon or has ended
+          summary: A certificate of {{ $labels.instance }} is about to expire, has expired or could not be loaded
           description: >-
-            One ends within 14 days, or new files could not be taken. `tenure doctor` says which and why. Replace the
-            files, and they are read within a second, without a restart.
+            A certificate has expired or expires within 14 days, or new certificate files could not be loaded. Run
+            `tenure doctor` for details, and replace the files. The member reloads them within a second, without a
+            restart.
 
       - alert: TenureCertificateExpiring
         expr: |
@@ -404,7 +421,7 @@ groups:
         expr: increase(tenure_audit_lost_total[15m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} lost lines of its audit log"
+          summary: "{{ $labels.instance }} has dropped audit log lines"
           description: >-
-            The file of `--audit-log` could not be written and no more lines found room in memory. Make room on its
-            disk. `--audit-strict` refuses changes rather than lose their lines.
+            The `--audit-log` file could not be written, and the buffer in memory was full. Free up space on its disk.
+            To refuse changes that cannot be logged, set `--audit-strict`.

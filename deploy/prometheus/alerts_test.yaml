@@ -15,7 +15,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="TenureNotScraped", severity="critical"}', value: 1 }
 
-  - name: Members do not answer
+  - name: Members are unreachable
     interval: 1m
     input_series:
       - { series: 'up{job="tenure", instance="n1"}', values: 0x60 }
@@ -58,19 +58,19 @@ tests:
         exp_alerts:
           - exp_labels: { job: tenure, severity: critical }
             exp_annotations:
-              summary: A majority of tenure does not answer
+              summary: A majority of the members of tenure are unreachable
               description: >-
-                The members that answer have no leader, so nothing can be written through them.
-                Run `tenure doctor`, and start stopped members on their data.
+                The reachable members have no leader, so they cannot accept writes.
+                Run `tenure doctor`, and start any stopped members with their existing data directories.
       - eval_time: 25m
         alertname: TenureInsufficientMembers
         exp_alerts:
           - exp_labels: { job: tenure, severity: critical }
             exp_annotations:
-              summary: A majority of tenure does not answer
+              summary: A majority of the members of tenure are unreachable
               description: >-
-                No member can be scraped: the cluster is down, or only Prometheus cannot reach it.
-                Run `tenure doctor`, and start stopped members on their data.
+                No member can be scraped. Either the cluster is down, or Prometheus cannot reach it.
+                Run `tenure doctor`, and start any stopped members with their existing data directories.
 
   - name: A rolling restart that always hits the leader sets off nothing, but later elections do
     interval: 1m
@@ -167,7 +167,7 @@ tests:
           - { labels: '{alertname="TenureRequestsSlow", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureGrpcSlow", severity="warning", instance="n1"}', value: 1 }
 
-  - name: Members hear slowly from each other, and writes fail
+  - name: Heartbeats are slow, and writes fail
     interval: 1m
     input_series:
       - *up
@@ -222,7 +222,7 @@ tests:
           - { labels: '{alertname="TenureDiskStalled", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureDiskStalled", severity="warning", instance="n3"}', value: 1 }
 
-  - name: Room runs out
+  - name: Storage runs out
     interval: 1m
     input_series:
       - *up

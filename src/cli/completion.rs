@@ -1,7 +1,8 @@
 //! Shell completion for commands, flags and keys in the store.
 
 use super::exit::CliError;
-use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
+use super::session::context;
+use clap_complete::engine::{ArgValueCandidates, ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{CompleteEnv, Shells};
 use std::ffi::{OsStr, OsString};
 use std::io::{BufRead as _, BufReader};
@@ -43,6 +44,10 @@ pub(crate) fn registration_script(shell: clap_complete::Shell) -> Result<Vec<u8>
 
 pub(crate) fn key_completer() -> ArgValueCompleter {
     ArgValueCompleter::new(complete_key)
+}
+
+pub(crate) fn context_completer() -> ArgValueCandidates {
+    ArgValueCandidates::new(|| context::list_names().into_iter().map(CompletionCandidate::new).collect())
 }
 
 /// Completes a key to the next level. It runs `tenure ls`, which finds members and logins as every command does.

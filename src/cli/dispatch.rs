@@ -8,7 +8,7 @@ use crate::commands::keys::copy::Action;
 use crate::exit::CliError;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::output::Printer;
-use crate::output::errors;
+use crate::output::{errors, hints};
 use crate::runtime::block_on;
 use crate::session::context;
 use crate::session::{Session, print_note};
@@ -30,6 +30,7 @@ pub fn run() -> ExitCode {
         for warning in args::describe_ineffective_options(&definition, &matches) {
             print_note(&format!("warning: {warning}"));
         }
+        hints::set_command_options(args::list_command_options(&definition, &matches));
         cli.apply_precedence_rules(&matches);
         if cli.command.uses_context() {
             context::override_environment(&mut cli.global, &matches);
@@ -67,6 +68,7 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
         Command::Auth(AuthCommand::Enable) => commands::access::auth::enable(&global),
         Command::Login(login) => commands::access::auth::run_login(&login, &global),
         Command::Cert(cert) => commands::access::cert::run(&cert, mode, &mut out()),
+        Command::Context(command) => commands::contexts::run_context_command(&command, &global, &mut out()),
         Command::Version => commands::about::print_version(mode, &mut out()),
         Command::Openapi => commands::about::print_openapi(&mut out()),
         Command::Snapshot(SnapshotCommand::Inspect(inspect)) => {
@@ -195,6 +197,7 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         | Command::Auth(AuthCommand::Enable | AuthCommand::ResetRoot(_))
         | Command::Login(_)
         | Command::Cert(_)
+        | Command::Context(_)
         | Command::Version
         | Command::Openapi
         | Command::Recover(_)

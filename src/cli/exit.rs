@@ -149,15 +149,11 @@ impl CliError {
                     Some("if the member runs without TLS, write its endpoint with http://".to_owned())
                 }
                 (client::Error::Unreachable { .. }, _) => Some(
-                    "is a member running there? Start one with `tenure serve`, or choose another with --endpoints \
-                     or TENURE_ENDPOINTS"
+                    "is a member running there? Choose another with --endpoints or TENURE_ENDPOINTS, or start a new \
+                     store with `tenure serve`"
                         .to_owned(),
                 ),
-                (_, Kind::OutcomeUnknown) => Some(
-                    "check whether it took effect before you retry; a retry is safe if it reuses the \
-                     --idempotency-key of the first attempt"
-                        .to_owned(),
-                ),
+                (_, Kind::OutcomeUnknown) => Some(hints::hint_for_unknown_outcome().to_owned()),
                 _ => None,
             },
             Self::Usage(_) | Self::Config(_) | Self::Reworded { .. } | Self::PipeClosed | Self::SilentExit(_) => None,

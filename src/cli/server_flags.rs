@@ -12,6 +12,47 @@ pub(crate) const END_WITH_FLAG: &str = "end-with";
 /// This variable is named like a setting, but it gives the path of the settings file.
 const CONFIG_VARIABLE: &str = "TENURE_CONFIG";
 
+/// The headings of the help, each with the beginnings of its flags' names. The first match counts. The first topic has no
+/// heading of its own.
+const TOPICS: [(Option<&str>, &[&str]); 12] = [
+    (None, &["name", "data-dir", "listen-client", "advertise-client"]),
+    (
+        Some("Cluster"),
+        &[
+            "listen-peer",
+            "advertise-peer",
+            "initial-cluster",
+            "bootstrap-expect",
+            "join",
+            "cluster-secret-file",
+            "autopilot",
+            "zone",
+            "heartbeat",
+            "election-timeout",
+        ],
+    ),
+    (Some("Backups"), &["backup"]),
+    (Some("History and disk space"), &["quota", "auto-compact", "snapshot", "disk"]),
+    (Some("Memory and request limits"), &["memory", "value-cache", "admission", "max"]),
+    (Some("TLS for clients"), &["tls"]),
+    (Some("TLS between members"), &["peer-tls"]),
+    (Some("Passwords and tokens"), &["auth", "password"]),
+    (Some("Identity provider (OIDC)"), &["oidc"]),
+    (Some("Audit log"), &["audit"]),
+    (Some("Logs and metrics"), &["log", "listen-metrics", "etcd-metrics"]),
+    (
+        Some("Client connections"),
+        &["proxy-protocol", "listen-namespace", "namespace-domain", "cors", "watch", "shutdown"],
+    ),
+];
+
+/// Returns the position of a flag's topic in `TOPICS`.
+fn find_topic(flag: &str) -> Option<usize> {
+    let begins_with =
+        |start: &&str| flag.strip_prefix(start).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'));
+    TOPICS.iter().position(|(_, starts)| starts.iter().any(begins_with))
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ServerFlags {
     file: Option<PathBuf>,
@@ -100,11 +141,15 @@ impl clap::Args for ServerFlags {
             let arg = Arg::new(name).long(name).hide(true).num_args(0..=1).default_missing_value("true");
             command.arg(arg.allow_negative_numbers(true).overrides_with(name))
         });
-        KEYS.iter().fold(command, |command, key| {
+        // Clap shows the headings in the order of their first flags.
+        let mut keys: Vec<_> = KEYS.iter().map(|key| (find_topic(key.name), key)).collect();
+        keys.sort_by_key(|(topic, _)| *topic);
+        keys.into_iter().fold(command, |command, (topic, key)| {
             let default = if key.default.is_empty() { String::new() } else { format!(" [default: {}]", key.default) };
             let reload = if key.live { " [SIGHUP reloads it]" } else { "" };
             let help = format!("{}{default} [env: {}]{reload}", key.help, env_name(key.name));
             let arg = Arg::new(key.name).long(key.name).value_name(key.value_name).help(help);
+            let arg = arg.help_heading(topic.and_then(|at| TOPICS[at].0));
             command.arg(match key.value_name {
                 // A list may also be given by repeating the flag.
                 "URL,…" => arg.action(clap::ArgAction::Append),
@@ -139,6 +184,12 @@ mod tests {
             assert_eq!(typed.values.get(key.name).map(String::as_str), Some("x"));
             assert_eq!(typed.values.len(), 1, "what was not typed must not look typed");
         }
+    }
+
+    #[test]
+    fn every_setting_has_a_topic_in_the_help() {
+        let without: Vec<&str> = KEYS.iter().map(|key| key.name).filter(|name| find_topic(name).is_none()).collect();
+        assert!(without.is_empty(), "add these to TOPICS: {without:?}");
     }
 
     #[test]

@@ -454,7 +454,7 @@ fn cli_manages_and_selects_namespaces() {
         let (code, text) = ran(words);
         assert!(code == 0 && text.contains(expected), "{words}: {code} {text}");
     };
-    does("namespace create team-a --max-keys 2 --max-history 7d", "namespace team-a is there");
+    does("namespace create team-a --max-keys 2 --max-history 7d", "created namespace team-a");
     does("put color red", "");
     does("--ns team-a put color blue", "");
     does("get color", "red");
@@ -477,7 +477,7 @@ fn cli_manages_and_selects_namespaces() {
     assert_eq!(ran("token add ci").0, 2, "for whom?");
     let (code, text) = ran("ns delete team-a");
     assert!(code == 4 && text.contains("and its 3 keys") && text.contains("--confirm team-a"), "{code} {text}");
-    does("ns delete team-a --confirm team-a", "team-a is gone");
+    does("ns delete team-a --confirm team-a", "deleted namespace team-a");
     assert_eq!(ran("get color --ns team-a").0, 3);
 }
 

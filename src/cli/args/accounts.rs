@@ -36,7 +36,7 @@ pub(crate) struct Login {
     #[arg(long, conflicts_with_all = ["login", "lasts"])]
     pub(crate) oidc: bool,
     /// How long the login token stays valid after its last use
-    #[arg(long, value_name = "DURATION", default_value = "12h", value_parser = parse::duration)]
+    #[arg(long, visible_alias = "ttl", value_name = "DURATION", default_value = "12h", value_parser = parse::duration)]
     pub(crate) lasts: Duration,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Can {
     #[arg(value_name = "WHAT")]
     pub(crate) what: Option<String>,
     /// Check this user's permissions instead of your own
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, visible_alias = "as", value_name = "NAME")]
     pub(crate) of: Option<String>,
     /// List the roles and users that may access WHAT (a key, prefix or lock name) with the operation ACTION, which is
     /// `read` unless you give one
@@ -71,7 +71,7 @@ pub(crate) enum Action {
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
     /// List users with their roles and last login
-    #[command(visible_alias = "list", name = "ls")]
+    #[command(name = "ls")]
     List,
     /// Show a user's roles, permissions, tokens, leases and locks
     Show(Named),
@@ -82,7 +82,6 @@ pub(crate) enum UserCommand {
     /// Replace a user's roles; if you name none, all are removed
     Roles(UserRoles),
     /// Remove a user, revoke the user's tokens, and list the leases and locks that remain
-    #[command(visible_alias = "rm")]
     Remove(UserRemove),
 }
 
@@ -145,14 +144,15 @@ pub(crate) struct Named {
 #[derive(Debug, Subcommand)]
 pub(crate) enum GuestCommand {
     /// List the namespace's guests and their roles
-    #[command(visible_alias = "list", name = "ls")]
+    #[command(name = "ls")]
     List,
     /// Show a guest's roles and permissions
     Show(GuestName),
-    /// Give a user of the cluster these roles in the namespace, instead of those that the user has there
+    /// Make a user of the cluster a guest of the namespace, with these roles
+    Add(GuestSet),
+    /// Replace the roles that a user of the cluster has in the namespace
     Set(GuestSet),
-    /// Take all roles in the namespace away from a guest; the account stays
-    #[command(visible_alias = "rm")]
+    /// Remove all of a guest's roles in the namespace; the account is kept
     Remove(UserRemove),
 }
 
@@ -174,10 +174,12 @@ pub(crate) struct GuestSet {
 #[derive(Debug, Subcommand)]
 pub(crate) enum RoleCommand {
     /// List roles and their permissions
-    #[command(visible_alias = "list", name = "ls")]
+    #[command(name = "ls")]
     List,
     /// Show a role's permissions and users
     Show(Named),
+    /// Create a role
+    Add(RoleSet),
     /// Create a role or replace all its permissions; if you give none, the role is emptied
     Set(RoleSet),
     /// Add permissions to a role
@@ -192,7 +194,6 @@ pub(crate) enum RoleCommand {
         new_name: String,
     },
     /// Delete a role and remove it from all users
-    #[command(visible_alias = "rm")]
     Remove(Named),
 }
 
@@ -244,7 +245,7 @@ pub(crate) struct RoleSet {
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {
     /// List named tokens and when they were last used
-    #[command(visible_alias = "list", name = "ls")]
+    #[command(name = "ls")]
     List,
     /// Create a token for a program and print it; it cannot be shown again
     Add(TokenAdd),
@@ -263,7 +264,7 @@ pub(crate) struct TokenAdd {
     #[arg(long = "role", value_name = "NAME")]
     pub(crate) roles: Vec<String>,
     /// How long until the token expires [default: never]
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    #[arg(long, visible_alias = "ttl", value_name = "DURATION", value_parser = parse::duration)]
     pub(crate) lasts: Option<Duration>,
 }
 

@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 const HOLD_HELP: &str = "\
-Your hold on the lock, permit or leadership is called a claim. \
+Your hold on NAME is called a claim. \
 COMMAND and every process that it started are stopped if the claim is lost or cannot be renewed in time, or if \
 tenure is killed. COMMAND gets these environment variables: TENURE_LOCK_NAME, TENURE_SEMAPHORE_NAME or \
 TENURE_ELECTION_NAME; TENURE_FENCING_TOKEN; TENURE_LEASE; and TENURE_FENCE, which makes `tenure` commands write \
@@ -68,33 +68,33 @@ pub(crate) struct Elect {
     pub(crate) hold: HoldArgs,
 }
 
-/// How a claim is had and held, and what runs meanwhile.
+/// The options that `lock`, `sem` and `elect` share.
 #[derive(Debug, Args)]
 pub(crate) struct HoldArgs {
     /// Name of the lock, semaphore or election
     #[arg(value_name = "NAME", required = true)]
     pub(crate) name: Option<String>,
-    /// Fail immediately instead of waiting if the lock, permit or leadership is taken
+    /// Fail immediately instead of waiting if NAME is held by another client
     #[arg(short = 'n', long = "try", conflicts_with = "wait")]
     pub(crate) once_only: bool,
-    /// Give up after waiting this long for the lock, permit or leadership [default: wait forever]
+    /// Give up after waiting this long [default: wait forever]
     #[arg(short, long, value_name = "DURATION", value_parser = parse::duration)]
     pub(crate) wait: Option<Duration>,
-    /// How long the lock, permit or leadership stays held if this process stops renewing it
+    /// How long you keep holding NAME if this process stops renewing it
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse::duration)]
     pub(crate) ttl: Duration,
-    /// How long COMMAND has to exit after SIGTERM before it gets SIGKILL, when the lock, permit or leadership is about
-    /// to be lost. Must be at most half of --ttl [default: 5s or a third of --ttl, whichever is less]
+    /// How long COMMAND has to exit after SIGTERM before it gets SIGKILL, when you are about to lose NAME. At most half
+    /// of --ttl [default: 5s or a third of --ttl, whichever is less]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(crate) grace: Option<Duration>,
     /// Name under which other clients see you as a holder or in the queue [default: host:pid]
     #[arg(long, value_name = "TEXT")]
     pub(crate) owner: Option<String>,
-    /// Exit code to use if --try or --wait gives up because the lock, permit or leadership is taken
+    /// Exit code to use if --try or --wait gives up
     #[arg(short = 'E', long, value_name = "CODE", default_value_t = HELD)]
     pub(crate) conflict_exit_code: u8,
-    /// Command to run while you hold the lock, permit or leadership. The command is stopped before another client can
-    /// take over; after a forced release (`break`), it is stopped at the next renewal
+    /// Command to run while you hold NAME. It is stopped before another client can take over; after a forced release
+    /// (`break`), it is stopped at the next renewal
     #[arg(last = true, value_name = "COMMAND")]
     pub(crate) command_line: Vec<OsString>,
 }
@@ -142,7 +142,7 @@ pub(crate) struct ClaimLeased {
     /// Name of the lock, semaphore or election
     #[arg(value_name = "NAME")]
     pub(crate) name: String,
-    /// Id of the lease with which you hold, or wait for, the lock, permit or leadership
+    /// Id of the lease with which you hold NAME, or wait for it
     #[arg(long, value_name = "ID", env = "TENURE_LEASE")]
     pub(crate) lease: String,
 }

@@ -116,13 +116,11 @@ pub(crate) struct Undo {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SchemaCommand {
-    /// Set or replace a schema, if the keys that are there match it
+    /// Set or replace a schema, if the existing keys match it
     Set(SchemaSet),
     /// Print a schema
-    #[command(alias = "get")]
     Show(SchemaName),
     /// List the schemas, and whether their keys still match
-    #[command(visible_alias = "list")]
     Ls,
     /// Show how a schema has changed, newest first
     History {
@@ -133,7 +131,7 @@ pub(crate) enum SchemaCommand {
         limit: u64,
     },
     /// Remove a schema, and keep its keys
-    #[command(visible_alias = "remove", aliases = ["del", "delete"])]
+    #[command(name = "remove")]
     Rm(SchemaName),
     /// Check files against a schema, without a server
     Check(SchemaCheck),
@@ -181,10 +179,9 @@ pub(crate) enum SecretCommand {
     /// Mark the keys that match a pattern as secret, now and in the future
     Add(SecretName),
     /// List the patterns. Keys that are writeOnly in a schema are secret too
-    #[command(visible_alias = "list")]
     Ls,
     /// Remove a pattern, and keep its keys
-    #[command(visible_alias = "remove", aliases = ["del", "delete"])]
+    #[command(name = "remove")]
     Rm(SecretName),
 }
 

@@ -1,10 +1,12 @@
-//! The options that every client command takes.
+//! The options that every client command takes, and the arguments of `tenure context`, which saves them.
 
 use super::shared::Secret;
+use crate::completion::context_completer;
 use crate::node::config::parse;
 use crate::output::{Colour, Mode};
+use clap::builder::NonEmptyStringValueParser;
 use clap::parser::ValueSource;
-use clap::{ArgMatches, Args};
+use clap::{ArgMatches, Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -13,7 +15,7 @@ pub(super) const CLIENT_OPTIONS: &str = "Client options";
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = CLIENT_OPTIONS)]
 pub(crate) struct Global {
-    /// Members to connect to, tried in order and separated by commas [default: 127.0.0.1:2379]
+    /// Members to connect to, tried in order [default: 127.0.0.1:2379]
     #[arg(
         long,
         global = true,
@@ -26,11 +28,13 @@ pub(crate) struct Global {
     /// How long to wait for a member's response [default: 5s]
     #[arg(long, global = true, value_name = "DURATION", env = "TENURE_TIMEOUT", hide_env_values = true, value_parser = parse::duration)]
     pub(crate) timeout: Option<Duration>,
-    /// Use the settings in the `[contexts.NAME]` section of ~/.config/tenure/config.toml. As a flag, it overrides the
-    /// endpoints, namespace and credentials in the environment
+    /// Saved settings to use; see `tenure context`
+    ///
+    /// As a flag, it overrides the endpoints, namespace and credentials in the environment.
     #[arg(long, global = true, value_name = "NAME", env = "TENURE_CONTEXT", hide_env_values = true)]
+    #[arg(add = context_completer())]
     pub(crate) context: Option<String>,
-    /// The namespace to work in [default: the namespace that your token belongs to, if any; otherwise `default`]
+    /// Namespace to work in [default: that of your token, or else `default`]
     #[arg(
         long = "ns",
         global = true,
@@ -40,7 +44,9 @@ pub(crate) struct Global {
         hide_env_values = true
     )]
     pub(crate) namespace: Option<String>,
-    /// User to log in as. If you leave out PASSWORD, it is read from --password-file or a prompt
+    /// User to log in as
+    ///
+    /// If you leave out PASSWORD, it is read from --password-file or a prompt.
     #[arg(long, global = true, value_name = "NAME[:PASSWORD]", env = "TENURE_USER", hide_env_values = true)]
     pub(crate) user: Option<Secret>,
     /// Read the password for --user from this file
@@ -60,19 +66,23 @@ pub(crate) struct Global {
     /// CA certificates to trust, in PEM format [default: the system's CA certificates]
     #[arg(long, global = true, alias = "cacert", value_name = "FILE", env = "TENURE_CA", hide_env_values = true)]
     pub(crate) ca: Option<PathBuf>,
-    /// Client certificate to present to members that require one
+    /// Client certificate, if the members require one
     #[arg(long = "cert", global = true, value_name = "FILE", env = "TENURE_CERT", hide_env_values = true)]
     pub(crate) client_cert: Option<PathBuf>,
     /// Private key for --cert [default: read from the --cert file]
     #[arg(long = "key", global = true, value_name = "FILE", env = "TENURE_KEY_FILE", hide_env_values = true)]
     pub(crate) client_key: Option<PathBuf>,
-    /// Why you make this change. It appears in `log`, `history` and the audit log, and can have up to 1024 bytes
+    /// Reason for this change, kept in the history
+    ///
+    /// It appears in `log`, `history` and the audit log, and can have up to 1024 bytes.
     #[arg(short, long, global = true, value_name = "TEXT", allow_hyphen_values = true)]
     pub(crate) message: Option<String>,
-    /// Output format [default: human]
+    /// Output format, such as json [default: human]
     #[arg(short, long, global = true, value_name = "MODE", env = "TENURE_OUTPUT", hide_env_values = true)]
     pub(crate) output: Option<Mode>,
-    /// When to use colours: `always`, `never`, or `auto` (on a terminal, unless NO_COLOR is set)
+    /// When to use colors
+    ///
+    /// `auto` uses them on a terminal, unless NO_COLOR is set.
     #[arg(
         long,
         global = true,
@@ -82,10 +92,10 @@ pub(crate) struct Global {
         hide_env_values = true
     )]
     pub(crate) color: Colour,
-    /// Print the equivalent curl command instead of sending the request
+    /// Print the request as a curl command instead
     #[arg(long, global = true)]
     pub(crate) curl: bool,
-    /// Also print the request id and the endpoints that were tried
+    /// Also print each attempt and its request id
     #[arg(short, long, global = true)]
     pub(crate) verbose: bool,
     /// Whether the context was named on the command line, and not by TENURE_CONTEXT.
@@ -110,6 +120,20 @@ impl Global {
         }
     }
 
+    /// Drops the settings that come from the environment, so that `context set` saves only what the user typed.
+    pub(super) fn drop_inherited_settings(&mut self, matches: &ArgMatches) {
+        let is_inherited = |id| matches.value_source(id) == Some(ValueSource::EnvVariable);
+        self.endpoints.take_if(|_| is_inherited("endpoints"));
+        self.timeout.take_if(|_| is_inherited("timeout"));
+        self.namespace.take_if(|_| is_inherited("namespace"));
+        self.user.take_if(|_| is_inherited("user"));
+        self.password_file.take_if(|_| is_inherited("password_file"));
+        self.token.take_if(|_| is_inherited("token"));
+        self.ca.take_if(|_| is_inherited("ca"));
+        self.client_cert.take_if(|_| is_inherited("client_cert"));
+        self.client_key.take_if(|_| is_inherited("client_key"));
+    }
+
     /// Resolves conflicting credentials: those on the command line override those in the environment.
     pub(super) fn resolve_credential_conflicts(&mut self, matches: &ArgMatches) {
         let typed = |name| matches.value_source(name) == Some(ValueSource::CommandLine);
@@ -125,4 +149,54 @@ impl Global {
             self.password_file = None;
         }
     }
+}
+
+const SET_HELP: &str = "\
+Saves the options --endpoints, --ns, --user, --password-file, --ca, --cert, --key and --timeout in \
+~/.config/tenure/config.toml. Settings that you leave out are kept. Environment variables, passwords and tokens are \
+not saved. To avoid password prompts, give --password-file, or leave out --user and run `tenure login`.
+
+Example:
+  tenure context set prod --endpoints https://tenure.example.com:2379 --ca ca.crt
+  tenure context use prod";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ContextCommand {
+    /// List the contexts, and mark the current one
+    Ls,
+    /// Show a context's settings
+    Show {
+        /// Name of the context [default: the current one]
+        #[arg(add = context_completer())]
+        name: Option<String>,
+    },
+    /// Create a context, or change its settings
+    #[command(after_help = SET_HELP)]
+    Set(ContextSet),
+    /// Use a context for all commands that do not name one with --context
+    Use {
+        /// Name of the context
+        #[arg(required_unless_present = "none", add = context_completer())]
+        name: Option<String>,
+        /// Stop using a context, and go back to the defaults
+        #[arg(long, conflicts_with = "name")]
+        none: bool,
+    },
+    /// Remove a context
+    Remove {
+        /// Name of the context
+        #[arg(add = context_completer())]
+        name: String,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ContextSet {
+    /// Name of the context, such as prod
+    #[arg(value_parser = NonEmptyStringValueParser::new(), add = context_completer())]
+    pub(crate) name: String,
+    /// Remove this setting from the context; may be repeated
+    #[arg(long, value_name = "NAME")]
+    #[arg(value_parser = ["endpoints", "ns", "user", "password-file", "ca", "cert", "key", "timeout"])]
+    pub(crate) unset: Vec<String>,
 }

@@ -49,6 +49,8 @@ const LOCAL_COMMANDS: &[&str] = &[
     "cert issue",
     "cert revoke",
     "cert show",
+    "context use",
+    "context remove",
     "completion",
     "man",
     "version",
@@ -78,6 +80,7 @@ const MACHINE_OUTPUT: Condition = Values("--output", |mode| mode != "human", "wi
 /// If several rules match an option, the first one gives the reason.
 const RULES: &[Rule] = &[
     rule(LOCAL_COMMANDS, &[ALL_CLIENT_OPTIONS], &[]),
+    rule(&["context set"], &["--context", "--message", "--curl", "--verbose"], &[]),
     rule(&["snapshot restore"], &[ALL_CLIENT_OPTIONS, "--lost-namespace"], &[With("--data-dir")]),
     rule(&["config show"], &[ALL_CLIENT_OPTIONS], &[Without("--running"), Without("--endpoints")]),
     rule(&["config show"], &[ALL_OWN_OPTIONS], &[With("--running")]),
@@ -153,6 +156,11 @@ pub(crate) fn describe_ineffective_options(definition: &Command, matches: &ArgMa
         Some(format!("{} has no effect {}", display_name(arg), rule.describe_mode(&path)))
     };
     typed.definition.get_arguments().filter(|arg| typed.has(arg)).filter_map(describe).collect()
+}
+
+/// Whether the command at `path` ignores this option in all its modes.
+pub(super) fn is_always_ignored(path: &str, arg: &Arg) -> bool {
+    RULES.iter().any(|rule| rule.conditions.is_empty() && rule.commands.contains(&path) && rule.covers(arg))
 }
 
 impl Rule {

@@ -33,6 +33,7 @@ pub(crate) enum LeaseCommand {
     /// List leases
     Ls(LeaseLs),
     /// Show a lease and its remaining time
+    #[command(name = "show")]
     Get(LeaseGet),
     /// Renew a lease once, resetting it to its full TTL
     Keepalive(LeaseId),

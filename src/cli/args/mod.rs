@@ -11,17 +11,17 @@ mod cluster;
 mod configuration;
 mod copy;
 mod global;
-mod groups;
 mod ineffective;
 mod keys;
 mod leases;
-mod namespaces;
+mod overview;
 mod past;
 mod run;
 mod services;
 mod shared;
 mod transfer;
 mod usage;
+mod verbs;
 mod watch;
 
 pub(crate) use accounts::*;
@@ -33,11 +33,9 @@ pub(crate) use cluster::*;
 pub(crate) use configuration::*;
 pub(crate) use copy::*;
 pub(crate) use global::*;
-pub(crate) use groups::*;
 pub(crate) use ineffective::*;
 pub(crate) use keys::*;
 pub(crate) use leases::*;
-pub(crate) use namespaces::*;
 pub(crate) use past::*;
 pub(crate) use run::*;
 pub(crate) use services::*;
@@ -66,6 +64,9 @@ const OFFLINE_COMMANDS: [&str; 6] = ["serve", "cert", "completion", "man", "vers
 impl Cli {
     pub(crate) fn apply_precedence_rules(&mut self, matches: &ArgMatches) {
         self.global.resolve_credential_conflicts(matches);
+        if matches!(self.command, Command::Context(ContextCommand::Set(_))) {
+            self.global.drop_inherited_settings(matches);
+        }
         // With --endpoints, the user asks for the settings of a running member.
         if let Command::Config(ConfigCommand::Show(show)) = &mut self.command {
             show.running |= matches.value_source("endpoints") == Some(ValueSource::CommandLine);
@@ -74,13 +75,14 @@ impl Cli {
 
     /// Builds the clap command, with the client options hidden in commands that do not use them.
     pub(crate) fn build_command() -> clap::Command {
-        let mut definition = Self::command();
+        let mut definition = verbs::add_verb_aliases(Self::command());
         // Clap propagates global options to subcommands only when the definition is built.
         definition.build();
         // Empty variables count as unset, because Compose files pass missing variables on as empty ones.
         definition = detach_env_vars(definition, |arg| {
             arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty())
         });
+        definition = overview::with_overview(definition);
         OFFLINE_COMMANDS.into_iter().fold(definition, |definition, name| {
             definition.mut_subcommand(name, |command| {
                 command
@@ -97,6 +99,7 @@ fn detach_env_vars(command: clap::Command, is_selected: fn(&clap::Arg) -> bool) 
     command.mut_subcommands(|command| detach_env_vars(command, is_selected))
 }
 
+/// For the manual page. `--help` shows the overview instead.
 const EXIT_CODES_HELP: &str = "\
 Exit codes: 0 success, 1 other error, 2 usage, 3 not found, 4 condition failed, 5 held or out of range,
   6 denied, 7 unavailable (nothing happened), 8 outcome unknown, 9 compacted, 10 unhealthy
@@ -106,39 +109,36 @@ Shell completion: `tenure completion bash`. Manual pages: `tenure man DIR`.";
 pub(crate) enum Command {
     /// Run a Tenure server, alone or as a member of a cluster
     Serve(ServerFlags),
-    /// Run a temporary local cluster, with a prompt for simulating failures
+    /// Run a temporary local cluster, and simulate failures in it
     Dev(Dev),
     /// Print a key's value, or everything under a prefix
     Get(Get),
     /// Store a value under a key
-    #[command(visible_alias = "set")]
     Put(Put),
     /// Change fields of a JSON value, with a JSON merge patch
     Patch(Patch),
     /// Delete a key, or everything under a prefix
-    #[command(visible_aliases = ["rm", "delete"])]
     Del(Del),
     /// Copy a key or a prefix in one transaction
     Cp(CopyArgs),
     /// Rename a key or a prefix in one transaction
     Mv(CopyArgs),
     /// List keys, one level at a time
-    #[command(visible_alias = "list")]
     Ls(Ls),
-    /// Print changes to keys as they happen, or run a command on each change
+    /// Print changes as they happen, or run a command on each change
     Watch(Box<Watch>),
-    /// Run a command with the keys under a prefix as environment variables
+    /// Run a command with keys as its environment variables
     Run(RunArgs),
-    /// Keep a file up to date from a template with keys, and reload a program when it changes
+    /// Render a template with keys, and keep the file up to date
     Render(Render),
-    /// Make a prefix equal to configuration files or to another namespace, in one atomic step
+    /// Make a prefix match files or another namespace, atomically
     Apply(Box<Apply>),
     /// Reverse the changes of one revision
     Undo(Undo),
     /// Refuse writes that do not match a JSON Schema
     #[command(subcommand)]
     Schema(SchemaCommand),
-    /// Mask the values of some keys in plans, diffs, history and the console
+    /// Mask values in plans, diffs, history and the console
     #[command(subcommand)]
     Secret(SecretCommand),
     /// Show the previous versions of a key
@@ -147,42 +147,48 @@ pub(crate) enum Command {
     Log(Log),
     /// Compare keys with an earlier revision or with another namespace
     Diff(Diff),
-    /// Revert keys to an earlier revision or time, after showing the changes
+    /// Revert keys to an earlier revision or time
     Revert(Revert),
     /// Restore a deleted key with its last value
     Undelete(Undelete),
-    /// Edit a value in $EDITOR, and save it unless someone else has changed it
+    /// Edit a value in $EDITOR
+    ///
+    /// The value is saved unless someone else has changed it in the meantime.
     Edit(Edit),
-    /// Run a transaction: check conditions, then read and write keys atomically
+    /// Check conditions, then read and write keys, in one transaction
     Txn(Txn),
     /// Add to a counter and print its new value
     Incr(Incr),
     /// Show, set or clear a key's time to live (TTL)
     Ttl(Ttl),
-    /// Manage leases, which delete their keys when they are no longer renewed
+    /// Manage leases, which delete their keys unless they are renewed
     #[command(subcommand)]
     Lease(LeaseCommand),
-    /// Take permits from a rate limit; exit with code 5 if too few are left
+    /// Take permits from a rate limit
+    ///
+    /// Exits with 5 if too few are left.
     Ratelimit(Ratelimit),
     /// Acquire a lock and hold it, optionally while a command runs
     Lock(Lock),
-    /// Acquire semaphore permits and hold them, optionally while a command runs
+    /// Acquire semaphore permits, optionally while a command runs
     Sem(Sem),
-    /// Join or observe a leader election, or run a command only while leading
+    /// Join or observe an election, or run a command as its leader
     Elect(Box<Elect>),
-    /// Allow writes to a prefix only from the holder of a lock, or list such guards
+    /// Allow writes to a prefix only from the holder of a lock
     Guard(GuardArgs),
     /// Show the state of each endpoint
     Status(Status),
-    /// Check that each endpoint can serve requests; exit with code 10 if not
+    /// Check that each endpoint can serve requests
+    ///
+    /// Exits with 10 if one cannot.
     Health,
-    /// Check the cluster for problems and list what to do, most urgent first
+    /// Check the cluster for problems, and suggest how to fix them
     Doctor(Doctor),
-    /// Show current activity: requests, hot keys, large prefixes, slow watchers
+    /// Show current requests, hot keys, large prefixes and slow watches
     Top(Top),
     /// Register a service instance for as long as it runs and is healthy
     Register(Box<Register>),
-    /// List or watch the instances of a service, or render them into a template
+    /// List or watch a service's instances, or render them into a file
     Discover(Discover),
     /// Show and change the members of the cluster
     #[command(subcommand)]
@@ -192,7 +198,7 @@ pub(crate) enum Command {
     /// Manage Raft groups, which spread namespaces over the members
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Let the cluster promote, replace and drain members, and place groups, by itself
+    /// Let the cluster manage its members and groups by itself
     #[command(subcommand)]
     Autopilot(AutopilotCommand),
     /// Discard old versions of keys to free space
@@ -202,16 +208,16 @@ pub(crate) enum Command {
     /// Save, inspect and restore snapshot files
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Inspect the continuous backups that members write with --backup-to
+    /// Inspect and verify continuous backups (--backup-to)
     #[command(subcommand)]
     Backup(BackupCommand),
     /// Restore a continuous backup (--backup-to) to a point in time
     Restore(Box<Restore>),
-    /// Start a new cluster from a surviving member's data after losing quorum
+    /// Start a new cluster from one member's data after losing quorum
     Recover(Recover),
     /// Export keys and values as NDJSON, all read at the same revision
     Export(Export),
-    /// Import keys from a file (NDJSON, YAML, JSON, TOML, .env and others) or from etcd
+    /// Import keys from a file (YAML, JSON, .env and more) or from etcd
     Import(Import),
     /// Benchmark a running member or cluster
     #[command(subcommand)]
@@ -219,16 +225,16 @@ pub(crate) enum Command {
     /// Check or show the server's settings
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Manage namespaces: separate stores for teams and environments
+    /// Manage separate stores for teams and environments
     #[command(subcommand, visible_alias = "ns")]
     Namespace(NamespaceCommand),
-    /// Turn authentication on or off, or reset a forgotten root password
+    /// Turn authentication on or off, or reset root's password
     #[command(subcommand)]
     Auth(AuthCommand),
     /// Manage users
     #[command(subcommand)]
     User(UserCommand),
-    /// Give the cluster's users roles in the namespace that --ns names
+    /// Give the cluster's users roles in a namespace (--ns)
     #[command(subcommand)]
     Guest(GuestCommand),
     /// Manage roles and their permissions
@@ -239,7 +245,7 @@ pub(crate) enum Command {
     Token(TokenCommand),
     /// Log in and save a token for later commands
     Login(Login),
-    /// Log out: revoke the token that `tenure login` saved
+    /// Log out and revoke the saved token
     Logout,
     /// Change your own password
     Passwd(Passwd),
@@ -247,9 +253,12 @@ pub(crate) enum Command {
     Whoami,
     /// Check whether a user may perform an operation, or list who may
     Can(Can),
-    /// Create, revoke and show TLS certificates, if you have no CA of your own
+    /// Create and revoke TLS certificates, if you have no CA of your own
     #[command(subcommand)]
     Cert(CertCommand),
+    /// Save connection settings under a name, and switch between them
+    #[command(subcommand)]
+    Context(ContextCommand),
     /// Print a shell's completion script
     Completion(Completion),
     /// Write the manual pages into a directory
@@ -267,6 +276,7 @@ impl Command {
             Self::Serve(_)
             | Self::Dev(_)
             | Self::Cert(_)
+            | Self::Context(_)
             | Self::Completion(_)
             | Self::Man(_)
             | Self::Version
@@ -308,7 +318,7 @@ mod tests {
 
     #[test]
     fn the_definition_is_consistent() {
-        Cli::command().debug_assert();
+        verbs::add_verb_aliases(Cli::command()).debug_assert();
     }
 
     #[test]

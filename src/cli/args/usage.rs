@@ -1,11 +1,14 @@
-//! Prints usage errors, so that they do not depend on which environment variables are set.
+//! Prints usage errors, so that they do not depend on which environment variables are set, and suggest only commands and
+//! options that are of use.
 //!
 //! Clap treats an option from the environment as typed: it lists the option in the usage line as if it were required,
 //! and no longer answers a bare command with its help. This module must not know individual commands or options.
 
-use super::{Cli, detach_env_vars};
+use super::{Cli, detach_env_vars, ineffective};
 use crate::exit::USAGE;
-use clap::error::{ContextKind, ErrorKind};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{ArgMatches, Command};
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Write as _;
 
@@ -15,7 +18,7 @@ pub(crate) fn print_parse_error(error: clap::Error, arguments: &[OsString]) -> u
     // If printing fails, there is nowhere to report that.
     match find_help_for_missing_command(&error, arguments) {
         Some(help) => write!(anstream::stderr(), "{}", help.render().ansi()).ok(),
-        None => with_typed_usage(error, arguments).print().ok(),
+        None => with_useful_suggestions(with_typed_usage(error, arguments), arguments).print().ok(),
     };
     code
 }
@@ -38,4 +41,61 @@ fn with_typed_usage(mut error: clap::Error, arguments: &[OsString]) -> clap::Err
         error.insert(ContextKind::Usage, usage.clone());
     }
     error
+}
+
+/// Removes suggestions that are far-fetched or that the command would ignore, and replaces aliases by the help's names.
+fn with_useful_suggestions(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
+    if !matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand) {
+        return error;
+    }
+    let root = Cli::build_command();
+    let (mut command, mut path) = (&root, Vec::new());
+    for word in arguments.iter().skip(1) {
+        if let Some(subcommand) = command.find_subcommand(word) {
+            command = subcommand;
+            path.push(subcommand.get_name());
+        }
+    }
+    let typed = error.get(ContextKind::InvalidArg).or(error.get(ContextKind::InvalidSubcommand));
+    let typed = typed.map(ToString::to_string).unwrap_or_default();
+    if let Some(ContextValue::String(flag)) = error.get(ContextKind::SuggestedArg)
+        && let Some(option) = command.get_arguments().find(|arg| arg.get_long() == flag.strip_prefix("--"))
+        && (!is_likely_typo(&typed, flag) || ineffective::is_always_ignored(&path.join(" "), option))
+    {
+        error.remove(ContextKind::SuggestedArg);
+        // Clap has put the suggested option into the usage line too.
+        error.insert(ContextKind::Usage, ContextValue::StyledStr(command.clone().render_usage()));
+    }
+    if let Some(ContextValue::Strings(words)) = error.remove(ContextKind::SuggestedSubcommand) {
+        let words = words.iter().filter(|word| is_likely_typo(&typed, word));
+        let names: BTreeSet<&str> =
+            words.filter_map(|word| command.find_subcommand(word)).map(Command::get_name).collect();
+        if !names.is_empty() {
+            let names = names.into_iter().map(str::to_owned).collect();
+            error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
+        }
+    }
+    // A command that also takes a name, such as `lock`, may have read an unknown verb as that name.
+    if command.has_subcommands() && !typed.starts_with('-') && error.get(ContextKind::SuggestedSubcommand).is_none() {
+        let line = ["tenure"].into_iter().chain(path).collect::<Vec<_>>().join(" ");
+        let tip = format!("`{line} --help` lists the subcommands");
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
+/// Whether `typed` is a misspelling of `known` or of its first word, or is its beginning. Clap is far more generous: it
+/// suggests `revoke` for `timetolive`.
+fn is_likely_typo(typed: &str, known: &str) -> bool {
+    let [typed, known] = [typed, known].map(|word| word.trim_start_matches('-'));
+    let is_close = |word: &str| strsim::osa_distance(typed, word) <= (typed.len() / 4).max(1);
+    known.starts_with(typed) || is_close(known) || known.split('-').next().is_some_and(is_close)
+}
+
+/// Returns the long names of the options that the typed command has, without their dashes.
+pub(crate) fn list_command_options(definition: &Command, matches: &ArgMatches) -> Vec<String> {
+    match matches.subcommand().and_then(|(name, matches)| Some((definition.find_subcommand(name)?, matches))) {
+        Some((subcommand, matches)) => list_command_options(subcommand, matches),
+        None => definition.get_arguments().filter_map(|arg| arg.get_long().map(str::to_owned)).collect(),
+    }
 }

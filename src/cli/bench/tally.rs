@@ -106,7 +106,7 @@ impl Report {
             format_cost(self.server_rss_bytes, 1_048_576.0, "MiB"),
         ];
         if let Some(gone) = self.gone_after_s {
-            header.push("GONE AFTER");
+            header.push(if session.out.is_terminal() { "ALL DELETED AFTER" } else { "GONE AFTER" });
             row.push(format!("{gone:.2} s"));
         }
         session.out.print_table(&header, vec![row])

@@ -113,7 +113,7 @@ pub(super) async fn measure_delivery(args: &BenchWatch, session: &mut Session) -
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let open = shared.open_streams.load(Ordering::Relaxed);
-    print_note(&format!("{open} streams are open"));
+    print_note(&format!("opened {open} watch {}", if open == 1 { "stream" } else { "streams" }));
     let before = cost::sample_usage(&session.client).await;
     let began = shared.deliveries.clock.monotonic();
     let counts = write_at_fixed_rate(args, session, &keys, crowd, &shared).await?;

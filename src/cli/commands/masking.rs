@@ -88,7 +88,7 @@ pub(super) async fn warn_about_unmarked_copy(session: &mut Session, copies: impl
 
 pub(super) fn note_unmarked_copy(key: &[u8]) {
     print_note(&format!(
-        "warning: {} is not secret, but its source is: mark it with `tenure secret add`",
+        "warning: {} is not secret, but its source is; mark it as secret with `tenure secret add`",
         escape_bytes(key)
     ));
 }

@@ -5,6 +5,7 @@ pub(crate) mod access;
 pub(crate) mod backups;
 pub(crate) mod cluster;
 pub(crate) mod configuration;
+pub(super) mod contexts;
 pub(crate) mod coordination;
 pub(super) mod dev;
 mod folder_hints;

@@ -176,7 +176,7 @@ impl Guard {
         // After a tracker, this only reaps the command, unless `ps` has failed.
         tree::stop_descendants(|signal| self.signal_command(signal), stop_with, kill_at).await;
         if is_wrapper_gone {
-            print_note("tenure was killed: the command that it ran was stopped");
+            print_note("tenure was killed, so the command that it was running was stopped");
         }
         self.final_report()
     }

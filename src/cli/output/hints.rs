@@ -1,8 +1,31 @@
 //! Rewords the server's errors and hints for the command line. The server names API parameters, and its hints are meant
 //! for API users.
+//!
+//! Invariant: a hint names only options that the typed command has.
 
 use crate::client::Problem;
 use std::ffi::OsStr;
+use std::sync::OnceLock;
+
+static COMMAND_OPTIONS: OnceLock<Vec<String>> = OnceLock::new();
+
+/// Records the options of the command that this process runs.
+pub(crate) fn set_command_options(names: Vec<String>) {
+    COMMAND_OPTIONS.get_or_init(|| names);
+}
+
+fn has_option(name: &str) -> bool {
+    COMMAND_OPTIONS.get().is_some_and(|names| names.iter().any(|known| known == name))
+}
+
+pub(crate) fn hint_for_unknown_outcome() -> &'static str {
+    if has_option("idempotency-key") {
+        "check whether it took effect before you retry; a retry is safe if it reuses the --idempotency-key of the \
+         first attempt"
+    } else {
+        "check whether it took effect before you retry"
+    }
+}
 
 /// Returns the problem's summary, with each API parameter replaced by the flag that the user typed for it.
 pub(crate) fn reword_problem(problem: &Problem, typed: &[impl AsRef<OsStr>]) -> String {
@@ -37,21 +60,22 @@ pub(crate) fn hint_for_problem(problem: &Problem) -> Option<String> {
         "revision-in-future" | "precondition-failed" | "invalid-parameter" => return None,
         "empty-key" => "a key cannot be empty; `tenure ls` lists the existing keys",
         "bad-ttl" => "a TTL must be between 1s and 365d",
-        "key-exists" => "use --on-conflict to choose what happens to existing keys",
+        "key-exists" if has_option("on-conflict") => "use --on-conflict to choose what happens to existing keys",
         "unauthenticated" => "log in with `tenure login`, or pass --user (TENURE_USER) or --token (TENURE_TOKEN)",
         "fenced" => {
-            "you no longer hold it, so stop the work that it protected; the token came from --fence or TENURE_FENCE, \
-             and is valid only in the cluster that issued it"
+            "you no longer hold it, so stop the work that it protected; a fencing token is valid only in the cluster \
+             that issued it"
         }
-        "outcome-unknown" => {
-            "check whether it took effect before you retry; a retry is safe if it reuses the --idempotency-key of \
-             the first attempt"
-        }
-        "fence-required" => {
+        "outcome-unknown" => hint_for_unknown_outcome(),
+        "fence-required" if has_option("fence") => {
             "hold it while you write, as in `tenure lock NAME -- tenure …`, or pass its token with --fence NAME=TOKEN"
         }
+        "fence-required" => "this command cannot write under a guarded prefix; `tenure guard` lists the guards",
         "idempotency-key-reused" => "use a different --idempotency-key for each new command",
-        "would-lose-quorum" => "bring the unreachable voters back first, or add --force to remove the member anyway",
+        "would-lose-quorum" if has_option("force") => {
+            "bring the unreachable voters back first, or add --force to remove the member anyway"
+        }
+        "would-lose-quorum" => "bring the unreachable voters back first; `tenure member ls` shows them",
         "no-such-route" => "the member may be older than this program; `tenure status` shows its version",
         "auth-off" => "turn authentication on with `tenure auth enable`; until then, every request is allowed",
         "namespace-not-found" => "`tenure namespace ls` lists the namespaces",
@@ -63,14 +87,18 @@ pub(crate) fn hint_for_problem(problem: &Problem) -> Option<String> {
         }
         "user-not-found" => "`tenure user ls` lists the users",
         "lease-not-found" => "it may have expired; `tenure lease ls` lists the leases",
-        "role-not-found" => "`tenure role ls` lists the roles, and `tenure role set` creates one",
+        "role-not-found" => "`tenure role ls` lists the roles, and `tenure role add` creates one",
         "token-not-found" => "`tenure token ls` lists the tokens",
         "role-exists" => "choose another name; `tenure role set` can change any role that is not built in",
         "user-exists" | "namespace-exists" => "choose another name, or change the existing one",
-        "out-of-range" => "the counter is unchanged, because the result would be below --min or above --max",
-        "cost-over-burst" => "--cost cannot exceed --burst: raise --burst or lower --cost",
-        "limit-mismatch" => "the first caller set the limit: omit --limit, or pass the same value",
-        "lock-held" | "leader-exists" => "omit --try to wait for it",
+        "out-of-range" if has_option("min") => {
+            "the counter is unchanged, because the result would be below --min or above --max"
+        }
+        "cost-over-burst" if has_option("burst") => "--cost cannot exceed --burst: raise --burst or lower --cost",
+        "limit-mismatch" if has_option("limit") => {
+            "the first caller set the limit: omit --limit, or pass the same value"
+        }
+        "lock-held" | "leader-exists" if has_option("try") => "omit --try to wait for it",
         _ => return problem.hint.clone(),
     };
     Some(hint.to_owned())
@@ -95,6 +123,25 @@ mod tests {
         assert_eq!(reword_problem(&revision, &["--rev", "5"]), "--rev is 5");
         let typed = parse_problem(r#"{"code":"x","detail":"`Content-Type` is not"}"#);
         assert_eq!(reword_problem(&typed, &["--content-type=x"]), "--content-type is not");
+    }
+
+    #[test]
+    fn hints_name_no_option_that_the_command_lacks() {
+        // No command's options are recorded in a unit test.
+        for code in [
+            "key-exists",
+            "fenced",
+            "outcome-unknown",
+            "fence-required",
+            "would-lose-quorum",
+            "out-of-range",
+            "cost-over-burst",
+            "limit-mismatch",
+            "lock-held",
+        ] {
+            let hint = hint_for_problem(&parse_problem(&format!(r#"{{"code":"{code}"}}"#))).unwrap_or_default();
+            assert!(!hint.contains("--"), "{code}: {hint}");
+        }
     }
 
     #[test]

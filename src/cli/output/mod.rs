@@ -3,6 +3,7 @@
 pub(crate) mod errors;
 pub(crate) mod hints;
 pub(crate) mod progress;
+pub(crate) mod units;
 
 use super::exit::CliError;
 use anstream::{AutoStream, ColorChoice};
@@ -12,7 +13,7 @@ use owo_colors::{OwoColorize as _, Style};
 use serde::{Deserialize, Serialize};
 use std::io::{BufWriter, IsTerminal as _, Stdout, Write as _};
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Mode {
     /// Human-readable text

@@ -4,26 +4,27 @@ use super::print_note;
 use crate::args::{Global, Secret};
 use crate::exit::CliError;
 use crate::model::namespace::DEFAULT_NAME;
+use crate::model::quote;
 use crate::output::Mode;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The environment variable that overrides the file's path.
 pub(crate) const FILE_VARIABLE: &str = "TENURE_CLIENT_CONFIG";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct File {
+pub(crate) struct ContextFile {
     /// The context that is used when none is named.
-    current: Option<String>,
+    pub(crate) current: Option<String>,
     #[serde(default)]
-    contexts: BTreeMap<String, Context>,
+    pub(crate) contexts: BTreeMap<String, Context>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Context {
     /// `None` if no context is in use.
@@ -45,13 +46,23 @@ pub(crate) struct Context {
 /// Loads the named context, falling back to the current one and then to an empty one.
 pub(crate) fn load(name: Option<&str>) -> Result<Context, CliError> {
     let Some(path) = config_file_path() else {
-        return select_context(File::default(), name, "the client configuration file");
+        return select_context(ContextFile::default(), name, "the client configuration file");
     };
     let shown = path.display().to_string();
-    match crate::env::read_small_text(&path) {
-        Ok(text) => select_context(parse(&text, &shown)?, name, &shown),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => select_context(File::default(), name, &shown),
-        Err(error) => Err(CliError::io(&shown, &error)),
+    select_context(parse(&read_text(&path)?, &shown)?, name, &shown)
+}
+
+/// Returns the names of all contexts, or none if the file cannot be read.
+pub(crate) fn list_names() -> Vec<String> {
+    let file = config_file_path().and_then(|path| parse(&read_text(&path).ok()?, "").ok());
+    file.unwrap_or_default().contexts.into_keys().collect()
+}
+
+/// Returns the file's text, which is empty if the file does not exist.
+pub(crate) fn read_text(path: &Path) -> Result<String, CliError> {
+    match crate::env::read_small_text(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(String::new()),
+        read => read.map_err(|error| CliError::io(&path.display().to_string(), &error)),
     }
 }
 
@@ -117,17 +128,17 @@ pub(crate) fn config_dir() -> Option<PathBuf> {
     Some(base.join("tenure"))
 }
 
-fn parse(text: &str, shown: &str) -> Result<File, CliError> {
+pub(crate) fn parse(text: &str, shown: &str) -> Result<ContextFile, CliError> {
     toml::from_str(text).map_err(|error| CliError::other(format!("{shown}: {}", error.to_string().trim())))
 }
 
-fn select_context(file: File, name: Option<&str>, shown: &str) -> Result<Context, CliError> {
+pub(crate) fn select_context(file: ContextFile, name: Option<&str>, shown: &str) -> Result<Context, CliError> {
     let Some(wanted) = name.map(str::to_owned).or(file.current) else { return Ok(Context::default()) };
     let known: Vec<String> = file.contexts.keys().cloned().collect();
     let found = file.contexts.into_iter().find(|(name, _)| *name == wanted);
     found.map(|(name, context)| Context { name: Some(name), ..context }).ok_or_else(|| {
         let known = if known.is_empty() {
-            format!("add a section [contexts.{wanted}] to that file")
+            format!("create it with `tenure context set {} --endpoints URL`", quote(wanted.as_bytes()))
         } else {
             format!("it has {}", known.join(", "))
         };
@@ -150,7 +161,7 @@ mod tests {
         assert_eq!(select_test_context(None).unwrap().endpoints, Some(vec!["a:1".to_owned()]));
         let prod = select_test_context(Some("prod")).unwrap();
         assert_eq!((prod.timeout.as_deref(), prod.output), (Some("10s"), Some(Mode::Json)));
-        assert_eq!(select_context(File::default(), None, "f").unwrap(), Context::default());
+        assert_eq!(select_context(ContextFile::default(), None, "f").unwrap(), Context::default());
     }
 
     #[test]

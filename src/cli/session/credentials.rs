@@ -75,7 +75,7 @@ pub(crate) fn ask_current_password(user: &str) -> Result<String, CliError> {
     prompt_password("current password", user, "--user NAME with --password-file FILE")
 }
 
-fn user_name_part(user: &str) -> &str {
+pub(crate) fn user_name_part(user: &str) -> &str {
     user.split_once(':').map_or(user, |(name, _)| name)
 }
 

@@ -30,8 +30,8 @@ const PROGRAM: &str = "tenure ";
 /// The text that comes before a suggested command. Elsewhere, `tenure` is just a word.
 const COMMAND_OPENINGS: [&str; 4] = ["`", ": ", "| ", "$ "];
 /// Commands that contact no member.
-const LOCAL_COMMANDS: [&str; 9] =
-    ["serve", "dev", "cert", "completion", "man", "version", "openapi", "backup", "recover"];
+const LOCAL_COMMANDS: [&str; 10] =
+    ["serve", "dev", "cert", "context", "completion", "man", "version", "openapi", "backup", "recover"];
 /// Commands that act on the whole cluster, whatever the namespace.
 const CLUSTER_COMMANDS: [&str; 8] = ["namespace", "ns", "member", "leader", "group", "doctor", "top", "config"];
 

@@ -82,13 +82,13 @@ export async function call(method, path, { query, headers: given, body, signal, 
 
 /** @param {string} method */
 function noAnswer(method, status = 0) {
-  const detail = status ? `A proxy answered with the status ${status}.` : undefined;
+  const detail = status ? `A proxy responded with status ${status}.` : undefined;
   return new ApiError({ code: "no-answer", title: "The member is not responding", status, detail, applied: method === "GET" ? undefined : "unknown" });
 }
 
 /** A browser does not tell a page where a redirect points. */
 function redirected() {
-  const detail = "A proxy answered with a redirect. Reload this page to follow it, or open the address of a member.";
+  const detail = "A proxy responded with a redirect. Reload this page to follow it, or open the address of a member.";
   return new ApiError({ code: "no-answer", title: "The request did not reach a member", status: 0, detail });
 }
 
@@ -108,7 +108,7 @@ export const get = (path, query, signal) => ask("GET", path, { query, signal });
 export const jsonBody = (value) => ({ headers: { "content-type": "application/json" }, body: JSON.stringify(value) });
 
 /**
- * Says in the user's terms why a request failed: `rephrase(put(), { "precondition-failed": "This key exists already." })`.
+ * Says in the user's terms why a request failed: `rephrase(put(), { "precondition-failed": "This key already exists." })`.
  * @template T
  * @param {Promise<T>} request
  * @param {Record<string, string>} messages The message for each problem code.

@@ -24,14 +24,19 @@ export const count = (number) => number.toLocaleString("en");
 /** Returns "1 key" or "2 keys". @param {number} number @param {string} noun */
 export const plural = (number, noun, nouns = `${noun}s`) => `${count(number)} ${number === 1 ? noun : nouns}`;
 
-/** @param {string | number} at */
-export function time(at) {
-  const date = new Date(at);
-  const isToday = date.toDateString() === new Date().toDateString();
-  return isToday ? date.toLocaleTimeString() : date.toLocaleString();
-}
+/** Formats local time as `2026-01-31 23:05:09`. @param {string | number} at */
+export const dateTime = (at) => toLocalTime(at).replace("T", " ");
 
-/** Formats a moment as the value of a `TimeField`: local time in whole seconds. @param {string} at */
+/** @param {string | number} at */
+export const clock = (at, hasSeconds = true) => new Date(at).toTimeString().slice(0, hasSeconds ? 8 : 5);
+
+/** Leaves out today's date. @param {string | number} at */
+export const time = (at) => (new Date(at).toDateString() === new Date().toDateString() ? clock(at) : dateTime(at));
+
+/** Removes parentheses that name command-line flags from a member's message. @param {string} text */
+export const withoutFlags = (text) => text.replace(/ \((?:[^()]* )?--[a-z][^()]*\)/g, "");
+
+/** Formats a moment as the value of a `TimeField`: local time in whole seconds. @param {string | number} at */
 export function toLocalTime(at) {
   const date = new Date(at);
   return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);

@@ -1,5 +1,6 @@
 // A line chart over time. uPlot is loaded when the first chart is on the screen. All charts share one cursor.
 import { useEffect, useRef, useState } from "../vendor/hooks.js";
+import { clock } from "../core/format.js";
 import { html } from "../core/html.js";
 import { Store, useStore } from "../core/store.js";
 
@@ -10,6 +11,8 @@ import { Store, useStore } from "../core/store.js";
  */
 
 const HEIGHT = 160;
+/** Room for half a time label at the end of the axis. */
+const RIGHT_PADDING = 18;
 const STEPS = 4;
 const COLOURS = 7;
 
@@ -32,9 +35,6 @@ export function axisTop(lines, { base = 1000, minStep }) {
   const steps = [1, 2, 3, 5, 10, 15, 20, 30, 50, 100, 150, 200, base / 4, base / 2, base];
   return STEPS * scale * (steps.find((step) => step * scale >= least) ?? base);
 }
-
-/** @param {number} at */
-const clock = (at, hasSeconds = true) => new Date(at).toTimeString().slice(0, hasSeconds ? 8 : 5);
 
 /** To screen readers it is a slider that moves through time and reads the values out. @param {ChartProps} props */
 export function Chart({ title, about, unit, times, lines }) {
@@ -68,7 +68,7 @@ export function Chart({ title, about, unit, times, lines }) {
         aria-valuetext=${`${clock(times[at])}: ${lines.map((line) => `${line.name} ${valueOf(line) ?? "no value"}`).join(", ")}`}
         onPointerMove=${point} onPointerDown=${point} onKeyDown=${press} onFocus=${() => moveTo(at)} onBlur=${() => cursor.set(null)}
         onPointerLeave=${(/** @type {PointerEvent} */ event) => event.pointerType === "touch" || cursor.set(null)}>
-        ${isEmpty && html`<p class="dim small" inert>Nothing measured in this time</p>`}
+        ${isEmpty && html`<p class="dim small" inert>No data in this period</p>`}
         ${pointed >= 0 && html`<div class="chart-cursor" style=${{ left: `${(at / last) * 100}%` }}>
           ${lines.map(({ name, values }) => values[at] !== null &&
             html`<span class="dot" style=${{ bottom: `${(values[at] / top) * 100}%`, background: colourOf(name) }}></span>`)}
@@ -96,7 +96,7 @@ function usePlot(shown) {
     import("../vendor/uplot.js").then(({ default: Plot }) => {
       if (stop.signal.aborted) return;
       const created = new Plot({
-        width: element.clientWidth, height: HEIGHT, ms: 1, padding: [8, 8, 0, 0], legend: { show: false }, cursor: { show: false },
+        width: element.clientWidth, height: HEIGHT, ms: 1, padding: [8, RIGHT_PADDING, 0, 0], legend: { show: false }, cursor: { show: false },
         scales: { y: { range: () => [0, newest.current.top] } },
         axes: [
           { ...axis, size: 24, space: 56, grid: { show: false }, incrs: [1, 2, 5, 10, 15, 30].map((minutes) => minutes * 60_000),

@@ -9,7 +9,7 @@ async function copyText(text, button) {
   // Browsers offer `navigator.clipboard` only over HTTPS and on localhost.
   const isCopied = (await navigator.clipboard?.writeText(text).then(() => true, () => false)) || copySelection(text, button);
   if (isCopied) toast("Copied to the clipboard.");
-  else prompt("Your browser does not let this page copy. Copy the text yourself:", text);
+  else prompt("Your browser blocked access to the clipboard. Copy the text yourself:", text);
 }
 
 /** @param {string} text @param {HTMLElement} button */

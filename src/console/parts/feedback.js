@@ -1,7 +1,7 @@
 // What a page shows instead of data, or beside it: notices, errors, empty states and placeholders.
 import { isRefusal, problemOf } from "../core/api.js";
 import { nameOf } from "../core/entries.js";
-import { count } from "../core/format.js";
+import { count, withoutFlags } from "../core/format.js";
 import { html } from "../core/html.js";
 import { connection } from "../core/session.js";
 import { useStore } from "../core/store.js";
@@ -20,7 +20,7 @@ export const Notice = ({ tone = "accent", title, children }) => html`<div class=
 /** Titles for the problems whose own title speaks of the protocol. @type {Record<string, string>} */
 const TITLES = {
   forbidden: "You do not have permission for this",
-  "precondition-failed": "Somebody else has changed this in the meantime",
+  "precondition-failed": "Someone else changed this first",
   "invalid-parameter": "Check what you entered",
   "invalid-body": "Check what you entered",
   "no-such-route": "This member runs an older version, which cannot do this",
@@ -54,7 +54,7 @@ export function Problem({ error }) {
   if (problem.code === "schema-violation") return html`<${Notice} tone="bad" title=${TITLES[problem.code]}><${Violations} error=${error} /><//>`;
   const hasDetail = !["precondition-failed", "no-such-route"].includes(problem.code);
   return html`<${Notice} tone=${problem.code === "forbidden" ? "warn" : "bad"} title=${TITLES[problem.code] ?? problem.title}>
-    ${hasDetail && problem.detail && html`<p>${toSentence(problem.detail.replace(/^permission denied: /, ""))}</p>`}
+    ${hasDetail && problem.detail && html`<p>${toSentence(withoutFlags(problem.detail.replace(/^permission denied: /, "")))}</p>`}
     ${problem.applied === "unknown" && html`<p>Your change may or may not have been made. Check before you try again.</p>`}
     ${hasDetail && problem.hint && html`<p class="dim">${toSentence(problem.hint)}</p>`}
   <//>`;

@@ -1,6 +1,6 @@
 // Small displays of one value: states, numbers, shares and times.
 import { useMemo } from "../vendor/hooks.js";
-import { duration } from "../core/format.js";
+import { dateTime, duration } from "../core/format.js";
 import { useNow } from "../core/hooks.js";
 import { html } from "../core/html.js";
 import { Icon } from "./icon.js";
@@ -13,7 +13,7 @@ export const Badge = ({ tone, icon, dot, children }) =>
   html`<span class=${`badge ${tone ?? ""}`}>${dot && html`<span class="dot"></span>`}${icon && html`<${Icon} name=${icon} />`}${children}</span>`;
 
 /** A namespace's colour. It also names the colour, for users who cannot tell colours apart. @param {{ color: string }} props */
-export const ColorBadge = ({ color }) => html`<span class="badge color-badge" data-color=${color} title="The colour of this namespace">${color}</span>`;
+export const ColorBadge = ({ color }) => html`<span class="badge color-badge" data-color=${color} title="The color of this namespace">${color}</span>`;
 
 /** A headline figure. Put several into an element with the class `stats`. @param {{ label: string, value: Children, icon?: import("./icon.js").IconName, children?: Children }} props */
 export const Stat = ({ label, value, icon, children }) => html`<div class="card stat">
@@ -35,7 +35,7 @@ export function Meter({ value, max, label, isLimit }) {
 export function Ago({ at, suffix = " ago" }) {
   const date = new Date(at);
   const elapsed = Math.max(1000, useNow() - date.getTime());
-  return html`<time datetime=${date.toISOString()} title=${date.toLocaleString()}>${duration(elapsed)}${suffix}</time>`;
+  return html`<time datetime=${date.toISOString()} title=${dateTime(at)}>${duration(elapsed)}${suffix}</time>`;
 }
 
 /** Remaining time that keeps running down between two answers. @param {{ ms: number }} props */

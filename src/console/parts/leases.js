@@ -28,6 +28,6 @@ export function LeaseLeft({ remainingMs, ttlMs }) {
 
 /** The time that has passed, such as "at least 3 min". @param {{ since: Since | null | undefined }} props */
 export function Elapsed({ since }) {
-  if (!since) return html`<span class="dim" title="The history does not tell">unknown</span>`;
+  if (!since) return html`<span class="dim" title="Not recorded in the history">unknown</span>`;
   return html`<span class="numeric">${!since.isExact && html`<span class="dim">at least </span>`}<${Ago} at=${since.at} suffix="" /></span>`;
 }

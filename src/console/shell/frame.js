@@ -26,7 +26,7 @@ export function Frame({ page, me, children }) {
   useEffect(() => setMenuOpen(false), [page]);
   return html`<div class=${isMenuOpen ? "frame has-menu" : "frame"}>
     <header class="top" data-color=${me.namespace_color}>
-      <button type="button" class="button skip" onClick=${() => document.querySelector("main")?.focus()}>Skip to the page</button>
+      <button type="button" class="button skip" onClick=${() => document.querySelector("main")?.focus()}>Skip to content</button>
       <span class="menu-button"><${Button} kind="quiet" icon=${isMenuOpen ? "x" : "menu"} label="Menu" aria-expanded=${isMenuOpen} onClick=${() => setMenuOpen(!isMenuOpen)} /></span>
       <a class="brand" href="#/" aria-label="Tenure"><img src="icon.svg" alt="" width="26" height="26" /><span>Tenure</span></a>
       <${NamespaceChooser} current=${me.namespace} />
@@ -87,11 +87,11 @@ export function ConnectionNotice() {
   const isStuck = namespace.value !== "" && identity.value === undefined;
   return html`<div class="connection-notice">
     ${state === "offline"
-      ? html`<${Notice} tone="bad" title="The connection is lost">
+      ? html`<${Notice} tone="bad" title="Connection lost">
           <p>${location.host} has not responded since ${time(since)}. What you see may be out of date. The page catches up as soon as it reconnects.</p>
         <//>`
       : html`<${Notice} tone="warn" title="This member has no leader">
-          <p>Since ${time(since)} it cannot take changes, and what you see may be out of date. The page catches up as soon as there is a leader.</p>
+          <p>Since ${time(since)} it has been unable to accept changes, and what you see may be out of date. The page catches up as soon as there is a leader.</p>
           ${isStuck && html`<p>The group that stores ${namespace.value} may be down, while other groups still serve.</p>
             <p><${Button} onClick=${() => chooseNamespace("")}>Leave this namespace<//></p>`}
         <//>`}

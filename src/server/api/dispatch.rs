@@ -392,7 +392,9 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
     let took = (!waits).then(|| state.clock.monotonic().saturating_sub(started));
     state.http.observe(operation.map_or(ROUTES.len(), Operation::index), response.status().as_u16(), took);
     let response = relay::append_resume_trailer(response.map(axum::body::Body::new));
-    token.limit_stream(response, &*state.clock, |_| Err(axum::Error::new(io::Error::other("the token has ended"))))
+    token.limit_stream(response, &*state.clock, |_| {
+        Err(axum::Error::new(io::Error::other("the token has expired or was revoked")))
+    })
 }
 
 fn is_relayed(parts: &Parts) -> bool {
@@ -604,7 +606,7 @@ async fn run_operation(
             let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, problem)).await;
             let mut problem = limits::add_limit_details(problem, operation, &service);
             if let Some(name) = service.namespace() {
-                problem = problem.with_namespace_if_limit(name).with_header_if_unset(service.header());
+                problem = problem.with_namespace_name(name).with_header_if_unset(service.header());
             }
             error_response(&service, problem, &request_id, mutates, call.pretty)
         }

@@ -225,7 +225,7 @@ impl Listener {
                 Ok(accepted) => admit(accepted, SLOT_WAIT).await,
                 Err(error) => {
                     // Most likely out of file descriptors. Retrying immediately would spin.
-                    tracing::warn!(%error, "accept failed");
+                    tracing::warn!(%error, "failed to accept a connection");
                     let pause = sleep(Duration::from_millis(50));
                     stop.run_until_cancelled(pause).await;
                 }

@@ -39,7 +39,7 @@ use error::io_error;
 use futures_util::FutureExt;
 use ports::certificates::PortTls;
 use start::Node;
-use start::banner::print_banner;
+use start::banner::{print_banner, warn_if_exposed};
 use std::sync::Arc;
 use std::time::Duration;
 use tasks::reload::ReadSettings;
@@ -49,8 +49,8 @@ use tokio_util::sync::CancellationToken;
 
 /// The share of the shutdown timeout that open requests may take.
 const DRAIN_PERCENT: u32 = 60;
-/// The step of the timer grid, as a share of the heartbeat interval. Three steps are a little longer than that interval,
-/// so a heartbeat is due at the third even if the previous one was sent a little late.
+/// The distance between the points of the timer grid, in percent of the heartbeat interval. It is a little more than a
+/// third, so that every third point sends a heartbeat, even if the previous heartbeat was a little late.
 const TIMER_GRID_PERCENT: u32 = 35;
 /// How long the audit log may take to write its last lines.
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -117,7 +117,16 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     reporter::install(&state);
     tasks.spawn_until_stop("sampler", tasks::sampler::run(state.clone(), node.metrics.clone()));
     tasks.spawn_until_stop("reload", tasks::reload::reload_on_sighup(hangup, reread, background.reload));
-    print_banner(config, &listener, &state.service, log_format(config).is_json(), node.clock.wall_ms());
+    print_banner(
+        config,
+        &listener,
+        &state.service,
+        &raft.consensus,
+        log_format(config).is_json(),
+        node.clock.wall_ms(),
+    );
+    let warning = warn_if_exposed(config, listener.address(), state.service.clone(), raft.consensus.clone());
+    tasks.spawn_until_stop("exposure warning", warning);
     tasks.spawn("supervisor", supervisor.report_ready_and_stopping(state.service.clone()));
     tasks.spawn_until_stop(
         "rescue",
@@ -134,7 +143,7 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
         && service.autopilot().is_leaving()
         && let Err(error) = data_dir::departure::mark_departed(&config.data_dir)
     {
-        tracing::warn!(%error, "could not mark the data directory: empty it before this member joins again");
+        tracing::warn!(%error, "could not mark the data directory as removed: empty it before this member joins again");
     }
     raft.transport.shutdown().await;
     peers.port.shut_down().await;

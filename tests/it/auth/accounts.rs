@@ -10,9 +10,9 @@ async fn three_cli_commands_create_a_read_only_user() {
     for (line, said) in [
         ("auth status", "authentication is off"),
         ("auth enable --user root:rootpw", "authentication is on"),
-        ("auth enable", "authentication is on already"),
+        ("auth enable", "authentication is already on"),
         ("role set app --read app/", "role app"),
-        ("user add ann:annpw --role app", "user ann is there"),
+        ("user add ann:annpw --role app", "created user ann"),
     ] {
         let (code, output) = shell.run(&[], &split_args(line)).await;
         assert!(code == 0 && output.contains(said) && !output.contains("pw"), "{line}: {code}: {output}");
@@ -22,11 +22,11 @@ async fn three_cli_commands_create_a_read_only_user() {
         ("ls app/", 0, ""),
         ("get other", EXIT_DENIED, "permission denied"),
         ("put app/x 1", EXIT_DENIED, "permission denied"),
-        ("can read app/x", 0, "yes: by the role app"),
-        ("can write app/x", EXIT_DENIED, "no: it takes"),
-        ("auth can-i lock deploy", EXIT_DENIED, "no: it takes"),
+        ("can read app/x", 0, "yes: allowed by the role app"),
+        ("can write app/x", EXIT_DENIED, "no: this requires"),
+        ("auth can-i lock deploy", EXIT_DENIED, "no: this requires"),
         ("can read", 2, "specify what to check"),
-        ("whoami", 0, "ann, with the roles app, by password"),
+        ("whoami", 0, "ann\ncredentials  password\nroles        app"),
         ("user ls", EXIT_DENIED, "permission denied"),
     ];
     for (line, code, said) in cases {
@@ -35,7 +35,7 @@ async fn three_cli_commands_create_a_read_only_user() {
     }
     // Root stays logged in with the token that `auth enable` saved.
     let (_, output) = shell.run(&[], &["whoami"]).await;
-    assert!(output.contains("root, with the roles root, by token"), "{output}");
+    assert!(output.contains("root\ncredentials  token\nroles        root"), "{output}");
     let (code, output) = shell.run(&[], &split_args("can read app/ --of ann -o json")).await;
     assert!(code == 0 && output.contains(r#""allowed":true"#), "{output}");
     let (code, output) = shell.run(&[], &split_args("user add bob:secret --curl")).await;
@@ -43,7 +43,7 @@ async fn three_cli_commands_create_a_read_only_user() {
     check_named_token_lifecycle(&shell).await;
     // Changing your own password reports success, even though it ends your login.
     let (code, output) = shell.run(&[], &split_args("user passwd root:rootpw")).await;
-    assert!(code == 0 && output.contains("new password"), "{output}");
+    assert!(code == 0 && output.contains("changed the password"), "{output}");
     assert_eq!(shell.run(&[], &split_args("login root:rootpw")).await.0, 0);
     assert_eq!(shell.run(&[], &["logout"]).await.0, 0);
     assert_eq!(shell.run(&[], &["ls"]).await.0, EXIT_DENIED);

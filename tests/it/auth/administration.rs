@@ -17,7 +17,7 @@ async fn on_call_role_cannot_escalate_and_granting_operator_warns() {
             ("user add olga:o --role operator", 0, "as powerful as root"),
             ("token add bot --role operator", 0, "as powerful as root"),
             ("user add otto:o --role on-call", 0, ""),
-            ("--user otto:o doctor", 0, "given to bot and olga"),
+            ("--user otto:o doctor", 0, "users bot and olga have"),
             ("--user otto:o member add b http://127.0.0.1:1", EXIT_DENIED, "operator"),
             ("--user otto:o user roles otto root", EXIT_DENIED, ""),
             ("--user otto:o user passwd root:mine", EXIT_DENIED, ""),
@@ -53,10 +53,10 @@ async fn empty_password_never_authenticates() {
         .assert_commands(&[
             ("auth enable --user root:", 1, "empty"),
             ("auth enable --user root:rootpw", 0, ""),
-            ("auth enable --user root:new", 0, "password has not changed"),
+            ("auth enable --user root:new", 0, "password was not changed"),
             ("user passwd root:", 1, "empty"),
             ("user add ann:", 0, "has no password"),
-            ("user show ann", 0, "password: no"),
+            ("user show ann", 0, "password     not set"),
             ("--user ann: whoami", EXIT_DENIED, ""),
             ("user passwd ann:a", 0, ""),
             ("--user ann:a whoami", 0, ""),
@@ -98,16 +98,16 @@ async fn users_can_change_their_own_password_and_list_their_permissions() {
             ("role set dev --read app/ --ratelimit api/", 0, ""),
             ("user add ann:ä --role dev", 1, "at least 3"),
             ("user add ann:one --role dev", 0, ""),
-            ("user show ann", 0, "last log-in: -"),
+            ("user show ann", 0, "last login   none"),
             ("--user ann:one user passwd ann:two", 0, ""),
             ("--user ann:two passwd --new-password-file password", 0, ""),
             ("login ann:rootpw", 0, ""),
-            ("user show ann", 0, "last log-in: 2"),
-            ("whoami", 0, "may read app/*"),
-            ("can", 0, "may read app/*"),
+            ("user show ann", 0, "last login   2"),
+            ("whoami", 0, "read app/*"),
+            ("can", 0, "read app/*"),
             ("ls", EXIT_DENIED, "read every key that begins with app/"),
             ("role ls", EXIT_DENIED, "app/"),
-            ("lock deploy --try", EXIT_DENIED, "the lock deploy (--take-lock"),
+            ("lock deploy --try", EXIT_DENIED, "`role grant --take-lock`"),
             ("ratelimit web --limit 1 --per 1s", EXIT_DENIED, "--ratelimit"),
             ("ratelimit api/a --limit 1 --per 1s", 0, ""),
         ])
@@ -151,10 +151,10 @@ async fn printed_undo_command_restores_removed_permissions() {
     shell
         .assert_commands(&[
             ("role revoke app --write a/b", 1, "no rule to write a/b"),
-            ("role revoke app --take-semaphore s", 0, "removed: take semaphores s"),
+            ("role revoke app --take-semaphore s", 0, "removed: acquire semaphore 's'"),
             ("role rename app root", 1, "built-in role"),
             ("role rename app web", 0, ""),
-            ("role show web", 0, "with the users ann"),
+            ("role show web", 0, "users        ann"),
             ("can write a1 --of ann", 0, "by the role web"),
             ("can write --who * -o ndjson", 0, r#""covers":"part""#),
             ("user add ann\u{a0}:a", 1, "looks like"),
@@ -228,7 +228,7 @@ async fn cli_works_with_namespace_local_users() {
             ("--ns team --user ann:team can --who k", 0, "(hidden)"),
             ("--ns team --user ann:cluster put k 1", 0, ""),
             ("--ns team --user ann:team put k 2", 0, ""),
-            ("--ns team history k", 0, "not a user of this namespace: revision 2\n"),
+            ("--ns team history k", 0, "revision 2 was written by a cluster user, not by a user of this namespace\n"),
             ("--ns team history k -o json", 0, r#""by_namespace":"default""#),
         ])
         .await;
@@ -314,7 +314,7 @@ async fn config_check_warns_about_bad_oidc_roles_and_missing_files() {
     write("oidc-roles = ['groups=CN=a,OU=b:root', 'sub=*:reader']");
     shell
         .assert_commands(&[
-            ("config check --strict t.toml", 0, "fine"),
+            ("config check --strict t.toml", 0, "is valid"),
             ("config show --config t.toml", 0, "root; sub"),
         ])
         .await;

@@ -123,15 +123,15 @@ async fn recreated_user_does_not_inherit_the_deleted_users_leases() {
     acquire_claim(&door, &ANN, "locks/d?owner=ann").await;
     shell
         .assert_commands(&[
-            ("user show ann", 0, "has token deploy"),
-            ("user rm ann", 0, "left behind: a claim on the lock d"),
+            ("user show ann", 0, "owns         token deploy"),
+            ("user rm ann", 0, "still active: a claim on the lock d"),
             ("user add ann:a", 0, ""),
             ("--user ann:a lease revoke a1", EXIT_DENIED, ""),
             ("user rm ann", 0, ""),
             ("snapshot save all.snap", 0, ""),
             ("snapshot inspect all.snap", 0, ""),
             ("get app/x", 0, ""),
-            ("user rm ann --all", 0, "ended: lease 00000000000000a1"),
+            ("user rm ann --all", 0, "revoked lease 00000000000000a1"),
             ("get app/x", 3, ""),
             ("lock d --try -- true", 0, ""),
             ("user rm ann --all", 3, "user ann does not exist"),

@@ -124,7 +124,7 @@ async fn a_lost_quorum_is_recovered_from_one_member() {
     let recover = ["recover", "--data-dir", &old, "--into", &new, "--name", "n9", "--force-new-cluster"];
     let (code, said, warned) = run_cli(&recover);
     assert_eq!(code, 0, "{said}{warned}");
-    assert!(warned.contains("are gone") && warned.contains("never start"), "{warned}");
+    assert!(warned.contains("this member are lost") && warned.contains("do not restart"), "{warned}");
     let (code, _, again) = run_cli(&recover);
     assert!(code == 1 && again.contains("not empty"), "{code} {again}");
     let node = Node::start_with(&data, &["--name", "n9"]).await;

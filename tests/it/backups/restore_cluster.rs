@@ -116,7 +116,7 @@ async fn restored_and_empty_members_form_a_cluster_without_initial_cluster() {
     let mut cluster = start_back_up_and_wipe_cluster().await;
     restore_data_dir(&cluster, 1, "new", "").assert_exit_code(0);
     let said = restore_data_dir(&cluster, 2, "new", "").assert_exit_code(0).stderr;
-    for part in ["1 keys with a lease or TTL, and 2 leases; use --keep-leases", "1 claims", "is from 20"] {
+    for part in ["2 leases, and 1 key with a lease or TTL; use --keep-leases", "1 claim on", "writes up to 20"] {
         assert!(said.contains(part), "{said}");
     }
     ALL_MEMBERS.into_iter().for_each(|member| cluster.launch(member));

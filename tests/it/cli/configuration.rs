@@ -31,8 +31,8 @@ fn apply_shows_a_plan_and_carries_out_exactly_that() {
     write_file(&shell, "prod.toml", "[db]\npool = 25\n[cache]\nttl = '30s'\n");
     run(&shell, "put shop/instance up --ttl 1h", 0);
     let apply = |options: &str, code| run(&shell, &format!("apply new.yaml prod.toml --prefix shop/ {options}"), code);
-    let plan = "+ shop/cache/ttl  30s\n~ shop/db/pool    20 → 25\n- shop/legacy\n3 changes to shop/ at revision 3. 2 keys \
-                are unchanged, and 1 key is left alone because of a lease.\n";
+    let plan = "+ shop/cache/ttl  30s\n~ shop/db/pool    20 → 25\n- shop/legacy\nWould make 3 changes to shop/, as of \
+                revision 3. 2 keys are unchanged, and 1 key is skipped because of a TTL or a lease.\n";
     assert_eq!(apply("--check", 4), plan);
     assert!(apply("", 2).contains("--yes"));
     assert!(apply("--dry-run", 0).contains("--unchanged-since 3"));
@@ -42,7 +42,7 @@ fn apply_shows_a_plan_and_carries_out_exactly_that() {
         apply("--yes --exclude db/host -m 'Raise the pool size'", 0)
             .ends_with("wrote 2 and deleted 1 key, revision 5\n")
     );
-    assert!(apply("--yes --exclude 'shop/*/host'", 0).starts_with("No changes to shop/ at revision 5."));
+    assert!(apply("--yes --exclude 'shop/*/host'", 0).starts_with("No changes to shop/, as of revision 5."));
     assert_eq!(run(&shell, "log shop/", 0).matches("Raise the pool size").count(), 3);
     assert_eq!(run(&shell, "get shop/instance", 0), "up");
 
@@ -104,7 +104,7 @@ fn undo_reverses_one_revision_unless_its_keys_have_changed() {
     assert!(run(&shell, "undo 2 --yes", 4).contains("nothing was undone"));
     assert!(
         run(&shell, "undo --prefix other/ --dry-run", 0)
-            .contains(r#"revision 3 ("Move the database") makes 4 changes"#)
+            .contains(r#"revision 3 ("Move the database") would make 4 changes"#)
     );
     run(&shell, "undo 3 --yes", 0);
     assert_eq!(run(&shell, "get --prefix shop/ -o value", 0), "db1\n20\nnewer\n[80,443]\n");

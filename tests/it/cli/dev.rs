@@ -75,7 +75,7 @@ async fn prompt_kills_restarts_partitions_and_heals_members() {
     let mut said = BufReader::new(dev.child.stdout.take().unwrap());
     let mut line = String::new();
     said.read_line(&mut line).unwrap();
-    assert!(line.starts_with("3 members"), "{line}");
+    assert!(line.starts_with("started 3 members"), "{line}");
     let dir = line.split(" in ").nth(1).and_then(|rest| rest.split(" (").next()).unwrap().to_owned();
     assert!(std::path::Path::new(&dir).join("n3/data").exists(), "{line}");
     assert_eq!(dev.send_request(0, "PUT", "/v1/kv/a").await.unwrap().status(), StatusCode::CREATED);

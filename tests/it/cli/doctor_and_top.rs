@@ -42,7 +42,7 @@ async fn doctor_reports_healthy_then_unreachable_member_then_lost_quorum() {
     let members = told["members"].as_array().unwrap();
     assert!(members.len() == 3 && members.iter().all(|member| member["examined"] == true), "{told}");
     let text = run_tenure(&first, &["doctor"]).assert_exit_code(0).stdout;
-    assert!(text.ends_with("nothing needs doing\n") && text.contains("looked at 3 of 3 members"), "{text}");
+    assert!(text.ends_with("no problems found\n") && text.contains("checked 3 of 3 members"), "{text}");
 
     let lost = (cluster.wait_for_leader().await + 1) % 3;
     cluster.kill(lost);
@@ -55,7 +55,7 @@ async fn doctor_reports_healthy_then_unreachable_member_then_lost_quorum() {
     .await;
     let (told, _) = run_doctor(&left[0]);
     let missing = get_finding(&told, "unreachable");
-    assert!(missing["problem"].as_str().unwrap().contains("if another voter fails"), "{missing}");
+    assert!(missing["problem"].as_str().unwrap().contains("If another voter fails"), "{missing}");
     assert_eq!(missing["command"], format!("tenure member replace {name}"));
     let lines = run_tenure(&left[0], &["-o", "ndjson", "doctor"]).assert_exit_code(10).stdout;
     let first_line: Value = serde_json::from_str(lines.lines().next().unwrap()).unwrap();
@@ -68,7 +68,7 @@ async fn doctor_reports_healthy_then_unreachable_member_then_lost_quorum() {
     })
     .await;
     let text = run_tenure(&left[0], &["doctor"]).assert_exit_code(10).stdout;
-    assert!(text.starts_with("NOW   there is no quorum: 1 of 3 voters answer"), "{text}");
+    assert!(text.starts_with("CRITICAL  the cluster has no quorum: 1 of 3 voters responded"), "{text}");
     assert!(!text.contains("member replace"), "{text}");
 }
 
@@ -280,7 +280,7 @@ async fn top_aggregates_hot_keys_across_all_members() {
         .unwrap();
     let text = text.assert_exit_code(0).stdout;
     asking.abort();
-    assert!(text.starts_with("n1, n2: ") && text.contains("\nwithout n3: "), "{text}");
+    assert!(text.starts_with("n1, n2: ") && text.contains("\nn3 is not included: "), "{text}");
     let under =
         |head: &str| text.lines().skip_while(|line| !line.ends_with(head)).nth(1).unwrap_or_else(|| panic!("{text}"));
     assert!(under("  KEY").ends_with("app/hot") && under("  LARGEST PREFIX").ends_with("large/"), "{text}");

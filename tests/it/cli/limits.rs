@@ -15,13 +15,8 @@ fn command_suggested_by_a_namespace_limit_error_raises_the_limit() {
     let node = start_server();
     let shell = Shell::new(&node.url());
     for (name, limit, script, detail) in [
-        ("keys", 1, "$TENURE put a 1; $TENURE put b 1", "limit of 1 for keys is reached: there are 1"),
-        (
-            "leases",
-            1,
-            "$TENURE lease grant 1h; $TENURE lease grant 1h",
-            "limit of 1 for leases is reached: there are 1",
-        ),
+        ("keys", 1, "$TENURE put a 1; $TENURE put b 1", "limit on keys (1 of 1 in use)"),
+        ("leases", 1, "$TENURE lease grant 1h; $TENURE lease grant 1h", "limit on leases (1 of 1 in use)"),
         (
             "bytes",
             100_000,

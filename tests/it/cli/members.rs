@@ -60,14 +60,14 @@ async fn members_are_listed_and_leadership_is_shown_and_moved() {
     assert_eq!(each.filter(|member| member["role"] == "voter").count(), 3, "{lines}");
 
     for to in ["n2", "n3", "n1"] {
-        run(&["leader", "move", to]).assert_prints_line(&format!("{to} leads"));
+        run(&["leader", "move", to]).assert_prints_line(&format!("{to} is now the leader"));
         run(&["leader"]).assert_prints_line(to);
         run(&["leader", "show"]).assert_prints_line(to);
     }
     let shown: Value = serde_json::from_str(&run(&["-o", "json", "leader"]).assert_exit_code(0).stdout).unwrap();
     assert_eq!((&shown["leader"], shown["term"].is_u64()), (&"n1".into(), true), "{shown}");
     let anyone = run(&["leader", "move"]).assert_exit_code(0).stdout;
-    assert!(["n2 leads\n", "n3 leads\n"].contains(&anyone.as_str()), "{anyone}");
+    assert!(["n2 is now the leader\n", "n3 is now the leader\n"].contains(&anyone.as_str()), "{anyone}");
     let refused = run(&["leader", "move", "n9"]).assert_exit_code(3);
     assert!(refused.stderr.contains("n9") && refused.stdout.is_empty(), "{}", refused.stderr);
     let curl = run(&["--curl", "leader", "move", "n2"]).assert_exit_code(0).stdout;
@@ -90,16 +90,16 @@ async fn members_are_added_promoted_replaced_and_removed() {
 
     // The announced member starts and joins.
     assert_eq!(cluster.join_new_member().await, 1);
-    run_cli(&cluster, &[0], &["member", "promote", "n2", "--wait", "30s"]).assert_prints_line("n2 votes");
+    run_cli(&cluster, &[0], &["member", "promote", "n2", "--wait", "30s"]).assert_prints_line("promoted n2 to voter");
     assert_eq!(cluster.join_new_member().await, 2);
-    run_cli(&cluster, &[1], &["member", "promote", "n3"]).assert_prints_line("n3 votes");
+    run_cli(&cluster, &[1], &["member", "promote", "n3"]).assert_prints_line("promoted n3 to voter");
     assert_eq!(cluster.client(2).put("k", "v").await, Outcome::Done);
 
     // Replace the first member, whether or not it leads. Its process exits by itself and logs why.
     assert_eq!(cluster.join_new_member().await, 3);
     let url = cluster.peer_url(3);
     let replaced = run_cli(&cluster, &[1, 2], &["member", "replace", "n1", "n4", &url, "--wait", "30s"]);
-    replaced.assert_prints_line("n4 votes in the place of n1");
+    replaced.assert_prints_line("replaced member n1 with n4, which is a voter");
     assert_eq!(cluster.wait_for_exit(0).await, Some(1));
     let why = cluster.log(0);
     assert!(why.contains("was removed from its cluster") && why.contains("--join"), "{why}");
@@ -108,7 +108,7 @@ async fn members_are_added_promoted_replaced_and_removed() {
     let at = leader.trim_start_matches('n').parse::<usize>().unwrap() - 1;
     let rest: Vec<usize> = (1..4).filter(|member| *member != at).collect();
     run_cli(&cluster, &rest, &["member", "remove", &leader])
-        .assert_prints_line(&format!("{leader} is no member any more"));
+        .assert_prints_line(&format!("removed member {leader} from the cluster"));
     assert_eq!(cluster.wait_for_exit(at).await, Some(1), "the leader's process ends too");
     let gone = run_cli(&cluster, &rest, &["member", "remove", &leader]).assert_exit_code(3);
     assert!(gone.stderr.contains(&leader), "{}", gone.stderr);

@@ -1,7 +1,8 @@
 //! Runs the real binary against a real member, and covers every command, exit code and output mode. No test in this
-//! file uses a terminal; unit tests cover terminal behaviour.
+//! file uses a terminal; `usability.rs` has those that do.
 
 mod configuration;
+mod contexts;
 mod destination;
 mod dev;
 mod doctor_and_top;
@@ -12,6 +13,7 @@ mod members;
 mod round_trips;
 mod rules;
 mod services;
+mod usability;
 mod watch;
 pub(crate) mod wrappers;
 
@@ -406,7 +408,7 @@ fn ttl_and_lease_commands_manage_key_lifetimes() {
     shell.run(&["ttl", "brief", "--set", "90s", "-o", "value"]).assert_success().assert_stdout("90000\n");
     shell.run(&["put", "brief", "y", "--keep-ttl"]).assert_success();
     assert_eq!(shell.run(&["ttl", "brief", "-o", "json"]).assert_success().stdout_json()["ttl_ms"], 90_000);
-    shell.run(&["ttl", "brief", "--clear"]).assert_success().assert_stdout("no TTL: it stays\n");
+    shell.run(&["ttl", "brief", "--clear"]).assert_success().assert_stdout("brief has no TTL and does not expire\n");
     shell.run(&["ttl", "brief", "-o", "value"]).assert_success().assert_stdout("-1\n");
     shell.run(&["ttl", "none"]).assert_exit_code(3);
     shell.run(&["incr", "visits", "--ttl", "1h"]).assert_success().assert_stdout("1\n");
@@ -566,7 +568,8 @@ fn reading_a_compacted_revision_exits_with_9() {
     let newest = shell.put("k", "3");
     shell.run(&["get", "k", "--rev", &first]).assert_success().assert_stdout("1");
     let compacted = shell.run(&["compact", &newest.to_string()]).assert_success();
-    compacted.assert_stdout(&format!("history is kept after revision {newest}\n"));
+    compacted
+        .assert_stdout(&format!("compacted history up to revision {newest}; older revisions can no longer be read\n"));
     shell.run(&["get", "k", "--rev", &first]).assert_exit_code(9);
     shell.run(&["get", "k"]).assert_success().assert_stdout("3");
     assert!(shell.run(&["compact", "--keep-revisions", "0", "-o", "json"]).assert_success().stdout_json()["compacted_revision"].is_i64());
@@ -585,11 +588,7 @@ fn export_and_import_preserve_values_and_content_types() {
     source.put("other", "x");
     let file = target.file_path("dump.ndjson");
     let exported = source.run(&["export", "app/", "-f", file.to_str().unwrap()]).assert_success();
-    assert!(
-        exported.stdout_text().is_empty() && exported.stderr.starts_with("exported 4 entries"),
-        "{}",
-        exported.stderr
-    );
+    assert!(exported.stdout_text().is_empty() && exported.stderr.starts_with("exported 4 keys"), "{}", exported.stderr);
     let imported = target.run(&["import", "dump.ndjson"]).assert_success();
     assert!(imported.stdout_text().starts_with("imported 4, skipped 0, revision "), "{}", imported.stdout_text());
     target.run(&["get", "app/text"]).assert_success().assert_stdout("grüße\n");
@@ -824,7 +823,7 @@ fn a_snapshot_is_saved_inspected_and_restored() {
 fn config_is_checked_and_shown_with_its_sources() {
     let shell = Shell::new("127.0.0.1:1");
     fs::write(shell.file_path("good.toml"), "name = \"n7\"\nquota-bytes = \"1GiB\"\n").unwrap();
-    shell.run(&["config", "check", "good.toml"]).assert_success().assert_stdout("good.toml: fine, 2 settings\n");
+    shell.run(&["config", "check", "good.toml"]).assert_success().assert_stdout("good.toml is valid (2 settings)\n");
     fs::write(shell.file_path("bad.toml"), "data_dir = \"x\"\n").unwrap();
     let bad = shell.run(&["config", "check", "bad.toml"]).assert_exit_code(1);
     assert!(bad.stderr.contains("unknown key data_dir; did you mean data-dir?"), "{}", bad.stderr);

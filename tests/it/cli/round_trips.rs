@@ -47,7 +47,7 @@ fn import_detects_and_round_trips_every_json_output_format() {
     for (at, (printing, format)) in formats.into_iter().enumerate() {
         let imported =
             shell.run_script(&format!("$TENURE {printing} | $TENURE import --prefix {at}/")).assert_success();
-        assert_eq!(imported.stderr, format!("standard input was read as {format}\n"));
+        assert_eq!(imported.stderr, format!("detected the format of standard input: {format}\n"));
         assert!(export_key_values(&shell, &format!("{at}/a/")) == pairs, "{printing}");
     }
     shell.run(&["put", "one", "5432", "--ttl", "1h", "--content-type", "text/csv"]).assert_success();

@@ -304,7 +304,7 @@ async fn check_survivor_without_quorum(behind: usize) {
     cluster.wait_until_ready(&[0, 1, 2]).await;
     assert_eq!(client.get("before").await.as_deref(), Some("v"));
     assert_eq!(client.get("lost").await, None);
-    eventually("the quorum is told", TIMEOUT, async || cluster.log(left).contains("there is a quorum again")).await;
+    eventually("the quorum is told", TIMEOUT, async || cluster.log(left).contains("has a quorum again")).await;
     cluster.stop().await;
 }
 

@@ -250,7 +250,7 @@ async fn writes_succeed_only_while_a_quorum_has_memory() {
         let is_refused = unlimited.request("PUT", &key, &value).await.status() == 507;
         let of_etcd = unlimited.request("POST", "/v3/kv/put", r#"{"key":"YQ=="}"#).await.text().await.unwrap();
         let doctor = run_tenure(&format!("http://{}", cluster.client_address(0)), &["doctor"]).stdout;
-        is_refused && of_etcd.contains("database space exceeded") && doctor.contains("of its 128.00 MiB of memory")
+        is_refused && of_etcd.contains("database space exceeded") && doctor.contains("of its 128.00 MiB memory limit")
     })
     .await;
     assert_eq!(unlimited.request("DELETE", "/v1/kv/0", "").await.status(), 200);

@@ -1,6 +1,7 @@
 //! Gives extreme values to every argument of every client command.
 
 use super::{Quantity, assert_no_failures, find_panic, find_server_panic, read_table};
+use crate::released::flags::parse_subcommands;
 use crate::support::binary_path;
 use crate::support::rest_client::start_node;
 use futures_util::{StreamExt, future, stream};
@@ -29,7 +30,9 @@ struct Argument {
 
 /// Returns the lines of a help text that name a command or an argument. They are indented less than descriptions.
 fn list_entries(help: &str) -> impl Iterator<Item = &str> {
-    help.lines().filter(|line| line.starts_with("  ") && !line.starts_with("       ")).map(str::trim)
+    let lines = help.lines().filter(|line| line.starts_with("  ") && !line.starts_with("       ")).map(str::trim);
+    // A help text without long descriptions has the short one on the same line.
+    lines.filter_map(|line| line.split("  ").next())
 }
 
 /// Parses `-w, --wait <DURATION>`, `--watch [<EVERY>]`, `<TTL>` or `[BY]`.
@@ -54,10 +57,7 @@ async fn list_arguments() -> Vec<Argument> {
             (command, String::from_utf8(output.unwrap().stdout).unwrap())
         });
         for (command, help) in helps.buffered(CONCURRENT_COMMANDS).collect::<Vec<_>>().await {
-            let section = help.split("\n\n").find(|section| section.starts_with("Commands:")).unwrap_or_default();
-            let names = section.lines().filter(|line| !line.starts_with("   "));
-            let names = names.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-            let names = names.filter(|name| *name != "help" && !SERVER_COMMANDS.contains(name));
+            let names = parse_subcommands(&help).filter(|name| !SERVER_COMMANDS.contains(name));
             level.extend(names.map(|name| format!("{command} {name}").trim().to_owned()));
             arguments.extend(list_entries(&help).filter_map(|entry| parse_argument(&command, entry)));
         }

@@ -167,7 +167,7 @@ async fn member_with_an_empty_disk_takes_its_old_place_under_a_new_id() {
     pilot.cluster.delete_data_dir(2);
     let (join, other) = (format!("--join={}", pilot.cluster.peer_url(0)), pilot.cluster.allocate_member());
     pilot.cluster.launch_in_shell(other, &format!("tenure serve --name n3 {join} {secret}"), "");
-    let is_waiting = async || pilot.cluster.log(other).contains("is not dead yet");
+    let is_waiting = async || pilot.cluster.log(other).contains("considered dead yet");
     eventually("a namesake at another address waits", TIMEOUT, is_waiting).await;
 }
 
@@ -176,7 +176,7 @@ async fn dead_member_is_replaced_once_there_is_another_and_a_drained_one_can_com
     let settings = json!({"state": "on", "groups": 2, "stable_after": "1s", "dead_after": "3s"});
     let mut pilot = Pilot::start(3, &[], settings).await;
     create_namespace(&pilot.api, "team", Some(0)).await;
-    assert!(pilot.run("ns spread").await.assert_exit_code(0).stdout.contains("namespace team is in group"));
+    assert!(pilot.run("ns spread").await.assert_exit_code(0).stdout.contains("moved namespace team to group"));
     pilot.api.expect_problem((409, "cannot-drain"), "POST /v1/cluster/members/n3/drain", "").await;
 
     pilot.cluster.kill(2);
@@ -214,10 +214,12 @@ async fn drain_ends_only_once_the_new_replica_has_a_moved_namespace() {
     pilot.run("member drain n1 --force").await.assert_exit_code(0);
     let find_time = |member, text: &str| {
         let log = pilot.cluster.log(member);
-        let line: Value = serde_json::from_str(log.lines().find(|line| line.contains(text)).expect(text)).unwrap();
-        line["timestamp"].as_str().unwrap().to_owned()
+        let line: Value = serde_json::from_str(log.lines().find(|line| line.contains(text))?).unwrap();
+        line["timestamp"].as_str().map(str::to_owned)
     };
-    assert!(find_time(second, "adopted the copy") < find_time(0, "promote replica"), "it voted without the data");
+    // n1 does not log the promotion if autopilot takes its leadership before it has the result.
+    let voted = find_time(0, "promote replica").or_else(|| find_time(second, "the leader of group 1")).unwrap();
+    assert!(find_time(second, "received a namespace").unwrap() < voted, "it voted without the data");
     pilot.cluster.kill(0);
     let survivor = Api::new(&pilot.cluster.client_address(second));
     assert_eq!(get_with_retries(&survivor, "/v1/kv/5?ns=big").await.as_str().map(str::len), Some(960_000));

@@ -113,7 +113,7 @@ async fn any_moment_is_restored_as_a_prefix_a_namespace_everything_or_a_new_clus
 
     let dry_run = api.expect_status(200, &format!("POST /v1/backups/dry-run?ns=team&at={moment}"), "").await;
     assert_eq!(dry_run["written"], 1, "{dry_run}");
-    fixture.expect(0, &format!("--ns team {restore} --confirm team --prefix col"), "1 keys written");
+    fixture.expect(0, &format!("--ns team {restore} --confirm team --prefix col"), "wrote 1 key,");
     assert_eq!(read_colors(api).await, ["red", "red", "blue"]);
     fixture.paint_all("red").await;
     fixture.expect(0, &format!("--ns team {restore} --confirm team"), "restored");
@@ -121,7 +121,7 @@ async fn any_moment_is_restored_as_a_prefix_a_namespace_everything_or_a_new_clus
 
     fixture.paint_all("red").await;
     create_namespace(api, "later", Some(1)).await;
-    fixture.expect(0, &format!("{restore} --confirm tenure"), "restored the namespace team in group 1");
+    fixture.expect(0, &format!("{restore} --confirm tenure"), "restored namespace team in group 1");
     assert_eq!(read_colors(api).await, ["blue"; 3]);
     assert_eq!(api.get("/v1/namespaces/team").await["group"], 1);
     api.expect_status(404, "GET /v1/kv?ns=later", "").await;
@@ -135,7 +135,7 @@ async fn namespace_comes_from_its_old_group_until_the_new_one_has_an_image() {
         fixture.wait_for_backups("").await;
         fixture.paint_all("blue").await;
         let (before, images) = (fixture.mark_moment().await, fixture.list_images(to));
-        fixture.expect(0, &format!("ns move {name} --group {to}"), "is in group");
+        fixture.expect(0, &format!("ns move {name} --group {to}"), "moved namespace");
         let is_new = |image: &PathBuf| !images.contains(image);
         let is_new_proof = |image: &PathBuf| is_new(image) && image.extension().is_some_and(|kind| kind == "proof");
         eventually("a new image", 2 * TIMEOUT, async || fixture.list_images(to).iter().any(is_new_proof)).await;
@@ -168,9 +168,9 @@ async fn snapshot_has_every_namespace_or_says_what_it_lacks() {
     assert!(refused.text().await.unwrap().contains("team, which is in group 1"));
     assert_eq!(read_colors(&api).await, ["red"; 3]);
     // Each namespace is restored where it is now.
-    fixture.expect(0, "ns move team --group 0", "is in group");
-    fixture.expect(0, "ns move home --group 1", "is in group");
-    fixture.expect(0, "snapshot restore DIR/all --confirm tenure", "restored the namespace home in group 1");
+    fixture.expect(0, "ns move team --group 0", "moved namespace");
+    fixture.expect(0, "ns move home --group 1", "moved namespace");
+    fixture.expect(0, "snapshot restore DIR/all --confirm tenure", "restored namespace home in group 1");
     assert_eq!(read_colors(&api).await, ["blue"; 3]);
 
     fixture.pair.cluster.kill(HOLDER);
@@ -219,9 +219,9 @@ async fn lost_group_comes_back_from_a_survivor_or_the_backup_while_the_others_se
     // The backups get a new image after each restore.
     eventually("the other namespace is restored", 2 * TIMEOUT, async || fixture.run(&restore).code == 0).await;
     api.expect_status(200, "GET /v1/kv/k?ns=other", "").await;
-    fixture.expect(0, "group remove 1", "group 1 is removed");
+    fixture.expect(0, "group remove 1", "deleted group 1");
     assert_eq!(add_group(&api, &["n1"]).await, 2);
-    fixture.expect(0, "ns move team --group 2", "is in group 2");
+    fixture.expect(0, "ns move team --group 2", "moved namespace team to group 2");
     assert_eq!(read_colors(&api).await, ["blue", "blue", "next"]);
     fixture.pair.cluster.kill(RELAY);
     fixture.pair.cluster.restart(RELAY).await;
@@ -240,7 +240,7 @@ async fn restore_waits_for_a_move() {
     let mover = api.clone();
     tokio::spawn(async move { mover.send("POST /v1/namespaces/team/move", r#"{"group":1}"#).await });
     eventually("the move is shown", TIMEOUT, async || api.get("/v1/groups/1").await["move"].is_object()).await;
-    fixture.expect(0, "snapshot restore DIR/blue --confirm tenure", "waiting for the move of the namespace team");
+    fixture.expect(0, "snapshot restore DIR/blue --confirm tenure", "waiting for namespace team to finish moving");
     assert_eq!(read_colors(&api).await, ["blue"; 3]);
 }
 
@@ -256,10 +256,10 @@ async fn probes_and_metrics_show_a_group_until_it_is_removed() {
         assert!(on_holder.contains(line) && !on_relay.contains(line), "{line}: {on_holder}");
     }
     assert!(on_relay.contains("tenure_group_namespaces{group=\"1\"} 1"));
-    fixture.expect(0, "top --once --for 100ms", "groups: 0 is led by n1, 1 is led by n2");
+    fixture.expect(0, "top --once --for 100ms", "leaders: n1 (group 0), n2 (group 1)");
 
     fixture.expect(0, "ns delete team --confirm team", "");
-    fixture.expect(0, "group remove 1", "group 1 is removed");
+    fixture.expect(0, "group remove 1", "deleted group 1");
     eventually("the files are gone", TIMEOUT, async || !cluster.data_dir(HOLDER).join("group/1").exists()).await;
     assert!(!read(holder, "/metrics").await.contains("tenure_group_"));
     assert!(!read(holder, "/readyz?verbose").await.contains("groups"));
@@ -305,7 +305,7 @@ async fn status_has_periods_for_each_group_and_an_idle_group_keeps_up() {
     fixture.wait_for_backups(&moment).await;
     fixture.expect(0, "backup verify", "the backup matches the cluster");
 
-    fixture.expect(0, "ns move home --group 1", "is in group");
+    fixture.expect(0, "ns move home --group 1", "moved namespace");
     eventually("the period of the older image ends at the move", 2 * TIMEOUT, async || {
         let status = fixture.run("backup status --from DIR/backups -o ndjson").stdout;
         let rows = status.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());

@@ -108,7 +108,7 @@ async fn commands_show_and_use_a_guests_roles() {
     run("ann:annpw", "--ns team guest set bea dev", 0);
     for (user, line, expected) in [
         ("bea:beapw", "--ns prod diff app/ --with team", "changed"),
-        ("bea:beapw", "whoami", "reader@prod, dev@team"),
+        ("bea:beapw", "whoami", "reader in namespace prod"),
         ("bea:beapw", "--ns team can write app/k", "by the role dev"),
         ("ann:annpw", "--ns team can write app/k --of bea", "by the role dev"),
         ("ann:annpw", "--ns team can --of bea", "app/"),
@@ -146,7 +146,7 @@ async fn removing_a_guest_or_the_user_can_end_the_leases() {
         send_with_retries(&with_token(&pair.relay, &token), "PUT /v1/kv/app/k?ns=team&ttl=10m", "v").await;
         let words: Vec<&str> = ["--user", "root:rootpw"].into_iter().chain(line.split(' ')).collect();
         let notes = run_tenure(&url, &words).assert_exit_code(0).stderr;
-        assert!(notes.contains(if status == 200 { "left behind: lease" } else { "ended" }), "{line}: {notes}");
+        assert!(notes.contains(if status == 200 { "still active: lease" } else { "revoked" }), "{line}: {notes}");
         root.expect_status(status, "GET /v1/kv/app/k?ns=team", "").await;
     }
 }

@@ -100,7 +100,7 @@ async fn replacing_a_learner_of_group_0_rebuilds_its_replica() {
     lines.next_line().await.unwrap();
     cluster.launch_in_shell(lost, &lines.next_line().await.unwrap().unwrap(), "");
     assert!(tokio::time::timeout(2 * TIMEOUT, replacing.wait()).await.unwrap().unwrap().success());
-    assert_eq!(lines.next_line().await.unwrap().unwrap(), "n3 is in the place of the old member");
+    assert_eq!(lines.next_line().await.unwrap().unwrap(), "replaced member n3; the new member is a learner");
     assert_eq!(api.get(&format!("/v1/groups/{group}")).await["state"], "ready");
     assert_eq!(api.get("/v1/cluster").await["members"].as_array().unwrap().len(), 3);
     cluster.kill(1);
@@ -158,7 +158,7 @@ async fn later_member_restarts_with_the_founders_settings_and_relays_probes_with
     eventually("doctor says what works", TIMEOUT, async || {
         let mut doctor = tokio::process::Command::new(binary_path());
         doctor.args(["--endpoints", &pair.cluster.client_address(later), "-o", "json", "doctor"]);
-        String::from_utf8_lossy(&doctor.output().await.unwrap().stdout).contains("of group 1 still serve")
+        String::from_utf8_lossy(&doctor.output().await.unwrap().stdout).contains("in group 1 are still available")
     })
     .await;
     pair.cluster.kill(HOLDER);

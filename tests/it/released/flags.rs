@@ -16,12 +16,13 @@ fn read_help_text(binary: &Path, command: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Returns the first word of each entry below `Commands:`.
-fn parse_subcommands(help: &str) -> impl Iterator<Item = &str> {
-    let lines = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+/// Returns the commands that a help text lists. `tenure --help` has them under several headings.
+pub(crate) fn parse_subcommands(help: &str) -> impl Iterator<Item = &str> {
+    let is_overview = help.contains("\nKeys:\n");
+    let sections = help.split("\n\n").filter(move |section| is_overview || section.starts_with("Commands:"));
     // A long description wraps onto lines that are indented further.
-    let lines = lines.filter(|line| !line.starts_with("   "));
-    lines.filter_map(|line| line.strip_prefix("  ")?.split_whitespace().next()).filter(|name| *name != "help")
+    let names = sections.flat_map(str::lines).filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    names.filter(|name| name.starts_with(char::is_alphabetic) && *name != "help")
 }
 
 /// Returns the flag lines of a help text. They are indented less than their descriptions.
@@ -74,10 +75,14 @@ fn find_removed_flags(released: &FlagsByCommand, current: &FlagsByCommand) -> Ve
 
 #[test]
 fn every_released_flag_is_still_accepted() {
-    let current = collect_all_flags(&binary_path());
+    let mut current = FlagsByCommand::new();
     for release in Release::list_all() {
         let released: FlagsByCommand = serde_json::from_str(&release.read_file("cli-flags.json")).unwrap();
         assert!(released.len() > 50, "{released:?}");
+        // A released name may be an alias now, which the help does not list.
+        for command in released.keys() {
+            current.entry(command.clone()).or_insert_with(|| parse_flags(&read_help_text(&binary_path(), command)));
+        }
         let lost = find_removed_flags(&released, &current);
         assert!(lost.is_empty(), "{release:?}\n{}", lost.join("\n"));
     }

@@ -2,5 +2,5 @@
 
 mod api;
 mod data;
-mod flags;
+pub(crate) mod flags;
 mod record;

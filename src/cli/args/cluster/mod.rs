@@ -1,8 +1,12 @@
 //! The arguments of the commands that inspect and operate a cluster.
 
 mod autopilot;
+mod groups;
+mod namespaces;
 
 pub(crate) use autopilot::{AutopilotCommand, AutopilotSettings, MemberDrain};
+pub(crate) use groups::*;
+pub(crate) use namespaces::*;
 
 use crate::node::config::parse;
 use crate::parse_time::RevisionOrTime;
@@ -16,7 +20,7 @@ use std::time::Duration;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Queries all members for about a second and changes nothing. Exits with 0 if no action is needed, otherwise 10.
-If authentication is on, you need the role `operator` or `root`.")]
+If authentication is on, you need the role `on-call`, `operator` or `root`.")]
 pub(crate) struct Doctor {}
 
 #[derive(Debug, Args)]
@@ -45,13 +49,13 @@ pub(crate) struct Status {
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {
     /// List the members and their health
-    #[command(visible_alias = "list", name = "ls")]
+    #[command(name = "ls")]
     List,
     /// Add a member to the cluster; it joins as a learner, which does not vote
     Add(MemberAdd),
     /// Promote a learner to a voter once it has caught up
     Promote(MemberPromote),
-    /// Hand a member's vote, replicas and leaders over to the others, so that you can remove it
+    /// Move a member's vote, replicas and leaders to the others, so that you can remove it
     #[command(after_help = autopilot::DRAIN_HELP)]
     Drain(MemberDrain),
     /// Remove a member from the cluster, even if it is the leader

@@ -1,9 +1,10 @@
 //! `auth`, `login` and `logout`: turning authentication on and off, and storing a login.
 
+use super::rules::describe_roles;
 use super::tokens::{json_request, resource_path, send_and_print};
 use crate::args::{Global, Login, ResetRoot};
 use crate::client::{Credentials, Error, Method, Request, format_api_duration, oidc};
-use crate::commands::listing::{format_cell, join_cells};
+use crate::commands::listing::format_cell;
 use crate::env::SystemEntropy;
 use crate::exit::CliError;
 use crate::internal::ProofKey;
@@ -34,7 +35,7 @@ pub(crate) fn reset_root_password(args: &ResetRoot, global: &Global) -> Result<(
             CliError::io(&args.data_dir.display().to_string(), &error).with_hint(hint)
         })
     })?;
-    print_note("changed root's password on all members; earlier tokens are no longer valid");
+    print_note("changed root's password on all members, and revoked all of root's logins and tokens");
     Ok(())
 }
 
@@ -48,7 +49,7 @@ pub(crate) async fn show_status(session: &mut Session) -> Result<(), CliError> {
 
 pub(crate) async fn disable(session: &mut Session) -> Result<(), CliError> {
     send_and_print_line(session, &json_request(Method::Put, AUTH, &json!({"enabled": false})), |_| {
-        "authentication is off: every request may do everything".to_owned()
+        "authentication is off, so every request is allowed".to_owned()
     })
     .await
 }
@@ -104,6 +105,7 @@ pub(crate) fn enable(global: &Global) -> Result<(), CliError> {
         session.send(&request).await?;
         session.send(&json_request(Method::Put, AUTH, &json!({"enabled": true}))).await?;
         session.out.print_line("authentication is on")?;
+        session.out.flush()?;
         print_note(
             "requests without a user, token or certificate are now rejected; to undo this, run `tenure auth disable`",
         );
@@ -115,8 +117,10 @@ pub(crate) fn enable(global: &Global) -> Result<(), CliError> {
 }
 
 fn report_already_on(session: &mut Session) -> Result<(), CliError> {
-    print_note("root's password has not changed; `tenure user passwd root` sets a new one");
-    session.out.print_line("authentication is on already")
+    session.out.print_line("authentication is already on")?;
+    session.out.flush()?;
+    print_note("root's password was not changed. To change it, run `tenure user passwd root`");
+    Ok(())
 }
 
 pub(crate) fn run_login(args: &Login, global: &Global) -> Result<(), CliError> {
@@ -164,7 +168,7 @@ async fn log_in_with_oidc(session: &mut Session, global: &Global) -> Result<(), 
         logins::Login::Issued { token, refresh_token, issuer: issuer.to_owned(), client_id: client_id.to_owned() };
     logins::store_or_remove(session.login_scope(), Some(&login))?;
     match found["user"].as_str() {
-        Some(user) => print_note(&format!("logged in as {user}, with the roles {}", join_cells(&found["roles"]))),
+        Some(user) => print_note(&format!("logged in as {user}, with {}", describe_roles(&found["roles"]))),
         None => print_note("logged in; authentication is off, so every request is allowed"),
     }
     Ok(())

@@ -60,11 +60,13 @@ fn create_ca(dir: &Path, name: Option<&str>, lasts: Duration) -> Result<(), CliE
     let name = name.map_or_else(|| format!("Tenure CA {:08x}", SystemEntropy.next_u64() >> 32), str::to_owned);
     save_certificate_and_key(&Authority::generate(&name, validity_from_now(lasts))?, &certificate, &key)?;
     let (typed, dir) = (shell_quote_path(dir), dir.display());
+    print_note(&format!("created a certificate authority (CA) in the directory '{dir}'"));
     print_note(&format!(
-        "give {dir}/ca.crt to every member and client; keep {dir}/ca.key secret: anyone who has it can impersonate \
+        "give {dir}/ca.crt to every member and client. Keep {dir}/ca.key secret: anyone who has it can impersonate \
          any user or member"
     ));
-    print_note(&format!("next: tenure cert issue --dir {typed} --server n1 --san HOST, and --client USER"));
+    print_note(&format!("to issue a member's certificate: tenure cert issue --dir {typed} --server NAME --san HOST"));
+    print_note(&format!("to issue a user's certificate: tenure cert issue --dir {typed} --client USER"));
     Ok(())
 }
 
@@ -108,7 +110,8 @@ fn issue_certificate(args: &CertIssue) -> Result<(), CliError> {
         Some(_) => format!("tenure serve --tls-cert {certificate} --tls-key {key}"),
         None => format!("tenure --endpoints https://… --ca {ca} --cert {certificate} --key {key}"),
     };
-    print_note(&format!("{certificate} and {key}: {use_it}"));
+    print_note(&format!("created {certificate} and {key}"));
+    print_note(&format!("to use them: {use_it}"));
     Ok(())
 }
 
@@ -119,7 +122,8 @@ fn revoke_certificates(args: &CertRevoke) -> Result<(), CliError> {
     let text = load_ca(dir)?.revoke(&args.files, former, validity_from_now(CRL_VALIDITY))?;
     write_atomically(&list, &text, WORLD_READABLE)?;
     print_note(&format!(
-        "{}: members that use this file as --tls-client-crl reject the revoked certificates within a second",
+        "updated the revocation list {}. Members that use it as --tls-client-crl will reject \
+         the revoked certificates within a second",
         list.display()
     ));
     Ok(())
@@ -132,7 +136,7 @@ fn show_certificates(args: &CertShow, mode: Mode, out: &mut Printer) -> Result<(
             let facts =
                 parse_certificate(&certificate).map_err(|why| CliError::other(format!("{}: {why}", path.display())))?;
             match mode {
-                Mode::Human => out.print_lines(format_certificate(path, &facts))?,
+                Mode::Human => out.print_lines(format_certificate(path, &facts, out.is_terminal()))?,
                 _ => documents.push(certificate_to_json(path, &facts)),
             }
         }
@@ -151,7 +155,7 @@ fn subject_alt_names(facts: &CertificateInfo) -> Vec<String> {
     facts.dns.iter().chain(&facts.uris).cloned().chain(addresses).collect()
 }
 
-fn format_certificate(path: &Path, facts: &CertificateInfo) -> String {
+fn format_certificate(path: &Path, facts: &CertificateInfo, is_terminal: bool) -> String {
     let names = subject_alt_names(facts);
     let mut rows = vec![
         ("file", path.display().to_string()),
@@ -160,7 +164,7 @@ fn format_certificate(path: &Path, facts: &CertificateInfo) -> String {
         ("serial", facts.serial.clone()),
         ("valid", format!("{} to {}", format_unix_seconds(facts.begins), format_unix_seconds(facts.ends))),
     ];
-    rows.extend((!names.is_empty()).then(|| ("for", names.join(", "))));
+    rows.extend((!names.is_empty()).then(|| (if is_terminal { "hosts" } else { "for" }, names.join(", "))));
     rows.extend(facts.is_authority.then(|| ("authority", "yes".to_owned())));
     let shown = rows.iter().map(|(name, value)| format!("{name:<10}{}", value.escape_debug()));
     shown.collect::<Vec<_>>().join("\n")

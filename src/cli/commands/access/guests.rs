@@ -1,11 +1,11 @@
 //! `guest`: the roles that the cluster's users have in a namespace.
 
-use super::rules::describe_rights;
-use super::tokens::{fetch_or_null, send_and_print};
+use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
+use super::tokens::{fetch_or_null, print_accounts, send_and_print};
 use super::users::report_leases;
 use crate::args::{GuestCommand, GuestName, GuestSet, UserRemove};
 use crate::client::{Method, Request, quote};
-use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
+use crate::commands::listing::{array_items, format_cell, join_cells};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
@@ -27,23 +27,35 @@ pub(crate) async fn run_guest_command(session: &mut Session, command: &GuestComm
     match command {
         GuestCommand::List => {
             let row = |guest: &Value| vec![format_cell(&guest["name"]), join_cells(&guest["roles"])];
-            fetch_and_print_list(session, GUESTS, "guests", &["NAME", "ROLES"], row).await
+            print_accounts(session, GUESTS, "guests", &["NAME", "ROLES"], row).await
         }
         GuestCommand::Show(GuestName { name }) => {
             let describe = |guest: &Value| {
-                let title = format!("{name}, a guest with the roles {}", join_cells(&guest["roles"]));
-                [vec![title], describe_rights(&guest["rules"])].concat()
+                [
+                    format_field("guest", [name.clone()]),
+                    format_names_field("roles", &guest["roles"]),
+                    format_permissions_field(&guest["rules"]),
+                ]
+                .concat()
             };
             send_and_print(session, &guest_request(Method::Get, name), describe).await.map(drop)
         }
-        GuestCommand::Set(GuestSet { name, roles }) => {
+        GuestCommand::Add(GuestSet { name, roles }) | GuestCommand::Set(GuestSet { name, roles }) => {
+            if matches!(command, GuestCommand::Add(_))
+                && !fetch_or_null(session, &guest_request(Method::Get, name)).await.is_null()
+            {
+                let hint = "`tenure guest set` replaces a guest's roles";
+                return Err(CliError::other(format!("{name} is already a guest")).with_hint(hint.to_owned()));
+            }
             let request = guest_request(Method::Put, name).with_json_body(&json!({"roles": roles}));
-            let said = format!("{name} is a guest with the roles {}", join_cells(&json!(roles)));
+            let place =
+                session.client.namespace().map_or_else(|| "this namespace".to_owned(), |of| format!("namespace {of}"));
+            let said = format!("granted {name} guest access to {place}, with {}", describe_roles(&json!(roles)));
             change_roles(session, name, roles, &request, &said).await.map(drop)
         }
         GuestCommand::Remove(UserRemove { name, all }) => {
             let request = guest_request(Method::Delete, name).flag("all", *all);
-            let answer = change_roles(session, name, &[], &request, &format!("{name} is no longer a guest")).await?;
+            let answer = change_roles(session, name, &[], &request, &format!("removed guest {name}")).await?;
             report_leases(&answer["holdings"], *all, "guest", name);
             Ok(())
         }

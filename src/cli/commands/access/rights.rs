@@ -4,7 +4,7 @@
 
 use super::auth::WHOAMI;
 use super::guests::{guest_request, list_namespace_roles};
-use super::rules::{describe_rights, parse_key_pattern};
+use super::rules::{describe_rule, format_field, format_names_field, format_permissions_field, parse_key_pattern};
 use super::tokens::{fetch_or_null, json_request, send_and_print};
 use super::users::user_request;
 use crate::args::{Action, Can};
@@ -16,23 +16,29 @@ use clap::ValueEnum as _;
 use serde_json::{Value, json};
 
 pub(crate) async fn whoami(session: &mut Session) -> Result<(), CliError> {
-    let describe = |found: &Value| {
-        let (roles, namespace) = (join_cells(&found["roles"]), format_cell(&found["namespace"]));
-        let title = match found["user"].as_str() {
-            Some(user) if found["is_guest"] == true => {
-                format!("{user}, a guest with the roles {roles}, in the namespace {namespace}")
-            }
-            Some(user) if namespace != "default" => {
-                format!("{user}, with the roles {roles}, in the namespace {namespace}")
-            }
-            Some(user) => format!("{user}, with the roles {roles}, by {}", format_cell(&found["via"])),
-            None => "nobody: authentication is off, and every request may do everything".to_owned(),
-        };
-        let elsewhere = Some(list_namespace_roles(found).join(", ")).filter(|roles| !roles.is_empty());
-        let elsewhere = elsewhere.map(|roles| format!("roles in namespaces: {roles}"));
-        [vec![title], describe_rights(&found["rules"]), elsewhere.into_iter().collect()].concat()
+    send_and_print(session, &Request::new(Method::Get, WHOAMI), describe_caller).await.map(drop)
+}
+
+fn describe_caller(caller: &Value) -> Vec<String> {
+    let Some(user) = caller["user"].as_str() else {
+        return vec!["authentication is off, so every request is allowed".to_owned()];
     };
-    send_and_print(session, &Request::new(Method::Get, WHOAMI), describe).await.map(drop)
+    let user = if caller["is_guest"] == true { format!("{user} (guest)") } else { user.to_owned() };
+    let namespace = caller["namespace"].as_str().filter(|name| *name != "default");
+    let method = caller["via"].as_str().map(|via| if via == "mtls" { "client certificate" } else { via });
+    let guest_roles = list_namespace_roles(caller).into_iter().map(|role| match role.rsplit_once('@') {
+        Some((role, namespace)) => format!("{role} in namespace {namespace}"),
+        None => role,
+    });
+    [
+        format_field("user", [user]),
+        format_field("namespace", namespace.map(str::to_owned)),
+        format_field("credentials", method.map(str::to_owned)),
+        format_names_field("roles", &caller["roles"]),
+        format_permissions_field(&caller["rules"]),
+        format_field("guest roles", guest_roles),
+    ]
+    .concat()
 }
 
 /// Runs `can`. The answer "no" also gives the exit code `DENIED`.
@@ -64,7 +70,14 @@ pub(crate) async fn check_permission(session: &mut Session, can: &Can) -> Result
 
 /// Prints the rights of one of the namespace's own users, or else of its guest of that name.
 async fn list_rights_of(session: &mut Session, name: &str) -> Result<(), CliError> {
-    let describe = |user: &Value| describe_rights(&user["rules"]);
+    let describe = |user: &Value| -> Vec<String> {
+        let none = (user["rules"] == json!([])).then(|| format!("{name} has no permissions"));
+        array_items(&user["rules"])
+            .iter()
+            .map(|rule| format!("{name} may {}", describe_rule(rule)))
+            .chain(none)
+            .collect()
+    };
     let own = send_and_print(session, &user_request(Method::Get, name).flag("details", true), describe).await;
     let guest = guest_request(Method::Get, name);
     if own.as_ref().is_err_and(|error| error.exit_code() == NOT_FOUND)
@@ -97,7 +110,19 @@ pub(in crate::commands) fn who_can_request(question: &Value) -> Request {
 }
 
 async fn list_permitted_users(session: &mut Session, question: &Value) -> Result<(), CliError> {
+    let is_terminal = session.out.is_terminal();
+    let access = if is_terminal {
+        format!("MAY {}", format_cell(&question["action"]).to_uppercase())
+    } else {
+        "COVERS".to_owned()
+    };
     let row = |grant: &Value| {
+        let covers = match grant["covers"].as_str().filter(|_| is_terminal) {
+            Some("all") => "yes".to_owned(),
+            Some("part") => "only some of it".to_owned(),
+            Some("indirect") => "indirectly (can get a copy of all data)".to_owned(),
+            _ => format_cell(&grant["covers"]),
+        };
         let names =
             |field: &str| if grant[field].is_null() { "(hidden)".to_owned() } else { join_cells(&grant[field]) };
         let guests = array_items(&grant["guests"]).iter().map(|guest| json!(format!("{} (guest)", format_cell(guest))));
@@ -105,7 +130,7 @@ async fn list_permitted_users(session: &mut Session, question: &Value) -> Result
         vec![
             format_cell(&grant["role"]),
             format_cell(&grant["namespace"]),
-            format_cell(&grant["covers"]),
+            covers,
             if grant["users"].is_null() { names("users") } else { join_cells(&users.collect()) },
             names("oidc_claims"),
         ]
@@ -114,7 +139,7 @@ async fn list_permitted_users(session: &mut Session, question: &Value) -> Result
         session,
         &who_can_request(question),
         "grants",
-        &["ROLE", "NAMESPACE", "COVERS", "USERS", "IDENTITY PROVIDER"],
+        &["ROLE", "NAMESPACE", &access, "USERS", "IDENTITY PROVIDER"],
         row,
     )
     .await

@@ -2,11 +2,14 @@
 //!
 //! Invariant: a command that takes rights away says on standard error how to put them back.
 
-use super::rules::{describe_rights, describe_rule, options_to_rules, rule_to_option, split_rules_by_action};
+use super::rules::{
+    describe_rule, format_field, format_names_field, format_permissions_field, format_rule, options_to_rules,
+    rule_to_option, split_rules_by_action,
+};
 use super::tokens::{ROLES, USERS, fetch_or_null, send_and_print, send_and_report};
 use crate::args::{RoleCommand, RoleSet};
 use crate::client::{Method, Request, quote};
-use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
+use crate::commands::listing::{array_items, fetch_and_print_list, format_cell};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
@@ -18,28 +21,37 @@ fn role_request(method: Method, name: &str) -> Request {
 pub(crate) async fn run_role_command(session: &mut Session, command: &RoleCommand) -> Result<(), CliError> {
     match command {
         RoleCommand::List => {
+            let describe: fn(&Value) -> String = if session.out.is_terminal() { describe_rule } else { format_rule };
             let row = |role: &Value| {
                 vec![
                     format_cell(&role["name"]),
-                    array_items(&role["rules"]).iter().map(describe_rule).collect::<Vec<_>>().join("; "),
+                    array_items(&role["rules"]).iter().map(describe).collect::<Vec<_>>().join("; "),
                 ]
             };
             fetch_and_print_list(session, ROLES, "roles", &["NAME", "ALLOWS"], row).await
         }
         RoleCommand::Show(role) => show_role(session, &role.name).await,
+        RoleCommand::Add(set) => {
+            let name = &set.name;
+            if !fetch_or_null(session, &role_request(Method::Get, name)).await.is_null() {
+                let hint = "`tenure role grant` adds permissions to it, and `tenure role set` replaces them";
+                return Err(CliError::other(format!("role {name} already exists")).with_hint(hint.to_owned()));
+            }
+            change_rules(session, set, Method::Put, "rules").await
+        }
         RoleCommand::Set(set) => change_rules(session, set, Method::Put, "rules").await,
         RoleCommand::Grant(set) => change_rules(session, set, Method::Patch, "grant").await,
         RoleCommand::Revoke(set) => change_rules(session, set, Method::Patch, "revoke").await,
         RoleCommand::Rename { name, new_name } => {
             let request = role_request(Method::Patch, name).with_json_body(&json!({"name": new_name}));
-            send_and_report(session, &request, &format!("role {name} is now called {new_name}")).await?;
+            send_and_report(session, &request, &format!("renamed role {name} to {new_name}")).await?;
             if fetch_or_null(session, &Request::new(Method::Get, "/v1/auth/login")).await["oidc"].is_object() {
                 print_note(&format!("if a rule in oidc-roles assigns the role {name}, change it there too"));
             }
             Ok(())
         }
         RoleCommand::Remove(role) => {
-            send_and_report(session, &role_request(Method::Delete, &role.name), &format!("role {} is gone", role.name))
+            send_and_report(session, &role_request(Method::Delete, &role.name), &format!("deleted role {}", role.name))
                 .await
         }
     }
@@ -49,10 +61,10 @@ async fn show_role(session: &mut Session, name: &str) -> Result<(), CliError> {
     let found = fetch_or_null(session, &Request::new(Method::Get, USERS)).await;
     let holders = array_items(&found["users"]).iter().filter(|user| array_items(&user["roles"]).contains(&json!(name)));
     let holders: Value = holders.map(|user| user["name"].clone()).collect();
-    let title =
-        if found.is_null() { name.to_owned() } else { format!("{name}, with the users {}", join_cells(&holders)) };
+    // The caller may lack the permission to list users.
+    let users = if found.is_null() { Vec::new() } else { format_names_field("users", &holders) };
     send_and_print(session, &role_request(Method::Get, name), |role| {
-        [vec![title], describe_rights(&role["rules"])].concat()
+        [format_field("role", [name.to_owned()]), users, format_permissions_field(&role["rules"])].concat()
     })
     .await
     .map(drop)
@@ -68,7 +80,8 @@ async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, fiel
     }
     let before = fetch_or_null(session, &role_request(Method::Get, name)).await;
     let request = role_request(method, name).with_json_body(&json!({field: rules}));
-    let after = send_and_print(session, &request, |_| vec![format!("role {name} is as said")]).await?;
+    let verb = if before.is_null() && method == Method::Put { "created" } else { "updated" };
+    let after = send_and_print(session, &request, |_| vec![format!("{verb} role {name}")]).await?;
     // A new role has no difference to show.
     let Some(after) = after.filter(|_| before["builtin"] == false) else { return Ok(()) };
     let (before, after) = (split_rules_by_action(&before["rules"]), split_rules_by_action(&after["rules"]));
@@ -83,7 +96,7 @@ async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, fiel
         print_note(&format!("to undo this: tenure role grant {} {}", quote(name.as_bytes()), options.join(" ")));
     }
     if after.is_empty() && method == Method::Put {
-        print_note("to look at a role without changing it, use `tenure role show`");
+        print_note("to see a role's permissions without changing them, run `tenure role show`");
     }
     Ok(())
 }

@@ -74,8 +74,8 @@ pub(super) fn rule_to_option(rule: &Value) -> String {
     format!("--{option} {}", quote(value.as_bytes()))
 }
 
-/// Describes a rule in a few words, such as `read app/*`.
-pub(super) fn describe_rule(rule: &Value) -> String {
+/// Formats a rule with the API's names for its actions, such as `take locks deploy`. Scripts read this form.
+pub(super) fn format_rule(rule: &Value) -> String {
     let mut said = join_cells(&rule["actions"]);
     for (name, value) in rule.as_object().into_iter().flatten().filter(|(name, _)| *name != "actions") {
         said += &match (&**name, format_cell(value)) {
@@ -89,18 +89,77 @@ pub(super) fn describe_rule(rule: &Value) -> String {
     said
 }
 
-/// Describes the rules, one line each.
-pub(super) fn describe_rights(rules: &Value) -> Vec<String> {
-    let describe = |rule: &Value| match &*describe_rule(rule) {
-        "admin" => "may do everything".to_owned(),
-        "backup" => "may take backups".to_owned(),
-        "operate" => "may look after members, and add some".to_owned(),
-        "on-call" => "may look after members, but not add or move any".to_owned(),
-        words => format!("may {words}"),
-    };
-    if *rules == json!([]) {
-        vec!["has no rights".to_owned()]
-    } else {
-        array_items(rules).iter().map(describe).collect()
+fn describe_action(action: &str) -> &str {
+    match action {
+        "take" => "acquire",
+        "lock" => "acquire and break",
+        "admin" => "perform all operations",
+        "backup" => "download backups of all data",
+        "operate" => "manage the cluster and add members (equivalent to root)",
+        "on-call" => "diagnose and maintain the cluster, but not add members",
+        other => other,
+    }
+}
+
+/// Describes a rule for people, such as `read app/*` or `acquire lock 'deploy*'`.
+pub(super) fn describe_rule(rule: &Value) -> String {
+    if *rule == json!({"actions": ["write"], "key": COMPACT_KEY}) {
+        return "compact history".to_owned();
+    }
+    let actions = array_items(&rule["actions"]).iter().filter_map(Value::as_str).map(describe_action);
+    let mut text = actions.collect::<Vec<_>>().join(" and ");
+    for (name, value) in rule.as_object().into_iter().flatten().filter(|(name, _)| *name != "actions") {
+        text += &match (&**name, format_cell(value)) {
+            ("all", _) => " all keys".to_owned(),
+            ("key", key) => format!(" {key}"),
+            ("prefix", prefix) => format!(" {prefix}*"),
+            ("locks", name) => format!(" lock '{name}'"),
+            ("semaphores", name) => format!(" semaphore '{name}'"),
+            ("elections", name) => format!(" leadership of election '{name}'"),
+            (other, value) => format!(" {other} {value}"),
+        };
+    }
+    text
+}
+
+/// Describes a list of roles within a sentence, such as `no roles` or `the role reader`.
+pub(super) fn describe_roles(roles: &Value) -> String {
+    match array_items(roles).len() {
+        0 => "no roles".to_owned(),
+        1 => format!("the role {}", join_cells(roles)),
+        _ => format!("the roles {}", join_cells(roles)),
+    }
+}
+
+/// Formats one field of a `show` command. Each value gets a line, and only the first has the label.
+pub(super) fn format_field(label: &str, values: impl IntoIterator<Item = String>) -> Vec<String> {
+    let labels = std::iter::once(label).chain(std::iter::repeat(""));
+    labels.zip(values).map(|(label, value)| format!("{label:<12} {value}")).collect()
+}
+
+/// Formats a list of names as a field on one line.
+pub(super) fn format_names_field(label: &str, names: &Value) -> Vec<String> {
+    format_field(label, [if array_items(names).is_empty() { "none".to_owned() } else { join_cells(names) }])
+}
+
+/// Formats the rules as a field, one line each. Returns no lines if the member did not send the rules.
+pub(super) fn format_permissions_field(rules: &Value) -> Vec<String> {
+    let none = (*rules == json!([])).then(|| "none".to_owned());
+    format_field("permissions", array_items(rules).iter().map(describe_rule).chain(none))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn permissions_are_listed_below_one_label() {
+        let rules = json!([{"actions": ["read", "write"], "prefix": "app/"}, {"actions": ["take"], "locks": "deploy"}]);
+        assert_eq!(
+            format_permissions_field(&rules),
+            ["permissions  read and write app/*", "             acquire lock 'deploy'"]
+        );
+        assert_eq!(format_permissions_field(&json!([])), ["permissions  none"]);
+        assert_eq!(format_rule(&rules[1]), "take locks deploy");
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::args::{TokenAdd, TokenCommand};
 use crate::client::{Kind, Method, Request, encode_component, format_api_duration};
-use crate::commands::listing::{fetch_and_print_list, format_cell};
+use crate::commands::listing::{fetch_or_print_items, format_cell};
 use crate::exit::CliError;
 use crate::internal::locate_token;
 use crate::output::Mode;
@@ -30,18 +30,29 @@ pub(crate) async fn run_token_command(session: &mut Session, command: &TokenComm
         TokenCommand::List => {
             let names = ["id", "name", "user", "created_at", "expires_at", "last_used_at"];
             let row = |token: &Value| names.map(|name| format_cell(&token[name])).to_vec();
-            fetch_and_print_list(
-                session,
-                TOKENS,
-                "tokens",
-                &["ID", "NAME", "USER", "CREATED", "ENDS", "LAST USED"],
-                row,
-            )
-            .await
+            let expiry = if session.out.is_terminal() { "EXPIRES" } else { "ENDS" };
+            let columns = ["ID", "NAME", "USER", "CREATED", expiry, "LAST USED"];
+            print_accounts(session, TOKENS, "tokens", &columns, row).await
         }
         TokenCommand::Add(add) => add_token(session, add).await,
         TokenCommand::Revoke(revoke) => revoke_token(session, &revoke.id.0).await,
     }
+}
+
+/// Lists users, guests or tokens. `noun` is also the response's field. A terminal gets a sentence if there are none.
+pub(super) async fn print_accounts(
+    session: &mut Session,
+    path: &str,
+    noun: &str,
+    columns: &[&str],
+    row: impl Fn(&Value) -> Vec<String>,
+) -> Result<(), CliError> {
+    let request = Request::new(Method::Get, path);
+    let Some(items) = fetch_or_print_items(session, &request, noun).await? else { return Ok(()) };
+    if items.is_empty() && session.out.is_terminal() {
+        return session.out.print_line(format!("no {noun} found"));
+    }
+    session.out.print_table(columns, items.iter().map(row).collect())
 }
 
 /// `given` is an id, a token's text or `-`. The text must not appear in a request or a message.
@@ -56,20 +67,21 @@ async fn revoke_token(session: &mut Session, given: &str) -> Result<(), CliError
     let text = text.strip_prefix("Bearer ").unwrap_or(text);
     let delete = |id: &str| Request::new(Method::Delete, resource_path(TOKENS, id));
     if text.is_empty() {
-        return Err(CliError::Usage("give the token's id or its text".to_owned()));
+        return Err(CliError::Usage("specify the token's id, or the token itself".to_owned()));
     }
     if text.len() < TOKEN_TEXT_BYTES_MIN {
-        return send_and_report(session, &delete(text), &format!("token {text} has ended")).await;
+        return send_and_report(session, &delete(text), &format!("revoked token {text}")).await;
     }
     let Some((id, namespace)) = locate_token(text) else {
-        let hint = "it ends when it expires. If this cluster issued it, a new password for its user ends it now";
+        let hint =
+            "it is valid until it expires. If this cluster issued it, change its user's password to invalidate it";
         return Err(CliError::other("this is a signed token (JWT), which cannot be revoked").with_hint(hint.to_owned()));
     };
-    let said = format!("token {id:016x} of the namespace {namespace} has ended");
+    let said = format!("revoked token {id:016x} in namespace {namespace}");
     send_and_report(session, &delete(&format!("{id:016x}")).with("ns", namespace), &said).await.map_err(|error| {
         match &error {
             CliError::Client(cause) if cause.kind() == Kind::NotFound => {
-                error.with_hint("the token has ended already, or this is not its whole text".to_owned())
+                error.with_hint("the token has expired or was already revoked, or you gave only part of it".to_owned())
             }
             _ => error,
         }
@@ -97,8 +109,10 @@ async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError
     }
     let made: Value = answer.json()?;
     session.out.print_line(format_cell(&made["token"]))?;
+    session.out.flush()?;
     print_note(&format!(
-        "save this token now: it is not shown again; to revoke it, run `tenure token revoke {}`",
+        "created token {}. Save it now, because it will not be shown again. To revoke it, run `tenure token revoke {}`",
+        add.name,
         format_cell(&made["id"])
     ));
     Ok(())

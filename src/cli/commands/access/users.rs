@@ -4,11 +4,13 @@
 
 use super::auth::WHOAMI;
 use super::guests::{guest_request, list_namespace_roles};
-use super::rules::describe_rights;
-use super::tokens::{USERS, fetch_or_null, json_request, send_and_print, send_and_report, warn_about_operator_role};
+use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
+use super::tokens::{
+    USERS, fetch_or_null, json_request, print_accounts, send_and_print, send_and_report, warn_about_operator_role,
+};
 use crate::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
 use crate::client::{Kind, Method, Request, quote};
-use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
+use crate::commands::listing::{array_items, format_cell, format_count, join_cells};
 use crate::exit::CliError;
 use crate::session::credentials::{Login, ask_current_password, read_new_login};
 use crate::session::{Session, print_note};
@@ -23,25 +25,12 @@ pub(super) fn user_request(method: Method, name: &str) -> Request {
 pub(crate) async fn run_user_command(session: &mut Session, command: &UserCommand) -> Result<(), CliError> {
     match command {
         UserCommand::List => {
-            fetch_and_print_list(session, USERS, "users", &["NAME", "ROLES", "PASSWORD", "LAST LOG-IN"], |user| {
-                describe_user(user).to_vec()
-            })
-            .await
+            let last_login = if session.out.is_terminal() { "LAST LOGIN" } else { "LAST LOG-IN" };
+            print_accounts(session, USERS, "users", &["NAME", "ROLES", "PASSWORD", last_login], user_table_row).await
         }
         UserCommand::Show(user) => {
-            let describe = |user: &Value| {
-                let [name, roles, password, login] = describe_user(user);
-                let head = vec![
-                    format!("{name}, with the roles {roles}"),
-                    format!("password: {password}; last log-in: {login}"),
-                ];
-                let holdings = [describe_tokens(&user["holdings"]), describe_leases(&user["holdings"])].concat();
-                [head, describe_rights(&user["rules"]), holdings.iter().map(|held| format!("has {held}")).collect()]
-                    .concat()
-            };
-            send_and_print(session, &user_request(Method::Get, &user.name).flag("details", true), describe)
-                .await
-                .map(drop)
+            let request = user_request(Method::Get, &user.name).flag("details", true);
+            send_and_print(session, &request, describe_user).await.map(drop)
         }
         UserCommand::Add(add) => add_user(session, add).await,
         UserCommand::Passwd(passwd) => {
@@ -58,11 +47,31 @@ pub(crate) async fn run_user_command(session: &mut Session, command: &UserComman
     }
 }
 
-fn describe_user(user: &Value) -> [String; 4] {
+fn user_table_row(user: &Value) -> Vec<String> {
     let password = if user["has_password"] == true { "yes" } else { "no" };
     let roles =
         array_items(&user["roles"]).iter().cloned().chain(list_namespace_roles(user).into_iter().map(Value::from));
-    [format_cell(&user["name"]), join_cells(&roles.collect()), password.to_owned(), format_cell(&user["last_login_at"])]
+    vec![
+        format_cell(&user["name"]),
+        join_cells(&roles.collect()),
+        password.to_owned(),
+        format_cell(&user["last_login_at"]),
+    ]
+}
+
+fn describe_user(user: &Value) -> Vec<String> {
+    let password = if user["has_password"] == true { "set" } else { "not set" };
+    let guest_roles = Some(list_namespace_roles(user).join(", ")).filter(|roles| !roles.is_empty());
+    [
+        format_field("user", [format_cell(&user["name"])]),
+        format_field("password", [password.to_owned()]),
+        format_field("last login", [user["last_login_at"].as_str().unwrap_or("none").to_owned()]),
+        format_names_field("roles", &user["roles"]),
+        format_permissions_field(&user["rules"]),
+        format_field("guest roles", guest_roles),
+        format_field("owns", [describe_tokens(&user["holdings"]), describe_leases(&user["holdings"])].concat()),
+    ]
+    .concat()
 }
 
 fn describe_tokens(holdings: &Value) -> Vec<String> {
@@ -77,12 +86,15 @@ fn describe_leases(holdings: &Value) -> Vec<String> {
     let claims = array_items(&holdings["claims"])
         .iter()
         .map(|claim| format!("a claim on the {} {}", format_cell(&claim["kind"]), format_cell(&claim["name"])));
-    let more = holdings["more"].as_u64().filter(|more| *more > 0).map(|more| format!("{more} more leases and claims"));
+    let more = holdings["more"]
+        .as_u64()
+        .filter(|more| *more > 0)
+        .map(|more| format_count(more, "more lease or claim", "more leases and claims"));
     leases.chain(claims).chain(more).collect()
 }
 
 fn describe_new_password(name: &str) -> String {
-    format!("user {name} has the new password; tokens from before have ended")
+    format!("changed the password of user {name}, and revoked all of that user's logins and tokens")
 }
 
 fn warn_if_empty_password(name: &str, password: &str) {
@@ -100,7 +112,7 @@ async fn add_user(session: &mut Session, add: &UserAdd) -> Result<(), CliError> 
         (user["name"], user["password"]) = (json!(name), json!(password));
     }
     let name = format_cell(&user["name"]);
-    send_and_report(session, &json_request(Method::Post, USERS, &user), &format!("user {name} is there")).await?;
+    send_and_report(session, &json_request(Method::Post, USERS, &user), &format!("created user {name}")).await?;
     user["password"].as_str().into_iter().for_each(|password| warn_if_empty_password(&name, password));
     warn_about_operator_role(session, &add.roles).await;
     Ok(())
@@ -112,16 +124,16 @@ async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRo
         .map(format_cell)
         .collect();
     let request = user_request(Method::Patch, name).with_json_body(&json!({"roles": roles}));
-    send_and_report(session, &request, &format!("user {name} has the roles {}", join_cells(&json!(roles)))).await?;
+    send_and_report(session, &request, &format!("user {name} now has {}", describe_roles(&json!(roles)))).await?;
     let removed: Vec<&String> = before.iter().filter(|role| !roles.contains(role)).collect();
     if !removed.is_empty() {
-        print_note(&format!("removed the roles {}", join_cells(&json!(removed))));
+        print_note(&format!("removed {}", describe_roles(&json!(removed))));
         let words: Vec<String> =
             [name].into_iter().chain(roles).chain(removed).map(|word| quote(word.as_bytes())).collect();
         print_note(&format!("to undo this: tenure user roles {}", words.join(" ")));
     }
     if roles.is_empty() {
-        print_note("to look at a user without changing anything, use `tenure user show`");
+        print_note("to see a user's roles without changing them, run `tenure user show`");
     }
     warn_about_operator_role(session, roles).await;
     Ok(())
@@ -130,15 +142,18 @@ async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRo
 async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemove) -> Result<(), CliError> {
     let account = fetch_or_null(session, &user_request(Method::Get, name)).await;
     let request = user_request(Method::Delete, name).flag("all", *all);
-    let answer = send_and_print(session, &request, |_| vec![format!("user {name} is gone")]).await?.unwrap_or_default();
-    describe_tokens(&answer["holdings"]).iter().for_each(|token| print_note(&format!("ended: {token}")));
+    let answer = send_and_print(session, &request, |_| vec![format!("deleted user {name}")]).await?.unwrap_or_default();
+    describe_tokens(&answer["holdings"]).iter().for_each(|token| print_note(&format!("revoked {token}")));
     report_leases(&answer["holdings"], *all, "user", name);
     for namespace in account["namespace_roles"].as_object().into_iter().flat_map(serde_json::Map::keys) {
         if *all {
             end_leases_as_guest(session, namespace, name).await?;
         } else {
             let name = quote(name.as_bytes());
-            print_note(&format!("to revoke any leases in {namespace}: tenure --ns {namespace} guest rm --all {name}"));
+            print_note(&format!(
+                "the user's leases in namespace {namespace}, if any, were not revoked. To revoke them before they \
+                 expire: tenure --ns {namespace} guest remove --all {name}"
+            ));
         }
     }
     Ok(())
@@ -148,7 +163,7 @@ async fn end_leases_as_guest(session: &mut Session, namespace: &str, name: &str)
     match session.send(&guest_request(Method::Delete, name).with("ns", namespace).flag("all", true)).await {
         Ok(answer) => {
             let leases = describe_leases(&answer.json::<Value>()?["holdings"]);
-            leases.iter().for_each(|lease| print_note(&format!("ended in {namespace}: {lease}")));
+            leases.iter().for_each(|lease| print_note(&format!("revoked {lease} in namespace {namespace}")));
             Ok(())
         }
         // The user held nothing there.
@@ -156,7 +171,7 @@ async fn end_leases_as_guest(session: &mut Session, namespace: &str, name: &str)
         Err(error) => {
             let name = quote(name.as_bytes());
             Err(error.with_hint(format!(
-                "the user is gone; to revoke its leases: tenure --ns {namespace} guest rm --all {name}"
+                "the user was deleted. To revoke their leases: tenure --ns {namespace} guest remove --all {name}"
             )))
         }
     }
@@ -167,10 +182,12 @@ pub(super) fn report_leases(holdings: &Value, have_ended: bool, command: &str, n
     let leases = describe_leases(holdings);
     leases
         .iter()
-        .for_each(|lease| print_note(&format!("{}: {lease}", if have_ended { "ended" } else { "left behind" })));
+        .for_each(|lease| print_note(&format!("{} {lease}", if have_ended { "revoked" } else { "still active:" })));
     if !have_ended && !leases.is_empty() {
         let name = quote(name.as_bytes());
-        print_note(&format!("they remain until they expire; to revoke them now: tenure {command} rm --all {name}"));
+        print_note(&format!(
+            "leases and claims stay active until they expire. To revoke them now: tenure {command} remove --all {name}"
+        ));
     }
 }
 

@@ -1,10 +1,11 @@
 //! Tells the user which moment a restore gave for each namespace, and keeps a wrong one from replacing live data.
 
-use super::outcome::print_warning;
+use super::outcome::{describe_time, print_warning};
 use crate::client::{Method, Request};
 use crate::env::{Clock as _, SystemClock, format_timestamp};
 use crate::exit::CliError;
 use crate::internal::{Ending, RestoreSummary, RestoredNamespace};
+use crate::output::units::format_duration_ms;
 use crate::session::{Session, print_note};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -30,14 +31,15 @@ pub(super) fn report_moments(summary: &RestoreSummary) -> Map<String, Value> {
     }
     for ((group, as_of_ms), names) in &earlier {
         let (time, names) = (format_timestamp(*as_of_ms), names.join(", "));
+        let time = describe_time(&time);
         if is_behind(summary, *as_of_ms) {
             print_warning(&format!(
-                "the backup of group {group} ends at {time}, {} s before the others. If these namespaces were written \
+                "the backup of group {group} ends at {time}, {} before the others. If these namespaces were written \
                  after that, those writes are missing: {names}",
-                (summary.at_ms - as_of_ms) / 1_000
+                format_duration_ms(summary.at_ms - as_of_ms)
             ));
         } else {
-            print_note(&format!("as of {time}: {names}"));
+            print_note(&format!("the backup of these namespaces is as of {time}: {names}"));
         }
     }
     let mut fields = Map::from_iter([("timeline".to_owned(), summary.timeline.into())]);
@@ -65,7 +67,7 @@ pub(super) async fn require_moment(
     let (at_ms, time) = (at_ms.min(SystemClock::new().wall_ms()), format_timestamp(at_ms));
     let refuse = |why: String| {
         let hint = "choose a time that `tenure backup status` lists, or omit --at to restore the newest state";
-        Err(CliError::other(format!("{time} cannot be restored, so nothing was changed: {why}"))
+        Err(CliError::other(format!("cannot restore to {time}, so nothing was changed: {why}"))
             .with_hint(hint.to_owned()))
     };
     if !summary.missing.is_empty() {

@@ -1,5 +1,6 @@
 //! Tells the user what a restore gave, or why it failed. It must not know where the backup came from.
 
+use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
 use crate::node::restore::{LeftOut, Outcome, RestoreError};
@@ -28,18 +29,28 @@ pub(super) fn print_restore_outcome(
     out.print_line(text)?;
     out.flush()?;
     note_time_and_omissions(&time, outcome.left_out);
+    print_note(&format!("raised the revision to {} to avoid reusing revision numbers", outcome.revision));
     Ok(())
 }
 
+/// Returns a backup's time for people. A store that was never written has the time 0, which would read as 1970.
+pub(super) fn describe_time(time: &str) -> &str {
+    if time == format_timestamp(0) { "the store's creation" } else { time }
+}
+
+pub(super) fn format_keys(count: u64) -> String {
+    format_count(count, "key", "keys")
+}
+
 pub(super) fn note_time_and_omissions(time: &str, LeftOut { leases, keys, claims, .. }: LeftOut) {
-    print_note(&format!("the last write in the restored state is from {time}"));
+    print_note(&format!("the restored data includes writes up to {}", describe_time(time)));
     if leases > 0 {
-        print_note(&format!(
-            "skipped {keys} keys with a lease or TTL, and {leases} leases; use --keep-leases to restore them"
-        ));
+        let (leases, keys) = (format_count(leases, "lease", "leases"), format_keys(keys));
+        print_note(&format!("skipped {leases}, and {keys} with a lease or TTL; use --keep-leases to restore them"));
     }
     if claims > 0 {
-        print_note(&format!("skipped {claims} claims on locks, semaphores and elections; claims are never restored"));
+        let claims = format_count(claims, "claim", "claims");
+        print_note(&format!("skipped {claims} on locks, semaphores or elections; claims are never restored"));
     }
 }
 
@@ -54,8 +65,8 @@ pub(super) fn restore_error_to_cli(error: RestoreError) -> CliError {
 pub(super) fn warn_about_missing_namespaces(names: &[String]) {
     if !names.is_empty() {
         print_note(&format!(
-            "warning: the data of these namespaces is missing, and not restored: {}. Restore each with --ns from another \
-             backup, or from a member of its group with `tenure recover --group`",
+            "warning: the data of these namespaces is missing, so they were not restored: {}. Restore each with \
+             --ns from another backup, or from a member of its group with `tenure recover --group`",
             names.join(", ")
         ));
     }

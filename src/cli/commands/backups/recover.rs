@@ -1,7 +1,7 @@
 //! `recover`: creates a new cluster, offline, from a surviving member of one that lost its quorum. With `--group`,
 //! it saves the survivor's replica of a lost group instead.
 
-use super::outcome::print_restore_outcome;
+use super::outcome::{format_keys, print_restore_outcome};
 use super::temp_dir::TempDirGuard;
 use crate::args::Recover;
 use crate::client::quote;
@@ -13,8 +13,8 @@ use crate::output::{Mode, Printer};
 use crate::session::print_note;
 use serde_json::json;
 
-const COMPARE_SURVIVORS: &str = "if several members survived, compare them before you continue: the one with the highest \
-                                 term, then the highest log entry, has the most data";
+const COMPARE_SURVIVORS: &str = "if other members survived, run this command on each, and keep the result with the \
+                                 highest term (if tied, the highest log index)";
 
 pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
@@ -26,8 +26,11 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
     let outcome = recover_member(&args.data_dir, &args.into, &plan).map_err(explain_failure)?;
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, args.into.to_string_lossy());
     let text = format!(
-        "recovered {keys} keys into {into}: revision {revision} (found up to revision {}, log entry {} of term {})",
-        source.moment.revision, source.last.index, source.last.term
+        "recovered {} to the directory '{into}'; the member had reached revision {} (term {}, log index {})",
+        format_keys(*keys),
+        source.moment.revision,
+        source.last.term,
+        source.last.index
     );
     let fields = json!({
         "into": into,
@@ -40,17 +43,15 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
     });
     print_restore_outcome(&outcome, text, fields, mode, out)?;
     warn_if_stopped_early(source);
-    let leases = if args.keep_leases { "" } else { "leases, " };
-    print_note(&format!(
-        "writes that reached only the lost members are gone; {leases}locks and idempotency keys were dropped"
-    ));
+    let dropped = if args.keep_leases { "All locks" } else { "All leases and locks" };
+    print_note(&format!("writes that were not replicated to this member are lost. {dropped} were removed"));
+    print_note("if a client retries an earlier request, it may be applied twice, even with an idempotency key");
     print_note(COMPARE_SURVIVORS);
     print_note(
-        "never start the old cluster's members on their old data again: delete that data once the new cluster is \
-         serving",
+        "warning: do not restart the old members with their old data. Delete their data directories once the new cluster is running",
     );
     print_note(&format!(
-        "next: tenure serve --name {} --data-dir {}; then add other members with --join",
+        "next, run `tenure serve --name {} --data-dir {}`, and then add other members with --join",
         quote(args.name.as_bytes()),
         quote(args.into.as_os_str().as_encoded_bytes())
     ));
@@ -74,11 +75,13 @@ fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Resu
         return out.flush();
     }
     let names = names.join(", ");
-    out.print_line(format!("saved group {group} to {shown}: {names} (up to log entry {index} of term {term})"))?;
+    out.print_line(format!(
+        "saved group {group} to {shown}, up to log index {index} of term {term}; namespaces: {names}"
+    ))?;
     out.flush()?;
     print_note(COMPARE_SURVIVORS);
     print_note(&format!(
-        "next: tenure snapshot restore {} --lost-group {group} --confirm tenure; in a new cluster, create each \
+        "next, run `tenure snapshot restore {} --lost-group {group} --confirm tenure`. In a new cluster, create each \
          namespace and restore it with --ns instead",
         quote(args.into.as_os_str().as_encoded_bytes())
     ));

@@ -1,7 +1,7 @@
 //! `restore`: restores a moment from the backups that members write to `--backup-to`.
 
 use super::moments::{report_moments, require_moment};
-use super::outcome::{print_restore_outcome, restore_error_to_cli};
+use super::outcome::{describe_time, format_keys, print_restore_outcome, restore_error_to_cli};
 use super::restore_keys::{self, RestoreCounts};
 use super::snapshot::{build_restore_plan, restore_running_cluster};
 use super::status::open_location;
@@ -15,7 +15,7 @@ use crate::internal::{RestoreRequest, RestoreSummary, TimelineChoice};
 use crate::node::backups::{Place, RebuildRequest, list_cluster_ids};
 use crate::node::restore::Outcome;
 use crate::output::progress::Progress;
-use crate::output::{Mode, Printer};
+use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::{Session, print_note};
 use serde_json::{Map, Value, json};
 use std::sync::atomic::Ordering;
@@ -59,7 +59,10 @@ async fn choose_backup(args: &Restore, global: &Global) -> Result<RestoreRequest
         Some(when) => crate::env::parse_timestamp(&when.to_string()),
     };
     if let Some(at_ms) = at_ms.filter(|at_ms| *at_ms > SystemClock::new().wall_ms()) {
-        print_note(&format!("warning: --at {} is in the future, so you get the newest state", format_timestamp(at_ms)));
+        print_note(&format!(
+            "warning: --at {} is in the future, so the latest state is restored",
+            format_timestamp(at_ms)
+        ));
     }
     let place = open_location(&args.backups.from)?;
     let wanted = RebuildRequest {
@@ -112,8 +115,9 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
     let restored = show_progress(&wanted, wanted.write_data_dir(dir, plan, &TaskSet::new())).await;
     let (outcome, summary) = restored.map_err(restore_error_to_cli)?;
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, dir.to_string_lossy());
-    let (time, before) = (format_timestamp(source.moment.at_ms), source.moment.revision);
-    let text = format!("restored {keys} keys into {into}: as of {time}, revision {revision} (then {before})");
+    let before = source.moment.revision;
+    let text =
+        format!("restored {} from revision {before} of the backup to the directory '{into}'", format_keys(*keys));
     let cluster = format!("{:016x}", source.cluster_id);
     let fields =
         json!({ "into": into, "cluster": cluster, "keys": keys, "revision": revision, "backup_revision": before });
@@ -155,13 +159,19 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
             let done = json!({ "written": written, "deleted": deleted, "left_alone": left_alone, "backup_time": at });
             return session.out.print_json(&add_fields(done, moments));
         }
-        let left =
-            if left_alone > 0 { format!(", {left_alone} left alone that hang on leases") } else { String::new() };
-        return session.out.print_line(format!("as of {at}: {written} keys written, {deleted} deleted{left}"));
+        let (time, prefix) = (describe_time(&at), escape_bytes(&prefix.0));
+        let [written, deleted] = [written, deleted].map(|count| format_keys(count as u64));
+        let mut text =
+            format!("restored the prefix '{prefix}' to its state at {time}: wrote {written}, deleted {deleted}");
+        if left_alone > 0 {
+            text += &format!("; skipped {} with a lease", format_keys(left_alone as u64));
+        }
+        return session.out.print_line(text);
     }
     let written = show_progress(&wanted, wanted.write_file(dir, &tasks)).await;
     let ((file, restored), summary) = written.map_err(restore_error_to_cli)?;
     let moments = check(session, &summary, b"").await?;
-    print_note(&format!("loaded the backup as of {}: {} keys", format_timestamp(restored.moment.at_ms), restored.keys));
+    let time = format_timestamp(restored.moment.at_ms);
+    print_note(&format!("loaded {} from the backup as of {}", format_keys(restored.keys), describe_time(&time)));
     restore_running_cluster(session, &file, &args.backups.from, &args.target, moments).await
 }

@@ -4,7 +4,7 @@
 //! users and may end this command's login; the confirmation and authentication are checked before the first step. This
 //! module must not know the format of the file.
 
-use super::outcome::{restore_error_to_cli, warn_about_missing_namespaces};
+use super::outcome::{describe_time, restore_error_to_cli, warn_about_missing_namespaces};
 use super::temp_dir::TempDirGuard;
 use super::upload::{build_restore_request, upload_backup};
 use crate::args::RestoreTarget;
@@ -54,7 +54,7 @@ pub(super) async fn restore_between_moves(
         if !wait_for_move(session).await && !fetch_placements(session).await.into_iter().any(has_moved) {
             return restored;
         }
-        print_note("a namespace has moved meanwhile, so the restore begins again by itself");
+        print_note("a namespace moved during the restore; restarting the restore");
         attempt += 1;
     }
 }
@@ -71,7 +71,7 @@ async fn wait_for_move(session: &Session) -> bool {
         let moving = array_items(&listed["groups"]).iter().find_map(|group| group["move"]["namespace"].as_str());
         let Some(name) = moving.filter(|_| listed["groups"][0]["leader"].is_string()) else { return has_waited };
         if !std::mem::replace(&mut has_waited, true) {
-            print_note(&format!("waiting for the move of the namespace {name}"));
+            print_note(&format!("waiting for namespace {name} to finish moving"));
         }
         tokio::time::sleep(MOVE_POLL_INTERVAL).await;
     }
@@ -131,9 +131,9 @@ async fn restore_other_groups(
         // A restore of the whole cluster does not ask about each namespace's authentication either.
         let request = build_restore_request(Some(name), true, target.keep_leases).with("ns", name);
         upload_backup(session, &request, &part).await.inspect_err(|_| {
-            print_note(&format!("the restore stopped at the namespace {name}: run this command again to finish it"));
+            print_note(&format!("the restore stopped at namespace {name}: run this command again to finish it"));
         })?;
-        print_note(&format!("restored the namespace {name} in group {group}"));
+        print_note(&format!("restored namespace {name} in group {group}"));
     }
     warn_about_missing_namespaces(&missing);
     backup.write_rest().map_err(restore_error_to_cli)
@@ -174,7 +174,10 @@ pub(super) async fn restore_lost_group(
         let answer: Value = upload_backup(session, &request, &part).await?.json()?;
         if mode == Mode::Human {
             let (time, revision) = (answer["backup_time"].as_str().unwrap_or_default(), &answer["revision"]);
-            session.out.print_line(format!("restored {name} into group 0: as of {time}, revision {revision}"))?;
+            let time = describe_time(time);
+            session
+                .out
+                .print_line(format!("restored namespace {name} into group 0 as of {time}, at revision {revision}"))?;
             session.out.flush()?;
         }
         restored.push(json!({ "name": name, "revision": answer["revision"], "backup_time": answer["backup_time"] }));
@@ -188,7 +191,8 @@ pub(super) async fn restore_lost_group(
         return session.out.print_json(&json!({ "namespaces": restored }));
     }
     print_note(&format!(
-        "next: `tenure group add` a new group, `tenure ns move` these namespaces there, and `tenure group remove {group}`"
+        "next, create a new group with `tenure group add`, move these namespaces to it with `tenure ns move`, and run \
+         `tenure group remove {group}`"
     ));
     Ok(())
 }

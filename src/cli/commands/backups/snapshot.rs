@@ -1,10 +1,11 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
-use super::outcome::{note_time_and_omissions, print_restore_outcome, restore_error_to_cli};
+use super::outcome::{format_keys, note_time_and_omissions, print_restore_outcome, restore_error_to_cli};
 use super::restore_groups::{restore_between_moves, restore_lost_group};
 use super::upload::build_restore_request;
 use crate::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
 use crate::client::{Body, Method, Request};
+use crate::commands::listing::format_count;
 use crate::commands::transfer::export::AtomicFile;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
@@ -12,6 +13,7 @@ use crate::internal::{self, NamespaceContents};
 use crate::node::config::parse;
 use crate::node::restore::{LeftOut, Outcome, Plan, restore_file};
 use crate::output::progress::Progress;
+use crate::output::units::format_size;
 use crate::output::{Mode, Printer};
 use crate::session::{Session, print_note};
 use serde_json::{Map, Value, json};
@@ -43,7 +45,8 @@ pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) ->
             .print_json(&json!({ "file": shown, "bytes": bytes, "revision": revision, "sha256": digest }));
     }
     let at = revision.map(|revision| format!(", revision {revision}")).unwrap_or_default();
-    session.out.print_line(format!("saved {shown}: {bytes} bytes{at}, sha256 {digest}"))
+    let size = if session.out.is_terminal() { format_size(bytes) } else { format!("{bytes} bytes") };
+    session.out.print_line(format!("saved {shown}: {size}{at}, sha256 {digest}"))
 }
 
 pub(super) struct Download {
@@ -126,13 +129,21 @@ pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Pri
         }))?;
         return out.flush();
     }
+    let size =
+        if out.is_terminal() { ("size", format_size(report.bytes)) } else { ("bytes", report.bytes.to_string()) };
+    let (compacted, index, term) = (report.compacted_revision, report.applied_index, report.applied_term);
+    let (compacted, applied) = match (out.is_terminal(), compacted) {
+        (true, ..=0) => ("no".to_owned(), format!("Raft index {index}, term {term}")),
+        (true, _) => (format!("up to revision {compacted}"), format!("Raft index {index}, term {term}")),
+        (false, _) => (compacted.to_string(), format!("index {index} of term {term}")),
+    };
     for (name, value) in [
         ("revision", report.revision.to_string()),
-        ("compacted", report.compacted_revision.to_string()),
+        ("compacted", compacted),
         ("cluster", format!("{:x}", report.cluster_id)),
-        ("applied", format!("index {} of term {}", report.applied_index, report.applied_term)),
+        ("applied", applied),
         ("keys", report.keys.to_string()),
-        ("bytes", report.bytes.to_string()),
+        size,
         ("sha256", report.sha256),
         ("time", time.unwrap_or_else(|| "before the first write".to_owned())),
     ] {
@@ -165,9 +176,9 @@ fn describe_namespace(NamespaceContents { name, group, store }: &NamespaceConten
     let Some(store) = store else { return format!("{place}: its data is missing") };
     let internal::StoreContents { revision, keys, leases, users, roles, .. } = store;
     let auth = if store.is_auth_enabled { "on" } else { "off" };
-    format!(
-        "{place}: revision {revision}, {keys} keys, {leases} leases, {users} users, {roles} roles, authentication {auth}"
-    )
+    let (keys, leases) = (format_keys(*keys), format_count(*leases, "lease", "leases"));
+    let (users, roles) = (format_count(*users as u64, "user", "users"), format_count(*roles as u64, "role", "roles"));
+    format!("{place}: revision {revision}, {keys}, {leases}, {users}, {roles}, authentication {auth}")
 }
 
 /// The answer to a restore. Members of 0.2.0 send only the revision.
@@ -208,7 +219,8 @@ pub(crate) async fn restore_running_cluster(
         return session.out.print_json(&Value::Object(object));
     }
     let Replaced { revision, backup_time, left_out, missing_members } = answer.json()?;
-    session.out.print_line(format!("restored {shown}: revision {revision}"))?;
+    let label = if session.out.is_terminal() { "the revision is now" } else { "revision" };
+    session.out.print_line(format!("restored {shown}: {label} {revision}"))?;
     session.out.flush()?;
     if let Some(time) = backup_time {
         note_time_and_omissions(&time, left_out);
@@ -234,7 +246,8 @@ pub(crate) fn restore_to_data_dir(
     let (Outcome { source, revision, keys, .. }, dir) = (&outcome, data_dir.to_string_lossy());
     let before = source.moment.revision;
     let text = format!(
-        "restored {keys} keys into {dir}: revision {revision} (the backup's {before}; older ones count as compacted)"
+        "restored {} from revision {before} of the snapshot to the directory '{dir}', without history",
+        format_keys(*keys)
     );
     let fields = json!({ "data_dir": dir, "keys": keys, "bytes": source.file_bytes, "revision": revision, "snapshot_revision": before });
     print_restore_outcome(&outcome, text, fields, mode, out)

@@ -1,11 +1,12 @@
 //! `backup status`: the images in a backup location, and the periods that can be restored from it.
 
-use super::outcome::{print_warning, restore_error_to_cli};
+use super::outcome::{describe_time, print_warning, restore_error_to_cli};
 use crate::args::Backups;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
 use crate::internal::{ImageStatus, Period, Restorable, TimelineStatus, describe_location};
 use crate::node::backups::Place;
+use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
 use serde_json::{Value, json};
@@ -32,8 +33,22 @@ pub(crate) async fn show_backup_status(backups: &Backups, mode: Mode, out: &mut 
             .try_for_each(|(of, image)| out.print_json_line(&to_json(of, image)))
             .and_then(|()| out.flush());
     }
-    let mut header = vec!["CLUSTER", "FROM", "UNTIL", "REVISION", "IMAGE", "LOG", "READ BACK", "COVERED REVISION"];
-    let mut rows: Vec<_> = images().map(|(of, image)| to_table_cells(of, image)).collect();
+    let is_terminal = out.is_terminal();
+    let mut header = if is_terminal {
+        vec![
+            "CLUSTER",
+            "OLDEST RESTORE POINT",
+            "NEWEST RESTORE POINT",
+            "OLDEST REVISION",
+            "FULL BACKUP SIZE",
+            "INCREMENTAL SIZE",
+            "VERIFIED",
+            "NEWEST REVISION",
+        ]
+    } else {
+        vec!["CLUSTER", "FROM", "UNTIL", "REVISION", "IMAGE", "LOG", "READ BACK", "COVERED REVISION"]
+    };
+    let mut rows: Vec<_> = images().map(|(of, image)| to_table_cells(of, image, is_terminal)).collect();
     if images().any(|(_, image)| image.group != 0) {
         header.insert(1, "GROUP");
         rows.iter_mut().zip(images()).for_each(|(row, (_, image))| row.insert(1, image.group.to_string()));
@@ -47,7 +62,7 @@ pub(crate) async fn show_backup_status(backups: &Backups, mode: Mode, out: &mut 
     out.flush()?;
     for TimelineStatus { cluster, restorable, .. } in &timelines {
         let timeline = if has_timelines { format!(", timeline {}", restorable.timeline) } else { String::new() };
-        print_note(&format!("\nrestorable from cluster {cluster:016x}{timeline}:"));
+        print_note(&format!("\nrestorable time ranges (cluster {cluster:016x}{timeline}):"));
         print_periods(restorable);
     }
     Ok(())
@@ -55,13 +70,12 @@ pub(crate) async fn show_backup_status(backups: &Backups, mode: Mode, out: &mut 
 
 fn print_periods(Restorable { periods, groups, .. }: &Restorable) {
     let print = |subject: &str, periods: &[Period]| {
-        print_note(&format!("  {subject}:{}", if periods.is_empty() { " no moment" } else { "" }));
+        print_note(&format!("  {subject}:{}", if periods.is_empty() { " none" } else { "" }));
         for (at, period) in periods.iter().enumerate() {
             if let Some(before) = periods[..at].last() {
-                let gap = Duration::from_millis(period.from_ms - before.to_ms - 1);
-                print_note(&format!("    gap of {}", humantime::format_duration(gap)));
+                print_note(&format!("    gap of {}", format_duration_ms(period.from_ms - before.to_ms - 1)));
             }
-            print_note(&format!("    {} to {}", format_timestamp(period.from_ms), format_timestamp(period.to_ms)));
+            print_note(&format!("    {} to {}", describe_time_ms(period.from_ms), describe_time_ms(period.to_ms)));
         }
     };
     print("all namespaces", periods);
@@ -73,6 +87,10 @@ fn print_periods(Restorable { periods, groups, .. }: &Restorable) {
         let names = if names.is_empty() { names } else { format!(" ({names})") };
         print(&format!("the namespaces of group {}{names}", group.group), &group.periods);
     }
+}
+
+fn describe_time_ms(ms: u64) -> String {
+    describe_time(&format_timestamp(ms)).to_owned()
 }
 
 fn format_mebibytes(bytes: u64) -> String {
@@ -111,23 +129,26 @@ fn to_json(TimelineStatus { cluster, restorable, .. }: &TimelineStatus, status: 
     })
 }
 
-fn to_table_cells(of: &TimelineStatus, status: &ImageStatus) -> Vec<String> {
+fn to_table_cells(of: &TimelineStatus, status: &ImageStatus, is_terminal: bool) -> Vec<String> {
     let (image, load_s) = (&status.image, find_load_seconds(status));
     let unknown = if image.is_sealed && load_s.is_none() { "needs the key" } else { "unknown" };
     let proved = match (image.is_proved, load_s) {
         (false, _) => "not yet".to_owned(),
+        (true, _) if is_terminal => "yes".to_owned(),
         (true, Some(load_s)) => format!("in {load_s:.1} s"),
         (true, None) => "yes".to_owned(),
     };
     // These are revisions of `default`.
     let format_revision = |revision: i64| if status.group == 0 { revision.to_string() } else { "-".to_owned() };
+    let format_time = |ms: u64| if is_terminal { describe_time_ms(ms) } else { format_timestamp(ms) };
+    let format_bytes = |bytes: u64| if is_terminal { format_size(bytes) } else { format_mebibytes(bytes) };
     vec![
         format!("{:016x}", of.cluster),
-        format_timestamp(status.period.from_ms),
-        format_timestamp(status.period.to_ms),
+        format_time(status.period.from_ms),
+        format_time(status.period.to_ms),
         format_revision(image.revision),
-        format_mebibytes(image.bytes),
-        format_mebibytes(status.log_bytes),
+        format_bytes(image.bytes),
+        format_bytes(status.log_bytes),
         proved,
         status.details.covered_revision.map_or_else(|| unknown.to_owned(), format_revision),
     ]

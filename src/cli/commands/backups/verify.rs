@@ -3,13 +3,14 @@
 //! The cluster's side is a snapshot, whose history reaches back to the backup's revisions. So the role `backup` is enough.
 //! Invariant: nothing in the cluster or in the backup changes.
 
-use super::outcome::restore_error_to_cli;
+use super::outcome::{describe_time, restore_error_to_cli};
 use super::restore::{RunningCluster, show_progress};
 use super::snapshot::download_snapshot;
 use super::status::open_location;
 use super::temp_dir::TempDirGuard;
 use crate::args::BackupVerify;
 use crate::client::{Method, Request};
+use crate::commands::listing::format_count;
 use crate::env::{TaskSet, format_timestamp};
 use crate::exit::{CliError, UNHEALTHY};
 use crate::internal::{
@@ -47,18 +48,18 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &BackupVerify) ->
     let [restored_dir, retry_dir, snapshot, history_dir] =
         ["restored", "retry", "cluster.snap", "history"].map(|name| scratch.path().join(name));
 
-    print_note(&format!("restoring the newest state from {from}"));
+    print_note(&format!("restoring the latest backup from {from} into a temporary directory"));
     let restored = show_progress(&request, RebuiltState::load(&request, &restored_dir, &tasks)).await;
     let mut restored = restored.map_err(restore_error_to_cli)?;
     if restored.summary.namespaces.iter().any(|of| of.moment.ending == Ending::Gap) {
-        print_note("restoring again, because a listing can miss log objects while the leader merges them");
+        print_note("part of the log seems to be missing; retrying, in case the leader was merging its files");
         drop(restored);
         let again = show_progress(&request, RebuiltState::load(&request, &retry_dir, &tasks)).await;
         restored = again.map_err(restore_error_to_cli)?;
     }
     print_note("taking a snapshot of the running cluster");
     download_snapshot(session, &Request::new(Method::Get, "/v1/snapshot").streaming(), &snapshot).await?;
-    print_note("comparing the namespaces");
+    print_note("comparing the backup with the snapshot");
     let compared = restored.compare_with_snapshot(&snapshot, &history_dir).map_err(restore_error_to_cli)?;
     let stalled = find_stalled_groups(&wanted.place, &restored.summary, &compared).await?;
 
@@ -67,8 +68,15 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &BackupVerify) ->
     let failed = results.iter().filter(|result| result["ok"] != true).count();
     if mode == Mode::Human {
         let cell = |value: &Value| value.as_str().map_or_else(|| value.to_string().replace("null", "-"), str::to_owned);
-        let to_row =
-            |result: &Value| ["name", "backup_time", "revision", "keys", "result"].map(|of| cell(&result[of])).to_vec();
+        let is_terminal = session.out.is_terminal();
+        let to_row = |result: &Value| {
+            let mut row = ["name", "backup_time", "revision", "keys", "result"].map(|of| cell(&result[of])).to_vec();
+            if is_terminal {
+                let time = describe_time(&row[1]).to_owned();
+                row[1] = time;
+            }
+            row
+        };
         let header = ["NAMESPACE", "AS OF", "REVISION", "KEYS", "RESULT"];
         session.out.print_table(&header, results.iter().map(to_row).collect::<Vec<_>>())?;
     } else {
@@ -76,7 +84,8 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &BackupVerify) ->
     }
     session.out.flush()?;
     if failed > 0 {
-        let message = format!("the backup does not match the cluster in {failed} of {} namespaces", results.len());
+        let total = format_count(results.len() as u64, "namespace", "namespaces");
+        let message = format!("the backup does not match the cluster in {failed} of {total}");
         return Err(
             CliError::new(UNHEALTHY, message).with_hint("run `tenure doctor` and `tenure backup status`".to_owned())
         );

@@ -57,74 +57,86 @@ fn settings_to_json(settings: &AutopilotSettings, is_paused: bool) -> Value {
 
 fn describe_state(status: &Value) -> String {
     match status["state"].as_str() {
-        Some("on") => format!(
-            "autopilot is on: up to {} voters, {} of {} replicas",
-            status["voters"],
-            format_count(status["groups"].as_u64().unwrap_or(0), "group", "groups"),
-            status["replicas"]
-        ),
+        Some("on") => {
+            let groups = match status["groups"].as_u64().unwrap_or(0) {
+                0 => "will not create Raft groups".to_owned(),
+                count => format!(
+                    "{} of {}",
+                    format_count(count, "Raft group", "Raft groups"),
+                    format_count(status["replicas"].as_u64().unwrap_or(0), "replica", "replicas")
+                ),
+            };
+            format!("autopilot is on; it will maintain at most {} voters and {groups}", status["voters"])
+        }
         Some("paused") => "autopilot is paused until you run `tenure autopilot resume`".to_owned(),
         _ => "autopilot is off".to_owned(),
     }
 }
 
-fn describe_step(step: &Value) -> String {
-    format!("{}, because {}", format_cell(&step["text"]), format_cell(&step["reason"]))
-}
-
-/// Returns a line for the next step, and one for each thing that autopilot is waiting for.
-pub(super) fn describe_next_steps(status: &Value) -> Vec<String> {
-    let label = if status["state"] == "on" { "next" } else { "would do" };
-    let next = status.get("next").map(|step| format!("{label}: {}", describe_step(step)));
-    let waits = array_items(&status["waiting"]).iter().map(|wait| {
-        let label = if wait["needs_operator"] == true { "needs you" } else { "waiting" };
-        format!("{label}: {}", format_cell(&wait["text"]))
-    });
-    next.into_iter().chain(waits).collect()
+/// Describes one thing that autopilot is waiting for.
+pub(super) fn describe_wait(wait: &Value) -> String {
+    let label = if wait["needs_operator"] == true { "action needed" } else { "waiting" };
+    format!("{label}: {}", format_cell(&wait["text"]))
 }
 
 fn describe_plan(status: &Value) -> Vec<String> {
-    let steps = describe_next_steps(status);
-    let steps = if steps.is_empty() { vec!["nothing to do".to_owned()] } else { steps };
+    let is_on = status["state"] == "on";
+    let mut steps = Vec::new();
+    if let Some(step) = status.get("next") {
+        let label = if is_on { "next action:" } else { "if enabled, autopilot would" };
+        steps.push(format!("{label} {}", format_cell(&step["text"])));
+        steps.push(format!("reason: {}", format_cell(&step["reason"])));
+    }
+    // While autopilot is off, its next action says enough, unless something needs an operator.
+    let shows_all = is_on || steps.is_empty();
+    let waits = array_items(&status["waiting"]).iter().filter(|wait| shows_all || wait["needs_operator"] == true);
+    steps.extend(waits.map(describe_wait));
+    let steps = if steps.is_empty() { vec!["no actions are pending".to_owned()] } else { steps };
     std::iter::once(describe_state(status)).chain(steps).collect()
 }
 
-fn describe_delays(status: &Value) -> String {
+fn describe_delays(status: &Value) -> [String; 2] {
     let format_ms = |name: &str| humantime::format_duration(Duration::from_millis(status[name].as_u64().unwrap_or(0)));
+    let (stable, dead) = (format_ms("stable_after_ms"), format_ms("dead_after_ms"));
     let rate = status["bandwidth"].as_u64().filter(|rate| *rate > 0);
-    format!(
-        "members are stable after {} and dead after {}; replicas are copied {}",
-        format_ms("stable_after_ms"),
-        format_ms("dead_after_ms"),
-        rate.map_or_else(|| "without a limit".to_owned(), |rate| format!("at up to {}/s", HumanBytes(rate)))
-    )
+    let rate = rate.map_or_else(|| "none".to_owned(), |rate| format!("{}/s", HumanBytes(rate)));
+    [
+        format!("a member is considered stable after {stable} of uptime, and dead after {dead} of downtime"),
+        format!("bandwidth limit for copying replicas: {rate}"),
+    ]
 }
 
 fn describe_named_groups(status: &Value) -> Option<String> {
     let held = array_items(&status["members"]).iter().flat_map(|member| array_items(&member["groups"]));
     let named = held.filter(|group| !array_items(&status["managed_groups"]).contains(group));
     let named: BTreeSet<u64> = named.filter_map(Value::as_u64).collect();
-    (!named.is_empty())
-        .then(|| format!("groups that stay on the members that you named: {}", join_cells(&json!(named))))
+    (!named.is_empty()).then(|| format!("pinned groups, which autopilot does not move: {}", join_cells(&json!(named))))
 }
 
 async fn show_status(session: &mut Session, request: &Request) -> Result<(), CliError> {
     let Some(status) = session.fetch_or_print_json::<Value>(request).await? else { return Ok(()) };
     let mut lines = describe_plan(&status);
-    lines.insert(1, describe_delays(&status));
+    lines.splice(1..1, describe_delays(&status));
     lines.extend(describe_named_groups(&status));
     lines.iter().map(String::as_str).chain([""]).try_for_each(|line| session.out.print_line(line))?;
+    let format_groups = |groups: &Value| match array_items(groups).len() {
+        0 => "-".to_owned(),
+        1 => format!("group {}", join_cells(groups)),
+        _ => format!("groups {}", join_cells(groups)),
+    };
     let to_row = |member: &Value| {
         let cells = ["name", "zone", "role", "health", "drain"].map(|name| format_cell(&member[name]));
-        cells.into_iter().chain(["leads", "groups"].map(|name| join_cells(&member[name]))).collect()
+        // Every member has a replica of group 0, which the status leaves out.
+        let held: Value = std::iter::once(json!(0)).chain(array_items(&member["groups"]).iter().cloned()).collect();
+        cells.into_iter().chain([&member["leads"], &held].map(format_groups)).collect()
     };
-    let columns = ["NAME", "ZONE", "ROLE", "HEALTH", "DRAIN", "LEADS", "GROUPS"];
+    let columns = ["NAME", "ZONE", "ROLE", "HEALTH", "DRAIN", "LEADER OF", "REPLICA OF"];
     session.out.print_table(&columns, array_items(&status["members"]).iter().map(to_row).collect())?;
     let steps = array_items(&status["steps"]);
-    if !steps.is_empty() {
-        ["", "latest steps:"].into_iter().try_for_each(|line| session.out.print_line(line))?;
+    if steps.is_empty() {
+        return Ok(());
     }
-    let mut lines =
-        steps.iter().take(STEPS_SHOWN).map(|step| format!("{}  {}", format_cell(&step["time"]), describe_step(step)));
-    lines.try_for_each(|line| session.out.print_line(line))
+    ["", "recent actions:"].into_iter().try_for_each(|line| session.out.print_line(line))?;
+    let to_row = |step: &Value| ["time", "text", "reason"].map(|name| format_cell(&step[name])).to_vec();
+    session.out.print_table(&["TIME", "ACTION", "REASON"], steps.iter().take(STEPS_SHOWN).map(to_row).collect())
 }

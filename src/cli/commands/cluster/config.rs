@@ -2,6 +2,7 @@
 
 use crate::args::ConfigCheck;
 use crate::client::{Method, Request};
+use crate::commands::listing::format_count;
 use crate::exit::CliError;
 use crate::internal::Settings;
 use crate::output::{Mode, Printer};
@@ -32,7 +33,7 @@ pub(crate) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), Cl
         return Err(CliError::other(format!("{}: --strict allows no warnings", args.file.display())));
     }
     let set = checked.shown.iter().filter(|shown| shown.source != crate::node::config::Source::Default).count();
-    out.print_line(format!("{}: fine, {set} settings", args.file.display()))?;
+    out.print_line(format!("{} is valid ({})", args.file.display(), format_count(set as u64, "setting", "settings")))?;
     out.flush()
 }
 

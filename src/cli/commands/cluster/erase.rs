@@ -99,8 +99,9 @@ async fn poll_status(session: &Session) -> Result<Value, Error> {
 
 fn print_result(session: &mut Session, status: &Value) -> Result<(), CliError> {
     let (revision, namespace) = (&status["compacted_revision"], session.client.namespace().unwrap_or("default"));
-    let kept = format!("history is kept after revision {revision} in {namespace}; other namespaces were not compacted");
-    session.out.print_line(kept)?;
+    session.out.print_line(format!(
+        "compacted the history of namespace {namespace} up to revision {revision}; other namespaces were not compacted"
+    ))?;
     for member in array_items(&status["members"]) {
         let name = format_cell(&member["name"]);
         for path in array_items(&member["deleted_replicas"]) {
@@ -110,12 +111,12 @@ fn print_result(session: &mut Session, status: &Value) -> Result<(), CliError> {
             session.out.print_line(format!("{name}: not erased: {}", format_cell(problem)))?;
         }
         if member["state"] == "done" {
-            session.out.print_line(format!("{name}: erased"))?;
+            session.out.print_line(format!("{name}: erased the discarded data from its files"))?;
         }
     }
     for location in array_items(&status["backups"]) {
         let location = format_cell(location);
-        session.out.print_line(format!("the backups in {location} still hold the data, until they expire"))?;
+        session.out.print_line(format!("the backups in {location} still hold the data until they expire"))?;
     }
     session.out.print_line("saved snapshots, exports, audit logs and the disks of former members are not erased")
 }

@@ -26,7 +26,7 @@ pub(crate) async fn run_group_command(session: &mut Session, command: &GroupComm
         }
         GroupCommand::Remove { group } => {
             let request = Request::new(Method::Delete, format!("{GROUPS}/{group}"));
-            send_and_print(session, &request, |_| vec![format!("group {group} is removed")]).await.map(drop)
+            send_and_print(session, &request, |_| vec![format!("deleted group {group}")]).await.map(drop)
         }
         GroupCommand::Leader { group, to } => move_leader(session, *group, to.as_deref()).await,
     }
@@ -36,7 +36,8 @@ async fn note_if_managed(session: &Session, group: u64) {
     let status = fetch_or_null(session, &Request::new(Method::Get, AUTOPILOT)).await;
     if status["state"] != "off" && array_items(&status["managed_groups"]).contains(&json!(group)) {
         print_note(&format!(
-            "after this change, autopilot no longer moves group {group}, and adds another in its place"
+            "this pins group {group} to the members that you named: autopilot will stop moving it, and will add \
+             another group to replace it"
         ));
     }
 }
@@ -44,7 +45,9 @@ async fn note_if_managed(session: &Session, group: u64) {
 async fn list_groups(session: &mut Session) -> Result<(), CliError> {
     let request = Request::new(Method::Get, GROUPS);
     let Some(groups) = fetch_or_print_items(session, &request, "groups").await? else { return Ok(()) };
-    let columns = ["GROUP", "STATE", "LEADER", "NAMESPACES", "MEMBERS", "REPLICAS"];
+    let (members, replicas) =
+        if session.out.is_terminal() { ("ASSIGNED MEMBERS", "CURRENT REPLICAS") } else { ("MEMBERS", "REPLICAS") };
+    let columns = ["GROUP", "STATE", "LEADER", "NAMESPACES", members, replicas];
     session.out.print_table(&columns, groups.iter().map(group_table_row).collect())?;
     match groups.iter().find_map(|group| group.get("move")) {
         Some(current) => session.out.print_line(format_move(current)),
@@ -60,12 +63,12 @@ pub(super) async fn note_other_groups(session: &mut Session) -> Result<(), CliEr
     session.out.flush()?;
     let listed = fetch_or_null(session, &Request::new(Method::Get, GROUPS)).await;
     let others = array_items(&listed["groups"]).iter().skip(1).map(|group| {
-        let leader = group["leader"].as_str().map_or_else(|| "no leader".to_owned(), |name| format!("led by {name}"));
+        let leader = group["leader"].as_str().map_or_else(|| "no leader".to_owned(), |name| format!("leader {name}"));
         format!("\n  group {} runs on {} ({leader})", group["id"], join_cells(&group["members"]))
     });
     let others = others.collect::<Vec<_>>().concat();
     if !others.is_empty() {
-        print_note(&format!("this table is about group 0; `tenure ns ls` shows the data of all groups{others}"));
+        print_note(&format!("this table describes only group 0. Other groups:{others}"));
     }
     Ok(())
 }
@@ -87,7 +90,8 @@ pub(super) fn format_move(current: &Value) -> String {
 
 async fn move_leader(session: &mut Session, group: u64, to: Option<&str>) -> Result<(), CliError> {
     let request = Request::new(Method::Post, format!("{GROUPS}/{group}/leader")).with_optional_param("to", to);
-    let describe = |moved: &Value| vec![format!("{} leads group {group}", format_cell(&moved["leader"]))];
+    let describe =
+        |moved: &Value| vec![format!("{} is now the leader of group {group}", format_cell(&moved["leader"]))];
     match send_and_print(session, &request, describe).await {
         // The usual hint is to promote the member, which gives it no vote in this group.
         Err(CliError::Client(error)) if group > 0 && error.has_code("not-a-voter") => Err(CliError::from(error)
@@ -126,9 +130,17 @@ async fn place_group(
     placement: &GroupPlacement,
 ) -> Result<(), CliError> {
     let body = json!({ "members": placement.members, "wait": format_api_duration(placement.wait) });
+    let is_new = method == Method::Post;
     let request = json_request(method, path, &body).with_wait(placement.wait + MEMBER_CHANGE_TIMEOUT);
     let describe = |group: &Value| match group["state"].as_str() {
-        Some("ready") => vec![format!("group {} is ready on {}", group["id"], join_cells(&group["members"]))],
+        Some("ready") => {
+            let (id, members) = (&group["id"], join_cells(&group["members"]));
+            vec![if is_new {
+                format!("created Raft group {id} with replicas on {members}")
+            } else {
+                format!("Raft group {id} now has replicas on {members}")
+            }]
+        }
         _ => Vec::new(),
     };
     match send_and_print(session, &request, describe).await {

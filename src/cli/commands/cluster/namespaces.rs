@@ -6,6 +6,7 @@ use crate::client::{Client, Method, Request, format_api_duration};
 use crate::commands::access::tokens::{json_request, resource_path, send_and_print, send_and_report};
 use crate::commands::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
 use crate::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
+use crate::output::units::format_size;
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -17,26 +18,48 @@ const MOVE_OVERHEAD: Duration = Duration::from_secs(30);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Formats a usage as `USED of LIMIT`, or as `USED` if there is no limit.
-fn format_usage(namespace: &Value, name: &str) -> String {
+fn format_usage(namespace: &Value, name: &str, is_terminal: bool) -> String {
+    let format_amount = |amount: &Value| match amount.as_u64() {
+        Some(bytes) if is_terminal && name == "bytes" => format_size(bytes),
+        _ => format_cell(amount),
+    };
+    let used = format_amount(&namespace[name]);
     match &namespace[format!("max_{name}")] {
-        Value::Null => format_cell(&namespace[name]),
-        limit => format!("{} of {limit}", namespace[name]),
+        Value::Null => used,
+        limit => format!("{used} of {}", format_amount(limit)),
     }
 }
 
-fn namespace_table_row(namespace: &Value) -> Vec<String> {
+/// Returns the names of the cells of `namespace_table_row`.
+fn name_fields(is_terminal: bool) -> [&'static str; 7] {
+    if is_terminal {
+        ["name", "revision", "keys", "size", "leases", "history retention", "DNS names"]
+    } else {
+        ["name", "revision", "keys", "bytes", "leases", "history", "hosts"]
+    }
+}
+
+fn namespace_table_row(namespace: &Value, is_terminal: bool) -> Vec<String> {
     // The server reports zeros if no member of the namespace's group responds.
     let is_unavailable = namespace["unavailable"] == true;
     let [revision, keys, bytes, leases] = ["revision", "keys", "bytes", "leases"]
-        .map(|name| if is_unavailable { "unavailable".to_owned() } else { format_usage(namespace, name) });
+        .map(|name| if is_unavailable { "unavailable".to_owned() } else { format_usage(namespace, name, is_terminal) });
     vec![
         format_cell(&namespace["name"]),
         revision,
         keys,
         bytes,
         leases,
-        format_cell(&namespace["max_history"]),
-        join_cells(&namespace["hosts"]),
+        if is_terminal && namespace["max_history"].is_null() {
+            "default".to_owned()
+        } else {
+            format_cell(&namespace["max_history"])
+        },
+        if is_terminal && array_items(&namespace["hosts"]).is_empty() {
+            "none".to_owned()
+        } else {
+            join_cells(&namespace["hosts"])
+        },
     ]
 }
 
@@ -79,12 +102,14 @@ pub(crate) async fn run_namespace_command(session: &mut Session, command: &Names
         NamespaceCommand::List => list_namespaces(session).await,
         NamespaceCommand::Create(create) => create_namespace(session, create).await,
         NamespaceCommand::Show(of) => {
-            send_and_print_namespace(session, &Request::new(Method::Get, resource_path(NAMESPACES, &of.name))).await
+            send_and_print_namespace(session, &Request::new(Method::Get, resource_path(NAMESPACES, &of.name)), None)
+                .await
         }
         NamespaceCommand::Set(set) => {
             send_and_print_namespace(
                 session,
                 &json_request(Method::Patch, resource_path(NAMESPACES, &set.of.name), &settings_to_json(set)),
+                Some(format!("updated namespace {}", set.of.name)),
             )
             .await
         }
@@ -94,7 +119,7 @@ pub(crate) async fn run_namespace_command(session: &mut Session, command: &Names
             let name = &delete.of.name;
             let request = Request::new(Method::Delete, resource_path(NAMESPACES, name))
                 .with_optional_param("confirm", delete.confirm.as_ref());
-            let outcome = send_and_report(session, &request, &format!("namespace {name} is gone")).await;
+            let outcome = send_and_report(session, &request, &format!("deleted namespace {name}")).await;
             outcome.map_err(|error| match error.exit_code() {
                 CONDITION_FAILED => error.with_hint(format!("to delete it anyway, add `--confirm {name}`")),
                 _ => error,
@@ -106,8 +131,10 @@ pub(crate) async fn run_namespace_command(session: &mut Session, command: &Names
 async fn list_namespaces(session: &mut Session) -> Result<(), CliError> {
     let request = Request::new(Method::Get, NAMESPACES);
     let Some(namespaces) = fetch_or_print_items(session, &request, "namespaces").await? else { return Ok(()) };
-    let mut columns = vec!["NAME", "REVISION", "KEYS", "BYTES", "LEASES", "HISTORY", "HOSTS"];
-    let mut rows: Vec<_> = namespaces.iter().map(namespace_table_row).collect();
+    let is_terminal = session.out.is_terminal();
+    let headings = name_fields(is_terminal).map(str::to_uppercase);
+    let mut columns: Vec<&str> = headings.iter().map(String::as_str).collect();
+    let mut rows: Vec<_> = namespaces.iter().map(|namespace| namespace_table_row(namespace, is_terminal)).collect();
     if namespaces.iter().any(is_outside_group_zero) {
         // HOSTS stays last, because a narrow terminal truncates the last column.
         let at = columns.len() - 1;
@@ -126,7 +153,7 @@ async fn create_namespace(session: &mut Session, create: &NamespaceCreate) -> Re
     if let Some(group) = create.group {
         body["group"] = json!(group);
     }
-    let said = format!("namespace {name} is there: --ns {name}, or TENURE_NAMESPACE, works in it");
+    let said = format!("created namespace {name}. Select it with --ns {name}");
     send_and_print(session, &json_request(Method::Post, NAMESPACES, &body), |_| vec![said]).await.map(drop)
 }
 
@@ -135,7 +162,7 @@ async fn move_namespace(session: &mut Session, wanted: &NamespaceMove) -> Result
     let body = json!({ "group": group, "max_pause": format_api_duration(*max_pause) });
     let path = format!("{}/move", resource_path(NAMESPACES, &of.name));
     let request = json_request(Method::Post, path, &body).with_wait(*max_pause + MOVE_OVERHEAD);
-    let said = format!("namespace {} is in group {group}", of.name);
+    let said = format!("moved namespace {} to group {group}", of.name);
     let progress = print_move_progress(session.client.clone(), *group);
     tokio::select! {
         moved = send_and_print(session, &request, |_| vec![said]) => moved.map(drop).map_err(explain_failed_move),
@@ -150,7 +177,7 @@ async fn spread_namespaces(session: &mut Session, max_pause: Duration) -> Result
     let is_due = |namespace: &&Value| !is_outside_group_zero(namespace) && namespace["name"] != "default";
     let due: Vec<&Value> = array_items(&listed["namespaces"]).iter().filter(is_due).collect();
     if due.is_empty() {
-        print_note("there is nothing to move: group 0 holds only `default`");
+        print_note("nothing to move: group 0 holds only the default namespace");
     }
     for namespace in due {
         let Some(group) = namespace["suggested_group"].as_u64().filter(|group| *group > 0) else {
@@ -182,7 +209,7 @@ fn explain_failed_move(error: CliError) -> CliError {
             "check with `tenure group ls` that both groups have a leader; for a large namespace, raise --max-pause"
         }
         CliError::Client(refusal) if refusal.has_code("change-in-progress") => {
-            "retry once `tenure group ls` no longer shows it"
+            "retry once `tenure group ls` shows that the other change has finished"
         }
         _ if error.exit_code() == OUTCOME_UNKNOWN => {
             "the cluster finishes or undoes the move by itself: repeat this command to wait for it"
@@ -192,15 +219,25 @@ fn explain_failed_move(error: CliError) -> CliError {
     error.with_hint(hint.to_owned())
 }
 
-async fn send_and_print_namespace(session: &mut Session, request: &Request) -> Result<(), CliError> {
+/// Prints the namespace's fields. A terminal also gets `headline` above them.
+async fn send_and_print_namespace(
+    session: &mut Session,
+    request: &Request,
+    headline: Option<String>,
+) -> Result<(), CliError> {
     let Some(found) = session.fetch_or_print_json::<Value>(request).await? else { return Ok(()) };
-    let names = ["name", "revision", "keys", "bytes", "leases", "history", "hosts"];
-    let mut lines: Vec<_> = names.into_iter().zip(namespace_table_row(&found)).collect();
+    let is_terminal = session.out.is_terminal();
+    if let Some(headline) = headline.filter(|_| is_terminal) {
+        session.out.print_line(headline)?;
+    }
+    let mut lines: Vec<_> =
+        name_fields(is_terminal).into_iter().zip(namespace_table_row(&found, is_terminal)).collect();
     if is_outside_group_zero(&found) {
         let members = array_items(&found["members"]).iter().map(|member| member["name"].clone()).collect();
         lines.extend([("group", format_cell(&found["group"])), ("members", join_cells(&members))]);
     }
-    lines.iter().try_for_each(|(name, value)| session.out.print_line(format!("{name:<10} {value}")))
+    let width = if is_terminal { 18 } else { 10 };
+    lines.iter().try_for_each(|(name, value)| session.out.print_line(format!("{name:<width$} {value}")))
 }
 
 #[cfg(test)]
@@ -210,8 +247,15 @@ mod tests {
     #[test]
     fn unavailable_namespace_is_not_shown_as_empty() {
         let mut namespace = json!({"name": "a", "revision": 0, "keys": 0, "max_keys": 9, "bytes": 0, "leases": 0});
-        assert_eq!(namespace_table_row(&namespace)[1..5], ["0", "0 of 9", "0", "0"]);
+        assert_eq!(namespace_table_row(&namespace, false)[1..5], ["0", "0 of 9", "0", "0"]);
         namespace["unavailable"] = json!(true);
-        assert_eq!(namespace_table_row(&namespace)[1..5], ["unavailable"; 4]);
+        assert_eq!(namespace_table_row(&namespace, false)[1..5], ["unavailable"; 4]);
+    }
+
+    #[test]
+    fn sizes_have_units_only_on_a_terminal() {
+        let namespace = json!({"bytes": 980, "max_bytes": 9_708});
+        assert_eq!(format_usage(&namespace, "bytes", false), "980 of 9708");
+        assert_eq!(format_usage(&namespace, "bytes", true), "980 B of 9.48 KiB");
     }
 }

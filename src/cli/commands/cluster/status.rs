@@ -2,8 +2,11 @@
 
 use super::own_member::OwnMember;
 use crate::args::{Compact, Hash, Status};
-use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
+use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration, is_redirect};
+use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::listing::array_items;
 use crate::exit::{self, CliError};
+use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
 use indicatif::HumanBytes;
@@ -58,8 +61,20 @@ async fn send_to_each_endpoint(session: &Session, request: &Request) -> Vec<Repl
 
 /// Returns the first failure as the command's error. Called after all responses have been printed.
 fn fail_on_first_error(answers: Vec<Reply>) -> Result<(), CliError> {
-    let failed = answers.into_iter().find_map(|reply| reply.answer.err());
-    failed.map_or(Ok(()), |error| Err(error.into()))
+    let (has_several, has_answer) = (answers.len() > 1, answers.iter().any(|reply| reply.answer.is_ok()));
+    let Some(error) = answers.into_iter().find_map(|reply| reply.answer.err()) else { return Ok(()) };
+    let is_down =
+        matches!(&error, Error::Unreachable { message, .. } if !message.contains("not TLS")) && !is_redirect(&error);
+    if !(has_several && is_down) {
+        return Err(error.into());
+    }
+    // The usual hint suggests `tenure serve`, which would start an empty store at a member's address.
+    let hint = if has_answer {
+        "if that member is stopped, restart it with its usual settings; `tenure doctor` checks the whole cluster"
+    } else {
+        "check that the members are running, and that --endpoints or TENURE_ENDPOINTS has their addresses"
+    };
+    Err(CliError::from(error).with_hint(hint.to_owned()))
 }
 
 pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<(), CliError> {
@@ -74,10 +89,11 @@ pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<
             session.out.clear_screen()?;
         }
         match mode {
-            Mode::Human => print_status_table(session, &answers)?,
+            Mode::Human => print_status_table(session, &answers, args.watch.is_some())?,
             _ => print_replies_as_json(session, mode, &answers)?,
         }
         if answers.iter().all(|reply| reply.answer.is_ok()) && args.watch.is_none() {
+            note_other_namespaces(session).await;
             super::groups::note_other_groups(session).await?;
         }
         match args.watch {
@@ -90,7 +106,23 @@ pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<
     }
 }
 
-fn print_status_table(session: &mut Session, answers: &[Reply]) -> Result<(), CliError> {
+/// Says that the table counts only the default namespace, if that could mislead.
+async fn note_other_namespaces(session: &Session) {
+    if session.mode != Mode::Human {
+        return;
+    }
+    let mut has_others = session.client.namespace().is_some_and(|name| name != "default");
+    // Scripts that poll the status are spared the extra request.
+    if !has_others && session.out.is_terminal() {
+        let listed = fetch_or_null(session, &Request::new(Method::Get, "/v1/namespaces")).await;
+        has_others = array_items(&listed["namespaces"]).len() > 1;
+    }
+    if has_others {
+        print_note("REVISION and KEYS are for the default namespace only; `tenure ns ls` shows all namespaces");
+    }
+}
+
+fn print_status_table(session: &mut Session, answers: &[Reply], is_watching: bool) -> Result<(), CliError> {
     let (mut rows, mut certificates, mut failures) = (Vec::new(), Vec::new(), Vec::new());
     for Reply { endpoint, answer } in answers {
         let Ok(answer) = answer else { continue };
@@ -98,13 +130,13 @@ fn print_status_table(session: &mut Session, answers: &[Reply]) -> Result<(), Cl
         if !facts.missing.is_empty() {
             failures.push(format!("{} has no quorum: it cannot reach {}", facts.name, facts.missing.join(", ")));
         }
-        let snapshot = "cannot write a snapshot, and its log grows until it can";
+        let snapshot = "cannot write a snapshot, so its log keeps growing";
         failures.extend(facts.snapshot_failure.map(|why| format!("{} {snapshot}: {why}", facts.name)));
-        let certificate = "goes on with its former certificates";
+        let certificate = "could not reload its certificates and still uses the old ones";
         failures.extend(facts.certificate_failure.map(|why| format!("{} {certificate}: {why}", facts.name)));
         for Certificate { usage, subject, not_after } in &facts.certificates {
             certificates.push(format!(
-                "{}: {usage} certificate of {} until {not_after}",
+                "{}: {usage} certificate for {} is valid until {not_after}",
                 facts.name,
                 escape_bytes(subject.as_bytes())
             ));
@@ -113,6 +145,11 @@ fn print_status_table(session: &mut Session, answers: &[Reply]) -> Result<(), Cl
             (true, _) => "leader",
             (false, true) => "learner",
             (false, false) => "follower",
+        };
+        let uptime = if session.out.is_terminal() {
+            format_duration_ms(facts.uptime_ms)
+        } else {
+            humantime::format_duration(Duration::from_secs(facts.uptime_ms / 1000)).to_string()
         };
         rows.push(vec![
             endpoint.authority().to_owned(),
@@ -126,7 +163,7 @@ fn print_status_table(session: &mut Session, answers: &[Reply]) -> Result<(), Cl
             facts.keys.to_string(),
             format!("{} of {}", HumanBytes(facts.db_bytes_in_use), HumanBytes(facts.quota_bytes)),
             HumanBytes(facts.db_bytes).to_string(),
-            humantime::format_duration(Duration::from_secs(facts.uptime_ms / 1000)).to_string(),
+            uptime,
             if facts.alarms.is_empty() { "-".to_owned() } else { facts.alarms.join(", ") },
         ]);
     }
@@ -138,12 +175,11 @@ fn print_status_table(session: &mut Session, answers: &[Reply]) -> Result<(), Cl
         session.out.print_table(&header, rows)?;
     }
     certificates.iter().try_for_each(|line| session.out.print_line(line))?;
+    session.out.flush()?;
     failures.iter().for_each(|line| print_note(line));
-    // With a single endpoint, its failure is reported as the command's error instead.
-    for Reply { answer, .. } in answers.iter().filter(|_| answers.len() > 1) {
-        if let Err(error) = answer {
-            print_note(&error.to_string());
-        }
+    // Without --watch, the first failure is reported as the command's error instead.
+    for error in answers.iter().filter_map(|reply| reply.answer.as_ref().err()).skip(usize::from(!is_watching)) {
+        print_note(&format!("error: {error}"));
     }
     Ok(())
 }
@@ -241,7 +277,10 @@ pub(crate) async fn compact_history(session: &mut Session, args: &Compact) -> Re
         return super::erase::compact_and_erase(session, &request).await;
     }
     let Some(compacted) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
-    session.out.print_line(format!("history is kept after revision {}", compacted["compacted_revision"]))
+    session.out.print_line(match compacted["compacted_revision"].as_i64().unwrap_or(0) {
+        ..=0 => "nothing was compacted: all history is still available".to_owned(),
+        revision => format!("compacted history up to revision {revision}; older revisions can no longer be read"),
+    })
 }
 
 pub(crate) async fn show_hashes(session: &mut Session, args: &Hash) -> Result<(), CliError> {

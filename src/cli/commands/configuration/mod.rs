@@ -53,7 +53,7 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         // A pipeline that shows plans in pull requests should need neither the right to write nor a guard's lock.
         Err(error) if approval.dry_run && (error.exit_code() == DENIED || needs_fence(&error)) => {
             let answer = session.client.send(&trial.flag("plan_only", true)).await.map_err(hide)?;
-            print_note(&format!("this plan could not be applied as it is: {}", error.message()));
+            print_note(&format!("warning: applying this plan would be refused: {}", error.message()));
             answer
         }
         answer => answer.map_err(explain_failed_apply)?,
@@ -64,12 +64,13 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     let mut place = if prefix.is_empty() { "all keys".to_owned() } else { escape_bytes(prefix) };
     place.extend(session.client.namespace().map(|name| format!(" in {name}")));
     if mode == Mode::Human && (is_preview || plan.items.is_empty()) {
-        let changes = if plan.items.is_empty() { "No changes".to_owned() } else { plan.count_changes() };
-        session.out.print_line(format!(
-            "{changes} to {place} at revision {}.{}",
-            plan.unchanged_since,
-            plan.describe_rest()
-        ))?;
+        let changes = if plan.items.is_empty() {
+            "No changes".to_owned()
+        } else {
+            format!("Would make {}", plan.count_changes())
+        };
+        let (revision, rest) = (plan.unchanged_since, plan.describe_rest());
+        session.out.print_line(format!("{changes} to {place}, as of revision {revision}.{rest}"))?;
         session.out.flush()?;
     }
     if args.check && !(plan.items.is_empty() && plan.blocked_keys.is_empty()) {
@@ -77,7 +78,10 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     }
     if is_preview || (mode == Mode::Human && plan.items.is_empty()) {
         if mode == Mode::Human && !plan.items.is_empty() {
-            print_note(&format!("to apply this plan later, add --unchanged-since {}", plan.unchanged_since));
+            let (revision, preview) = (plan.unchanged_since, if args.check { "--check" } else { "--dry-run" });
+            print_note(&format!(
+                "To apply this plan only if the keys have not changed, replace {preview} with --unchanged-since {revision}."
+            ));
         }
         return Ok(());
     }
@@ -103,9 +107,7 @@ fn needs_fence(error: &CliError) -> bool {
 fn warn_about_plan(args: &Apply, prefix: &[u8], plan: &Plan) {
     for key in &plan.blocked_keys {
         let key = escape_bytes(key.as_bytes());
-        print_note(&format!(
-            "warning: {key} differs from the sources, but is left alone because it has a TTL or a lease"
-        ));
+        print_note(&format!("warning: {key} differs from the sources, but is skipped because it has a TTL or a lease"));
     }
     let is_unused =
         |typed: &&String| to_patterns(typed, prefix).iter().all(|pattern| plan.unused_exclude.contains(pattern));
@@ -149,7 +151,9 @@ fn show_plan(session: &mut Session, mode: Mode, answer: &Answer, is_result: bool
 
 fn print_result(session: &mut Session, mode: Mode, answer: &Answer) -> Result<(), CliError> {
     if answer.header("idempotency-replayed").is_some() {
-        print_note("nothing was changed now: this is the result of an earlier command with the same idempotency key");
+        print_note(
+            "an earlier command already used this idempotency key; showing its result without changing anything",
+        );
     }
     print_response(session, mode, answer, Done::summarize)
 }
@@ -197,12 +201,12 @@ pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliEr
         );
         if mode == Mode::Human && (approval.dry_run || plan.items.is_empty()) {
             let changes = if plan.items.is_empty() { "no changes".to_owned() } else { plan.count_changes() };
-            return session.out.print_line(format!("Undoing {name} makes {changes}.{}", plan.describe_rest()));
+            return session.out.print_line(format!("Undoing {name} would make {changes}.{}", plan.describe_rest()));
         }
         if approval.dry_run {
             return Ok(());
         }
-        plan.require_approval(approval, &format!("Undo {name} with {}?", plan.count_changes()))?;
+        plan.require_approval(approval, &format!("Undo {name}? This will make {}.", plan.count_changes()))?;
         if args.revision.is_none() {
             request = bare.with("revision", plan.undoes.revision.to_string());
         }

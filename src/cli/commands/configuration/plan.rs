@@ -7,6 +7,7 @@ use crate::commands::keys::write::{ask_confirmation, can_prompt};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{MASK, MarkedEntry, mask_change, note_unmarked_copy};
 use crate::exit::{self, CliError};
+use crate::output::units::format_size;
 use crate::output::{Printer, escape_bytes};
 use crate::session::print_note;
 use owo_colors::Style;
@@ -70,9 +71,9 @@ pub(super) fn mask_promoted_secrets(answer: &mut Answer, secret_keys: &BTreeSet<
 }
 
 /// Returns a value that fits on its key's line.
-fn format_inline(entry: &Entry) -> Option<String> {
+fn format_inline(entry: &Entry, is_terminal: bool) -> Option<String> {
     if let Some(size) = entry.size {
-        return Some(format!("({size} bytes)"));
+        return Some(if is_terminal { format!("({})", format_size(size)) } else { format!("({size} bytes)") });
     }
     let value = entry.value_bytes();
     if value.len() > INLINE_VALUE_BYTES_MAX || value.trim_ascii_end().contains(&b'\n') {
@@ -90,14 +91,14 @@ impl Change {
             (_, None) => ('-', Style::new().red(), Some(String::new())),
             (None, _) if is_secret => ('+', Style::new().green(), Some(MASK.to_owned())),
             _ if is_secret => ('~', Style::new().yellow(), Some(MASK.to_owned())),
-            (None, Some(after)) => ('+', Style::new().green(), format_inline(after)),
+            (None, Some(after)) => ('+', Style::new().green(), format_inline(after, out.is_terminal())),
             (Some(before), Some(after)) if before.size.is_none() && before.value_bytes() == after.value_bytes() => {
                 let [old, new] = [before, after]
                     .map(|entry| escape_bytes(entry.content_type.as_deref().unwrap_or("none").as_bytes()));
                 ('~', Style::new().yellow(), Some(format!("content type {old} → {new}")))
             }
             (Some(before), Some(after)) => {
-                let values = format_inline(before).zip(format_inline(after));
+                let values = format_inline(before, out.is_terminal()).zip(format_inline(after, out.is_terminal()));
                 ('~', Style::new().yellow(), values.map(|(old, new)| format!("{old} → {new}")))
             }
         };
@@ -132,7 +133,7 @@ impl Plan {
         let parts = [
             (self.unchanged, format!("{} unchanged", keys(self.unchanged))),
             (self.excluded, format!("{} excluded", keys(self.excluded))),
-            (self.left_alone, format!("{} left alone because of a lease", keys(self.left_alone))),
+            (self.left_alone, format!("{} skipped because of a TTL or a lease", keys(self.left_alone))),
             (watchers, format!("{} will be notified", format_count(watchers, "watcher", "watchers"))),
         ];
         let parts: Vec<_> = parts.into_iter().filter(|(number, _)| *number > 0).map(|(_, text)| text).collect();
@@ -149,7 +150,7 @@ impl Plan {
             return Ok(());
         }
         if !can_prompt() {
-            let problem = "nothing was changed, because there is no terminal to ask on: add --yes, or --dry-run";
+            let problem = "nothing was changed: cannot ask for confirmation without a terminal; add --yes or --dry-run";
             return Err(CliError::Usage(problem.to_owned()));
         }
         if ask_confirmation(&format!("{question}{}", self.describe_rest()))? {

@@ -35,7 +35,12 @@ pub(crate) async fn render(session: &mut Session, args: &Render) -> Result<(), C
         return Err(CliError::Usage("--to names the template itself: choose another file".to_owned()));
     }
     if args.once {
-        let hint = || format!("{} was replaced, so a second render would not reload: do that yourself", file.display());
+        let hint = || {
+            format!(
+                "{} was already updated, so running this again will not reload the program; reload it yourself",
+                file.display()
+            )
+        };
         return if renderer.update_file(file).await? {
             notify(args).await.map_err(|error| error.with_hint(hint()))
         } else {

@@ -64,7 +64,11 @@ async fn set_schema(session: &mut Session, args: &SchemaSet) -> Result<(), CliEr
     let request = Request::for_key(Method::Put, KV, &to_key(SCHEMA_PREFIX, scope)).flag("dry_run", args.dry_run);
     let request =
         request.header("Content-Type", "application/json").body(Body::Inline(read_schema(&args.file)?.text.into()));
-    let done = if args.dry_run { format!("the schema fits {shown}") } else { format!("set the schema of {shown}") };
+    let done = if args.dry_run {
+        format!("would set the schema of {shown} (the stored keys match it)")
+    } else {
+        format!("set the schema of {shown}")
+    };
     put_rule(session, &request, &done).await.map_err(|error| match &error {
         CliError::Client(refusal) if refusal.has_code("schema-violation") => error.with_hint(
             "the schema was not set: fix these keys first, or change both together with `tenure apply --schema`"
@@ -74,7 +78,7 @@ async fn set_schema(session: &mut Session, args: &SchemaSet) -> Result<(), CliEr
     })?;
     let folder = Request::new(Method::Get, "/v1/kv").with("prefix", [scope, &b"/"[..]].concat());
     if !scope.ends_with(b"/") && has_any_key(session, folder).await == Some(true) {
-        print_note(&format!("warning: this schema covers only the key {shown}; for the keys below it, name {shown}/"));
+        print_note(&format!("warning: this schema covers only the key {shown}; for the keys below it, use {shown}/"));
     }
     Ok(())
 }
@@ -108,15 +112,23 @@ async fn list_schemas(session: &mut Session) -> Result<(), CliError> {
     else {
         return Ok(());
     };
+    let is_terminal = session.out.is_terminal();
     let to_row = |item: &Value| {
         let scope = TextOrBase64 { text: item["scope"].as_str(), base64: item["scope_base64"].as_str() };
-        let state = if item["valid"] == true { "valid" } else { "invalid" };
+        let state = match (item["valid"] == true, is_terminal) {
+            (true, true) => "all keys match",
+            (false, true) => "some keys do not match",
+            (true, false) => "valid",
+            (false, false) => "invalid",
+        };
         vec![escape_bytes(&scope.to_bytes()), item["revision"].to_string(), state.to_owned()]
     };
-    session.out.print_table(
-        &["SCOPE", "REVISION", "KEYS"],
-        list["items"].as_array().into_iter().flatten().map(to_row).collect(),
-    )
+    let rows: Vec<Vec<String>> = list["items"].as_array().into_iter().flatten().map(to_row).collect();
+    if rows.is_empty() && is_terminal {
+        return session.out.print_line("no schemas found");
+    }
+    let columns = if is_terminal { ["APPLIES TO", "REVISION", "STATUS"] } else { ["SCOPE", "REVISION", "KEYS"] };
+    session.out.print_table(&columns, rows)
 }
 
 pub(crate) async fn run_secret_command(session: &mut Session, command: &SecretCommand) -> Result<(), CliError> {
@@ -126,7 +138,7 @@ pub(crate) async fn run_secret_command(session: &mut Session, command: &SecretCo
         SecretCommand::Rm(name) => {
             let (key, shown) = (to_key(SECRET_PREFIX, name.pattern.as_bytes()), escape_bytes(name.pattern.as_bytes()));
             let missing = format!("{shown} is not a secret pattern; `tenure secret ls` lists the patterns");
-            remove_rule(session, &key, &format!("removed the pattern {shown}"), missing).await
+            remove_rule(session, &key, &format!("removed the secret pattern {shown}"), missing).await
         }
     }
 }
@@ -134,11 +146,12 @@ pub(crate) async fn run_secret_command(session: &mut Session, command: &SecretCo
 async fn add_secret(session: &mut Session, pattern: &KeyPattern) -> Result<(), CliError> {
     let pattern = pattern.as_bytes();
     let request = Request::for_key(Method::Put, KV, &to_key(SECRET_PREFIX, pattern)).body(Body::Inline("".into()));
-    put_rule(session, &request, &format!("keys that match {} are secret", escape_bytes(pattern))).await?;
+    put_rule(session, &request, &format!("keys matching {} are now treated as secret", escape_bytes(pattern))).await?;
     let search =
         Request::new(Method::Get, "/v1/kv").with("prefix", find_pattern_range(pattern).start).with("match", pattern);
     if has_any_key(session, search).await == Some(false) {
-        print_note("no key matches yet; a pattern must match the whole key, with the same upper and lower case");
+        session.out.flush()?;
+        print_note("note: no such key exists yet. Patterns are case-sensitive and must match the whole key");
     }
     Ok(())
 }
@@ -159,6 +172,7 @@ async fn list_secrets(session: &mut Session) -> Result<(), CliError> {
     match mode {
         Mode::Json => session.out.print_json(&json!({ "items": patterns.map(to_json).collect::<Vec<_>>() })),
         Mode::Ndjson => patterns.try_for_each(|pattern| session.out.print_json_line(&to_json(pattern))),
+        _ if keys.is_empty() && session.out.is_terminal() => session.out.print_line("no secret patterns found"),
         _ => session.out.print_table(&["PATTERN"], patterns.map(|pattern| vec![escape_bytes(pattern)]).collect()),
     }
 }

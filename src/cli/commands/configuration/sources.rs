@@ -5,6 +5,7 @@
 use crate::args::{Apply, Global, SourceFormat};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
 use crate::commands::keys::pages::{Page, Pager};
+use crate::commands::keys::write::format_key_count;
 use crate::exit::CliError;
 use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
 use crate::internal::Schema;
@@ -185,7 +186,7 @@ fn read_file(path: &Path, shown: &str, args: &SourceFormat, prefix: &[u8]) -> Re
     let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
     let misread = |why: String| match named {
         Some(_) => refused(why),
-        None => refused(why).with_hint("the format was guessed; --from names it, as in --from yaml".to_owned()),
+        None => refused(why).with_hint("the format was guessed; set it with --from, as in --from yaml".to_owned()),
     };
     if form != Form::Ndjson {
         let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: None };
@@ -198,7 +199,7 @@ fn read_file(path: &Path, shown: &str, args: &SourceFormat, prefix: &[u8]) -> Re
     let mut entries = lines.map(parse).collect::<Result<Vec<_>, _>>()?;
     let leased = entries.extract_if(.., |entry| entry.lease.is_some() || entry.ttl_ms.is_some()).count();
     if leased > 0 {
-        print_note(&format!("{shown}: keys on leases are left out: {leased}"));
+        print_note(&format!("{shown}: skipped {} with a TTL or a lease", format_key_count(leased as u64)));
     }
     let is_export = form.is_export();
     let has_prefix = is_export && entries.iter().all(|entry| entry.key_bytes().starts_with(prefix));

@@ -49,7 +49,7 @@ async fn set_guard(session: &mut Session, prefix: &[u8], claim: &ClaimName) -> R
     }
     let answer = session.send(&request).await?;
     print_response(session, mode, &answer, |WriteResult { revision, .. }| {
-        Summary::new(format!("{} is guarded by {claim}, revision {revision}", escape_bytes(prefix)), revision)
+        Summary::new(format!("writes to {} now require {claim}, revision {revision}", escape_bytes(prefix)), revision)
     })
 }
 
@@ -61,8 +61,9 @@ async fn remove_guard(session: &mut Session, prefix: &[u8]) -> Result<(), CliErr
         let message = format!("{} has no guard of its own; `tenure guard` lists the guards", escape_bytes(prefix));
         return Err(CliError::new(exit::NOT_FOUND, message));
     }
+    let prefix = escape_bytes(prefix);
     print_response(session, mode, &answer, |WriteResult { revision, .. }| {
-        Summary::new(format!("removed the guard of {}, revision {revision}", escape_bytes(prefix)), revision)
+        Summary::new(format!("removed the guard that restricted writes to {prefix}, revision {revision}"), revision)
     })
 }
 
@@ -87,6 +88,7 @@ async fn list_guards(session: &mut Session, prefix: &[u8]) -> Result<(), CliErro
     match mode {
         Mode::Json => session.out.print_json(&json!({"items": guards.iter().map(to_json).collect::<Vec<_>>()})),
         Mode::Ndjson => guards.iter().try_for_each(|guard| session.out.print_json_line(&to_json(guard))),
+        _ if guards.is_empty() && session.out.is_terminal() => session.out.print_line("no guards found"),
         _ => session.out.print_table(&["PREFIX", "KIND", "NAME"], guards.iter().map(to_row).collect()),
     }
 }

@@ -3,8 +3,10 @@
 use crate::args::Ratelimit;
 use crate::client::{Method, Request, format_api_duration};
 use crate::commands::keys::write::{Summary, print_response};
+use crate::commands::listing::format_count;
 use crate::exit::CliError;
-use crate::output::Mode;
+use crate::output::units::format_duration_ms;
+use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, with_idempotency_key};
 use serde::Deserialize;
 
@@ -38,12 +40,20 @@ pub(crate) async fn ratelimit(session: &mut Session, args: &Ratelimit) -> Result
     let request = if args.peek { request } else { args.fence.add_to_request(request) };
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     if args.reset {
-        let say = |reset: Reset| if reset.deleted == 0 { "was full" } else { "is full again" };
+        let key = escape_bytes(&args.key.0);
+        let say = |reset: Reset| match reset.deleted {
+            0 => format!("nothing to reset: rate limit {key} has all its permits"),
+            _ => format!("reset rate limit {key}"),
+        };
         return print_response(session, mode, &answer, |reset: Reset| Summary::new(say(reset), ""));
     }
     print_response(session, mode, &answer, |state: State| {
         let verdict = if state.allowed { "allowed" } else { "not allowed" };
         let wait = if state.allowed { String::new() } else { format!(", again in {} ms", state.retry_after_ms) };
-        Summary::new(format!("{verdict}, {} left{wait}", state.remaining), state.remaining)
+        let mut text = format!("{verdict}, {} left", format_count(state.remaining, "permit", "permits"));
+        if !state.allowed {
+            text += &format!("; try again in {}", format_duration_ms(state.retry_after_ms));
+        }
+        Summary::new(format!("{verdict}, {} left{wait}", state.remaining), state.remaining).on_terminal(text)
     })
 }

@@ -2,6 +2,7 @@
 
 use super::links::PeerProxy;
 use crate::args::Dev;
+use crate::commands::listing::format_count;
 use crate::env::TaskSet;
 use crate::exit::CliError;
 use crate::server_flags::END_WITH_FLAG;
@@ -80,8 +81,9 @@ impl Members {
         let each = self.members.iter().enumerate();
         let each: Vec<String> =
             each.map(|(n, member)| format!("  n{}  http://{}", n + 1, member.client_address)).collect();
-        let kept = if self.is_temporary { "deleted at the end" } else { "kept" };
-        format!("{} members, data and logs in {} ({kept})\n{}", each.len(), self.root.display(), each.join("\n"))
+        let kept = if self.is_temporary { "deleted when you quit" } else { "kept after you quit" };
+        let count = format_count(each.len() as u64, "member", "members");
+        format!("started {count}, with data and logs in {} ({kept})\n{}", self.root.display(), each.join("\n"))
     }
 
     pub(super) fn start_all(&mut self) -> Result<(), CliError> {

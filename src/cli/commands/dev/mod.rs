@@ -139,17 +139,17 @@ fn start_cluster_and_prompt(
 fn execute_prompt_command(order: &PromptCommand, members: &mut Members, links: &PeerProxy) -> Result<String, String> {
     let name = |n: &usize| format!("n{}", n + 1);
     match order {
-        PromptCommand::Kill(n) => members.kill(*n).map(|()| format!("{} was killed", name(n))),
-        PromptCommand::Restart(n) => members.restart(*n).map(|()| format!("{} is started", name(n))),
-        PromptCommand::Pause(n) => members.set_paused(*n, true).map(|()| format!("{} is paused", name(n))),
-        PromptCommand::Resume(n) => members.set_paused(*n, false).map(|()| format!("{} goes on", name(n))),
+        PromptCommand::Kill(n) => members.kill(*n).map(|()| format!("killed {}", name(n))),
+        PromptCommand::Restart(n) => members.restart(*n).map(|()| format!("started {}", name(n))),
+        PromptCommand::Pause(n) => members.set_paused(*n, true).map(|()| format!("paused {}", name(n))),
+        PromptCommand::Resume(n) => members.set_paused(*n, false).map(|()| format!("resumed {}", name(n))),
         PromptCommand::Partition(n) => {
             links.set_partitioned(*n, true);
-            Ok(format!("{} is cut off from the others; clients still reach it", name(n)))
+            Ok(format!("disconnected {} from the other members; clients can still reach it", name(n)))
         }
         PromptCommand::Heal(n) => {
             links.set_partitioned(*n, false);
-            Ok(format!("{} reaches the others again", name(n)))
+            Ok(format!("reconnected {} to the other members", name(n)))
         }
         PromptCommand::Leader => members.run_cli_command(&["leader"]),
         PromptCommand::Status => Ok(members.describe_status()),

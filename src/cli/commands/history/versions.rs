@@ -5,6 +5,7 @@ use crate::client::{Method, Request, TextOrBase64};
 use crate::commands::folder_hints::folder_hint;
 use crate::commands::masking::{MASK, print_masked_diff};
 use crate::exit::{CliError, NOT_FOUND};
+use crate::output::units::format_size;
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::{Session, print_note};
 use owo_colors::Style;
@@ -67,11 +68,26 @@ impl Item {
         self.version.filter(|_| self.is_put())
     }
 
-    fn describe_change(&self) -> String {
+    /// A terminal gets the words of `log`. A pipe gets the API's type and reason, which scripts parse.
+    fn describe_change(&self, is_terminal: bool) -> String {
+        if is_terminal {
+            return name_change(&self.r#type, self.version.unwrap_or(0), self.reason.as_deref()).to_owned();
+        }
         match &self.reason {
             Some(reason) if !self.is_put() => format!("{} ({reason})", self.r#type),
             _ => self.r#type.clone(),
         }
+    }
+}
+
+/// Describes a put or a delete in a word or two.
+pub(super) fn name_change(event_type: &str, version: i64, reason: Option<&str>) -> &'static str {
+    match (event_type, version, reason) {
+        ("put", 1, _) => "created",
+        ("put", ..) => "changed",
+        (_, _, Some("expired")) => "expired",
+        (_, _, Some("lease_revoked")) => "lease ended",
+        _ => "deleted",
     }
 }
 
@@ -128,8 +144,9 @@ pub(super) fn note_cluster_user_writes(items: &[Value]) {
     let mut revisions: Vec<String> = visits.map(|item| item["revision"].to_string()).collect();
     revisions.dedup();
     if !revisions.is_empty() {
+        let (noun, verb) = if revisions.len() == 1 { ("revision", "was") } else { ("revisions", "were") };
         print_note(&format!(
-            "changed by a cluster user, not a user of this namespace: revision {}",
+            "{noun} {} {verb} written by a cluster user, not by a user of this namespace",
             revisions.join(", ")
         ));
     }
@@ -140,11 +157,12 @@ fn len_as_u64(items: &[Value]) -> u64 {
 }
 
 fn print_version_table(session: &mut Session, items: &[Item]) -> Result<(), CliError> {
+    let is_terminal = session.out.is_terminal();
     let row = |item: &Item| {
         let version = item.put_version().map_or("-".to_owned(), |version| version.to_string());
         let (at, by) = (item.at.clone().unwrap_or_default(), item.by.clone().unwrap_or_default());
         let value = if item.secret { MASK.to_owned() } else { escape_bytes(&item.value_bytes()) };
-        vec![item.revision.to_string(), version, item.describe_change(), at, by, value]
+        vec![item.revision.to_string(), version, item.describe_change(is_terminal), at, by, value]
     };
     let rows = items.iter().map(|item| (row(item), item.message.clone())).collect();
     print_table_with_messages(&mut session.out, &["REVISION", "VERSION", "CHANGE", "AT", "BY", "VALUE"], rows)
@@ -156,6 +174,9 @@ pub(super) fn print_table_with_messages(
     names: &[&str],
     rows: Vec<(Vec<String>, Option<String>)>,
 ) -> Result<(), CliError> {
+    if rows.is_empty() && out.is_terminal() {
+        return out.print_line("no changes found");
+    }
     if rows.iter().all(|(_, message)| message.is_none()) {
         return out.print_table(names, rows.into_iter().map(|(row, _)| row).collect());
     }
@@ -182,7 +203,8 @@ fn print_version_diffs(session: &mut Session, items: &[Item], limit: u64, more: 
         let version = item.put_version().map_or(String::new(), |version| format!("  version {version}"));
         let at = item.at.as_ref().map_or(String::new(), |at| format!("  {at}"));
         let by = item.by.as_ref().map_or(String::new(), |by| format!("  by {by}"));
-        let head = format!("revision {}{version}  {}{at}{by}", item.revision, item.describe_change());
+        let change = item.describe_change(session.out.is_terminal());
+        let head = format!("revision {}{version}  {change}{at}{by}", item.revision);
         let head = session.out.colourize(&head, Style::new().yellow());
         session.out.print_raw_line(head)?;
         print_message(&mut session.out, item.message.as_deref())?;
@@ -192,7 +214,7 @@ fn print_version_diffs(session: &mut Session, items: &[Item], limit: u64, more: 
             continue;
         }
         if older.is_none() && (more || item.put_version().is_some_and(|version| version > 1)) {
-            session.out.print_line("  (the version before it is not known any more)")?;
+            session.out.print_line("  (the previous version is no longer in the history)")?;
             continue;
         }
         let before = older.map(Item::value_bytes).unwrap_or_default();
@@ -217,7 +239,8 @@ pub(in crate::commands) fn print_diff(out: &mut Printer, before: &[u8], after: &
 
 fn diff_lines(before: &[u8], after: &[u8]) -> Vec<String> {
     let (Ok(before_text), Ok(after_text)) = (std::str::from_utf8(before), std::str::from_utf8(after)) else {
-        return vec![format!("  binary, {} bytes before and {} after", before.len(), after.len())];
+        let [old, new] = [before, after].map(|value| format_size(value.len() as u64));
+        return vec![format!("  (binary value: {old} → {new})")];
     };
     let [before, after] = [before_text, after_text].map(|text| text.split_inclusive('\n').collect::<Vec<_>>());
     let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_slices(&before, &after);
@@ -238,7 +261,7 @@ mod tests {
         assert_eq!(diff_lines(b"a\nb\nc\n", b"a\nB\nc\n"), [" a", "-b", "+B", " c"]);
         assert_eq!(diff_lines(b"", b"new"), ["+new"]);
         assert_eq!(diff_lines(b"same", b"same"), Vec::<String>::new());
-        assert_eq!(diff_lines(b"\xff", b"text"), ["  binary, 1 bytes before and 4 after"]);
+        assert_eq!(diff_lines(b"\xff", b"text"), ["  (binary value: 1 B → 4 B)"]);
         assert_eq!(diff_lines(b"", b"\x1b[2J\n"), ["+\\u{1b}[2J"]);
     }
 }

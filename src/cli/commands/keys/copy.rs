@@ -5,7 +5,7 @@
 //! them.
 
 use super::pages::{Page, Pager};
-use super::write::print_dry_run;
+use super::write::{format_key_count, print_dry_run};
 use crate::args::CopyArgs;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
 use crate::commands::masking::{MarkedEntry, hide_copied_values, mark_secrets, warn_about_unmarked_copy};
@@ -79,10 +79,7 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
         Mode::Json => session.out.print_json(&document),
         Mode::Ndjson => session.out.print_json_line(&document),
         Mode::Value => session.out.print_line(revision.to_string()),
-        _ => {
-            let keys = if count == 1 { "key" } else { "keys" };
-            session.out.print_line(format!("{verb} {count} {keys}, revision {revision}"))
-        }
+        _ => session.out.print_line(format!("{verb} {}, revision {revision}", format_key_count(count as u64))),
     }
 }
 

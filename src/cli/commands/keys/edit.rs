@@ -61,7 +61,7 @@ pub(crate) async fn edit(session: &mut Session, args: &Edit) -> Result<(), CliEr
             });
         }
         if edited == base.value {
-            print_note("not changed");
+            print_note("you made no changes, so nothing was saved");
             return file.remove();
         }
         if is_json_object_or_array(&base.value) && !is_json_object_or_array(&edited) {
@@ -79,9 +79,10 @@ pub(crate) async fn edit(session: &mut Session, args: &Edit) -> Result<(), CliEr
                     && !error.has_code("fence-required") =>
             {
                 let theirs = fetch_current_value(session, key).await?;
-                session
-                    .out
-                    .print_line(format!("{} was changed meanwhile; theirs (-) and yours (+):", escape_bytes(key)))?;
+                session.out.print_line(format!(
+                    "{} changed while you were editing it. Stored value (-) and your version (+):",
+                    escape_bytes(key)
+                ))?;
                 print_diff(&mut session.out, &theirs.value, &edited)?;
                 session.out.flush()?;
                 match prompt_conflict_choice()? {
@@ -161,7 +162,7 @@ fn prompt_conflict_choice() -> Result<ConflictChoice, CliError> {
         return Ok(ConflictChoice::Abort);
     }
     let mut stderr = std::io::stderr();
-    write!(stderr, "edit yours again (e), overwrite theirs (o), or abort (a)? ")
+    write!(stderr, "Edit again (e), overwrite the stored value (o), or abort (a)? ")
         .and_then(|()| stderr.flush())
         .map_err(|error| CliError::io("stderr", &error))?;
     let mut answer = String::new();

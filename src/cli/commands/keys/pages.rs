@@ -1,6 +1,7 @@
 //! Reads a listing page by page, all at the revision of the first page.
 
 use crate::client::{Entry, Request, TextOrBase64};
+use crate::commands::listing::format_count;
 use crate::commands::masking::{MarkedEntry, TENURE_SECRETS};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
@@ -32,7 +33,7 @@ impl Page {
     pub(in crate::commands) fn drop_leased_items(&mut self) {
         let leased = self.items.extract_if(.., |entry| entry.lease.is_some()).count();
         if leased > 0 {
-            print_note(&format!("keys on leases are left out: {leased}"));
+            print_note(&format!("skipped {} with a TTL or a lease", format_count(leased as u64, "key", "keys")));
         }
     }
 

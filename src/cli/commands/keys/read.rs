@@ -14,6 +14,7 @@ use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::nested::Nested;
 use crate::formats::render::{self, Pair};
 use crate::model::limits::WAIT_MAX_MS;
+use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, with_read_options};
 use owo_colors::Style;
@@ -129,9 +130,12 @@ fn print_entry_metadata(session: &mut Session, entry: &Entry) -> Result<(), CliE
     ];
     rows.extend(entry.content_type.clone().map(|content_type| ("content_type", escape_bytes(content_type.as_bytes()))));
     rows.extend(entry.lease.clone().map(|lease| ("lease", lease)));
-    let ttl = entry.ttl_ms.map(|ttl_ms| format_api_duration(Duration::from_millis(ttl_ms)));
-    rows.extend(ttl.map(|ttl| ("ttl", ttl)));
-    rows.push(("size", entry.value_len().to_string()));
+    let (is_terminal, size) = (session.out.is_terminal(), entry.value_len());
+    if let Some(ms) = entry.ttl_ms {
+        let ttl = if is_terminal { format_duration_ms(ms) } else { format_api_duration(Duration::from_millis(ms)) };
+        rows.push(("ttl", ttl));
+    }
+    rows.push(("size", if is_terminal { format_size(size) } else { size.to_string() }));
     rows.push(("value", escape_bytes(&entry.value_bytes())));
     for (name, value) in rows {
         let name = session.out.colourize(&format!("{name:<15}"), Style::new().bold());
@@ -165,6 +169,9 @@ async fn get_prefix(session: &mut Session, read: &ReadFrom, prefix: &[u8]) -> Re
     match session.mode {
         Mode::Ndjson | Mode::Value => Ok(()),
         Mode::Json => session.out.print_json(&Document { revision, items: &gathered, prefixes: None, more: false }),
+        Mode::Human if gathered.is_empty() && session.out.is_terminal() => {
+            session.out.print_line(describe_empty_prefix(prefix))
+        }
         Mode::Human => {
             let row = |entry: &Entry| vec![escape_bytes(&entry.key_bytes()), escape_bytes(&entry.value_bytes())];
             session.out.print_table(&["KEY", "VALUE"], gathered.iter().map(row).collect())
@@ -337,11 +344,15 @@ async fn print_listing(session: &mut Session, args: &Ls, mode: Mode, request: Re
     let mut is_empty = true;
     let mut listing = ListingPrinter { long: args.long, needs_header: args.long, ..ListingPrinter::default() };
     while let Some(page) = pager.next_page(session).await? {
-        is_empty &= page.items.is_empty();
+        is_empty &= page.items.is_empty() && page.common_prefixes().next().is_none();
         listing.add_page(session, mode, page)?;
     }
     if let Some(pattern) = args.pattern.as_ref().filter(|_| is_empty && mode == Mode::Human) {
         print_note(&describe_failed_search(pattern.as_bytes()));
+    } else if is_empty && mode == Mode::Human && session.out.is_terminal() {
+        let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
+        let text = if is_search(args) { "no key matches".to_owned() } else { describe_empty_prefix(prefix) };
+        session.out.print_line(text)?;
     }
     let revision = listing.revision;
     note_resolved_revision(&args.read, revision);
@@ -353,6 +364,10 @@ async fn print_listing(session: &mut Session, args: &Ls, mode: Mode, request: Re
         session.out.print_json(&document)?;
     }
     Ok(revision)
+}
+
+fn describe_empty_prefix(prefix: &[u8]) -> String {
+    if prefix.is_empty() { "no keys found".to_owned() } else { format!("no key begins with {}", escape_bytes(prefix)) }
 }
 
 fn describe_failed_search(pattern: &[u8]) -> String {
@@ -431,8 +446,12 @@ impl ListingPrinter {
             items.iter().map(|item| (item.key_bytes(), Some(item))).collect();
         rows.extend(groups.into_iter().map(|group| (group, None)));
         rows.sort_by(|left, right| left.0.cmp(&right.0));
-        if std::mem::take(&mut self.needs_header) {
-            let header = format_long_row("REVISION", "VERSION", "SIZE", "TYPE", "KEY");
+        let is_terminal = session.out.is_terminal();
+        // A size with a unit needs a wider column.
+        let pad = |size: &str| if is_terminal { format!("{size:>11}") } else { size.to_owned() };
+        let size_cell = |bytes: u64| if is_terminal { pad(&format_size(bytes)) } else { bytes.to_string() };
+        if !(is_terminal && rows.is_empty()) && std::mem::take(&mut self.needs_header) {
+            let header = format_long_row("REVISION", "VERSION", &pad("SIZE"), "TYPE", "KEY");
             let header = session.out.colourize(&header, Style::new().bold());
             session.out.print_raw_line(header)?;
         }
@@ -448,11 +467,11 @@ impl ListingPrinter {
             };
             let line = match (self.long, entry) {
                 (false, _) => name,
-                (true, None) => format_long_row("-", "-", "-", "-", &name),
+                (true, None) => format_long_row("-", "-", &pad("-"), "-", &name),
                 (true, Some(entry)) => format_long_row(
                     &entry.mod_revision.to_string(),
                     &entry.version.to_string(),
-                    &entry.value_len().to_string(),
+                    &size_cell(entry.value_len()),
                     &escape_bytes(entry.content_type.as_deref().unwrap_or("-").as_bytes()),
                     &name,
                 ),

@@ -1,7 +1,7 @@
 //! `txn`: runs a transaction from a file, from standard input, or from interactive prompts.
 
 use super::txn_prompt;
-use super::write::print_dry_run;
+use super::write::{format_key_count, print_dry_run};
 use crate::args::Txn;
 use crate::client::{Body, Entry, Method, Request, TextOrBase64};
 use crate::exit::CliError;
@@ -48,22 +48,30 @@ pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliErro
 }
 
 fn print_txn_result(session: &mut Session, txn: &TxnResult) -> Result<(), CliError> {
-    let outcome = if txn.succeeded {
-        format!("succeeded, revision {}", txn.revision)
-    } else {
-        let failed: Vec<String> = txn.failed_if.iter().map(u64::to_string).collect();
-        format!("did not succeed (compare {}), revision {}", failed.join(", "), txn.revision)
+    let is_terminal = session.out.is_terminal();
+    let outcome = match (txn.succeeded, is_terminal) {
+        (true, true) => "the transaction succeeded".to_owned(),
+        (true, false) => "succeeded".to_owned(),
+        (false, true) => {
+            let failed: Vec<String> = txn.failed_if.iter().map(|index| format!("if[{index}]")).collect();
+            let noun = if failed.len() == 1 { "condition" } else { "conditions" };
+            format!("{noun} {} failed, so the `else` branch ran", failed.join(", "))
+        }
+        (false, false) => {
+            let failed: Vec<String> = txn.failed_if.iter().map(u64::to_string).collect();
+            format!("did not succeed (compare {})", failed.join(", "))
+        }
     };
-    session.out.print_line(outcome)?;
+    session.out.print_line(format!("{outcome}, revision {}", txn.revision))?;
     for result in &txn.results {
-        for line in format_operation_result(result) {
+        for line in format_operation_result(result, is_terminal) {
             session.out.print_line(format!("  {line}"))?;
         }
     }
     Ok(())
 }
 
-fn format_operation_result(result: &Value) -> Vec<String> {
+fn format_operation_result(result: &Value, is_terminal: bool) -> Vec<String> {
     let Some((kind, body)) = result.as_object().and_then(|members| members.iter().next()) else {
         return vec![result.to_string()];
     };
@@ -75,16 +83,21 @@ fn format_operation_result(result: &Value) -> Vec<String> {
         Ok(entry) => format!("{} = {}", escape_bytes(&entry.key_bytes()), escape_bytes(&entry.value_bytes())),
         Err(_) => entry.to_string(),
     };
+    let keys = |count: &Value| format_key_count(count.as_u64().unwrap_or(0));
     match kind.as_str() {
         "put" if body["created"] == true => vec![format!("put {}: created", key())],
         "put" => vec![format!("put {}: version {}", key(), body["version"])],
+        "delete" if is_terminal => vec![format!("deleted {}", keys(&body["deleted"]))],
         "delete" => vec![format!("deleted {}", body["deleted"])],
+        "add" if is_terminal => vec![format!("add {}: now {}", key(), body["value"])],
         "add" => vec![format!("{} = {}", key(), body["value"])],
+        "get" if is_terminal && !body.is_null() => vec![format!("get {}", entry_line(body))],
         "get" if body.is_null() => vec!["not found".to_owned()],
         "get" => vec![entry_line(body)],
         "list" => {
             let items = body["items"].as_array().map(Vec::as_slice).unwrap_or_default();
             match (items.is_empty(), body.get("count")) {
+                (true, Some(count)) if is_terminal => vec![keys(count)],
                 (true, Some(count)) => vec![format!("{count} keys")],
                 (true, None) => vec!["no keys".to_owned()],
                 (false, _) => items.iter().map(entry_line).collect(),
@@ -101,7 +114,7 @@ mod tests {
 
     #[test]
     fn operation_results_are_formatted_as_text() {
-        let lines = |result: Value| format_operation_result(&result).join("|");
+        let lines = |result: Value| format_operation_result(&result, false).join("|");
         assert_eq!(lines(json!({"put": {"key": "a", "revision": 3, "version": 1, "created": true}})), "put a: created");
         assert_eq!(
             lines(json!({"put": {"key": "a", "revision": 3, "version": 2, "created": false}})),
@@ -116,5 +129,6 @@ mod tests {
             "a = 1|b = 2"
         );
         assert_eq!(lines(json!({"list": {"items": [], "count": 7}})), "7 keys");
+        assert_eq!(format_operation_result(&json!({"delete": {"deleted": 1}}), true), ["deleted 1 key"]);
     }
 }

@@ -26,9 +26,12 @@ pub(super) fn read_interactive_txn(
                 .push(parse(line.trim()).map_err(|problem| CliError::Usage(format!("{:?}: {problem}", line.trim())))?);
         }
     };
-    let compares = part("compares, such as value(\"k\") = \"v\", mod(\"k\") > \"3\":", parse_compare)?;
-    let success = part("success requests (get, put, del):", parse_operation)?;
-    let failure = part("failure requests (get, put, del):", parse_operation)?;
+    let compares = part(
+        "Conditions, such as value(\"k\") = \"v\" or mod(\"k\") > \"3\" (end with an empty line):",
+        parse_compare,
+    )?;
+    let success = part("Operations to run if all conditions are met (get, put, del):", parse_operation)?;
+    let failure = part("Operations to run otherwise (get, put, del):", parse_operation)?;
     Ok(json!({ "if": compares, "then": success, "else": failure }))
 }
 

@@ -3,6 +3,7 @@
 use crate::args::{Del, Incr, Patch, Put};
 use crate::client::{self, Answer, Body, Method, Request, TextOrBase64, format_api_duration};
 use crate::commands::folder_hints::note_folder_hint;
+use crate::commands::listing::format_count;
 use crate::commands::masking::mask_secrets;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::exit::{self, CliError};
@@ -119,7 +120,7 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let range = Request::new(Method::Delete, "/v1/kv");
     let (request, question) = if args.all {
-        (range.flag("all", true), Some("every key".to_owned()))
+        (range.flag("all", true), Some("all keys".to_owned()))
     } else {
         match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
             KeyOrPrefix::Key(key) => {
@@ -135,7 +136,7 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
                 return Err(CliError::Usage("--cas works only with a single key".to_owned()));
             }
             KeyOrPrefix::Prefix(prefix) => {
-                (range.with("prefix", prefix), Some(format!("every key that begins with {}", escape_bytes(prefix))))
+                (range.with("prefix", prefix), Some(format!("all keys that begin with {}", escape_bytes(prefix))))
             }
         }
     };
@@ -148,7 +149,7 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
         let mut trial = request.flag("dry_run", true);
         trial.headers.clear();
         let found: DeleteResult = session.send(&trial).await?.json()?;
-        if !ask_confirmation(&format!("delete {} keys, {question}?", found.deleted))? {
+        if !ask_confirmation(&format!("Delete {question} ({})?", format_key_count(found.deleted)))? {
             print_note("nothing was deleted");
             return Err(CliError::SilentExit(exit::OTHER));
         }
@@ -164,7 +165,12 @@ pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliErro
         return print_dry_run(session, mode, &answer);
     }
     print_response(session, mode, &answer, |done: DeleteResult| {
-        Summary::new(format!("deleted {}, revision {}", done.deleted, done.revision), done.deleted)
+        Summary::new(format!("deleted {}, revision {}", done.deleted, done.revision), done.deleted).on_terminal(
+            match done.deleted {
+                0 => "no matching key exists, so nothing was deleted".to_owned(),
+                deleted => format!("deleted {}, revision {}", format_key_count(deleted), done.revision),
+            },
+        )
     })
 }
 
@@ -228,16 +234,26 @@ pub(in crate::commands) fn print_dry_run(session: &mut Session, mode: Mode, answ
         (text.or(base64).is_some()).then(|| escape_bytes(&TextOrBase64 { text, base64 }.to_bytes()))
     };
     if tried.succeeded == Some(false) {
-        session.out.print_line("its conditions do not hold")?;
+        session.out.print_line("the conditions are not met, so the `else` branch would run")?;
     }
     let counts = match (tried.written, tried.deleted) {
         (0, deleted) => format!("delete {deleted}"),
         (written, 0) => format!("write {written}"),
         (written, deleted) => format!("write {written} and delete {deleted}"),
     };
-    session.out.print_line(format!("would {counts}, revision {}", tried.revision))?;
+    let is_terminal = session.out.is_terminal();
+    session.out.print_line(match describe_writes(("write", tried.written), ("delete", tried.deleted)) {
+        _ if !is_terminal => format!("would {counts}, revision {}", tried.revision),
+        Some(writes) => format!("would {writes}"),
+        None => "would change nothing".to_owned(),
+    })?;
     for key in &tried.keys {
-        let change = key["change"].as_str().unwrap_or_default();
+        let change = match key["change"].as_str().unwrap_or_default() {
+            "added" | "created" if is_terminal => "would create",
+            "changed" if is_terminal => "would update",
+            "removed" | "deleted" if is_terminal => "would delete",
+            change => change,
+        };
         session.out.print_line(format!("  {change:<8} {}", bytes(key, "key").unwrap_or_default()))?;
     }
     for watched in &tried.watched {
@@ -250,22 +266,45 @@ pub(in crate::commands) fn print_dry_run(session: &mut Session, mode: Mode, answ
                 format!("range {start} to {end}")
             }
         };
-        session.out.print_line(format!("  watched  {what}, by {}", watched["watchers"]))?;
+        session.out.print_line(if is_terminal {
+            let watchers = format_count(watched["watchers"].as_u64().unwrap_or(0), "watcher", "watchers");
+            format!("would notify {watchers} of {what}")
+        } else {
+            format!("  watched  {what}, by {}", watched["watchers"])
+        })?;
     }
     Ok(())
+}
+
+pub(in crate::commands) fn format_key_count(count: u64) -> String {
+    format_count(count, "key", "keys")
+}
+
+/// Returns a phrase such as `wrote 2 keys and deleted 1 key` from two verbs with their counts. Omits a count of zero,
+/// and returns `None` if both are zero.
+pub(in crate::commands) fn describe_writes(written: (&str, u64), deleted: (&str, u64)) -> Option<String> {
+    let parts = [written, deleted].into_iter().filter(|(_, count)| *count > 0);
+    let parts: Vec<String> = parts.map(|(verb, count)| format!("{verb} {}", format_key_count(count))).collect();
+    (!parts.is_empty()).then(|| parts.join(" and "))
 }
 
 /// A short description of a response.
 #[derive(Default)]
 pub(in crate::commands) struct Summary {
     text: String,
+    /// Replaces `text` on a terminal, where no script depends on the wording.
+    terminal_text: Option<String>,
     /// The output of `-o value`.
     value: String,
 }
 
 impl Summary {
     pub(in crate::commands) fn new(text: impl Into<String>, value: impl ToString) -> Self {
-        Self { text: text.into(), value: value.to_string() }
+        Self { text: text.into(), terminal_text: None, value: value.to_string() }
+    }
+
+    pub(in crate::commands) fn on_terminal(self, text: String) -> Self {
+        Self { terminal_text: Some(text), ..self }
     }
 }
 
@@ -280,6 +319,10 @@ pub(in crate::commands) fn print_response<T: for<'de> Deserialize<'de>>(
         Mode::Json => session.out.print_raw_json(&answer.body),
         Mode::Ndjson => session.out.print_raw_json_line(&answer.body),
         Mode::Value => session.out.print_value_line(summarize(answer.json()?).value),
-        _ => session.out.print_lines(summarize(answer.json()?).text),
+        _ => {
+            let Summary { text, terminal_text, .. } = summarize(answer.json()?);
+            let text = terminal_text.filter(|_| session.out.is_terminal()).unwrap_or(text);
+            session.out.print_lines(text)
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::args::Export;
 use crate::client::{Lines, Method, Request, Upload};
+use crate::commands::keys::write::format_key_count;
 use crate::exit::CliError;
 use crate::output::Mode;
 use crate::output::progress::Progress;
@@ -49,7 +50,7 @@ pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), C
     if let Some(target) = target {
         target.commit()?;
         let at = revision.map(|revision| format!(" at revision {revision}")).unwrap_or_default();
-        print_note(&format!("exported {count} entries{at}"));
+        print_note(&format!("exported {}{at}", format_key_count(count)));
     }
     Ok(())
 }

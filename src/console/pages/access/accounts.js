@@ -14,12 +14,12 @@ import { checkSession } from "../../shell/monitor.js";
  */
 
 const MESSAGES = {
-  "user-exists": "A user with this name exists already.",
-  "role-exists": "A role with this name exists already.",
-  "user-not-found": "This user does not exist. Somebody may have deleted it meanwhile.",
-  "role-not-found": "Somebody has deleted or renamed the role meanwhile.",
-  "token-not-found": "This token has ended already.",
-  "root-needed": "The user root and its role root have to stay while authentication is on.",
+  "user-exists": "A user with this name already exists.",
+  "role-exists": "A role with this name already exists.",
+  "user-not-found": "This user does not exist. It may have just been deleted.",
+  "role-not-found": "This role was deleted or renamed by someone else.",
+  "token-not-found": "This token has already expired or been revoked.",
+  "root-needed": "You cannot delete the user root or remove its role root while authentication is on.",
 };
 
 /** @param {AbortSignal} signal @returns {Promise<Accounts>} */

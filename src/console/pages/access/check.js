@@ -1,6 +1,7 @@
 // Asks the member whether a user may do something, and who else may.
 import { useState } from "../../vendor/hooks.js";
 import { ask, jsonBody, rephrase } from "../../core/api.js";
+import { withoutFlags } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { identity } from "../../core/session.js";
@@ -20,8 +21,8 @@ import { Name, listNames } from "./shared.js";
  * @typedef {{ allowed: boolean, because: string, grants?: Grant[] }} Answer
  */
 
-const GLOBAL_ACTIONS = { admin: "administer", operate: "change members", "on-call": "be on call", backup: "take backups" };
-const COVERAGE = { all: "all of it", part: "part of it", indirect: "through a backup or a new member" };
+const GLOBAL_ACTIONS = { admin: "administer", operate: "change members", "on-call": "run diagnostics", backup: "take backups" };
+const COVERAGE = { all: "full", part: "partial", indirect: "indirect (through a backup or a new member)" };
 const GRANTS_MAX = 200;
 
 /** Only an administrator has `accounts`, and may ask about others. @param {{ accounts?: import("./accounts.js").Accounts }} props */
@@ -36,7 +37,7 @@ export function Check({ accounts }) {
   const hasTarget = !(action in GLOBAL_ACTIONS);
   const question = { user: user || undefined, action, ...(hasTarget && targetFields(target)) };
   return html`
-    <${Card} title="May somebody do this?" icon="shield-check"
+    <${Card} title="Check a permission" icon="shield-check"
       about=${!accounts && "You can check your own permissions. To check another user's, you need the role root."}>
       <${Form} submit="Check" onSubmit=${() => setAsked(JSON.stringify(question))}
         actions=${html`<${CopyAsCurl} method="POST" path="/v1/auth/check" options=${jsonBody(question)} />`}>
@@ -67,17 +68,17 @@ function Verdict({ question, accounts }) {
     { title: "Role", cell: ({ role, namespace }) => html`<${Name} icon="shield" name=${role}>
       ${namespace !== identity.value?.namespace && html`<${Badge} icon="layers">${namespace}<//>`}
     <//>` },
-    { title: "Reaches", cell: ({ covers }) => COVERAGE[covers] },
+    { title: "Access", cell: ({ covers }) => COVERAGE[covers] },
     { title: "Users", cell: ({ users, guests = [], oidc_claims = [] }) =>
       listNames([...(users ?? []), ...guests.map((name) => `${name} (guest)`), ...oidc_claims]) ||
       html`<span class="dim">${users ? "none" : "shown only to the cluster's root"}</span>` },
   ];
   return html`<${Loaded} state=${state}>${(/** @type {Answer} */ { allowed, because, grants }) => html`
-    <${Notice} tone=${allowed ? "good" : "warn"} title=${`${allowed ? "Yes" : "No"}, ${question.user ?? "you"} may${allowed ? "" : " not"}`}>
-      <p>${because[0].toUpperCase() + because.slice(1)}</p>
+    <${Notice} tone=${allowed ? "good" : "warn"} title=${`${allowed ? "Allowed" : "Denied"} for ${question.user ?? "you"}`}>
+      <p>${because[0].toUpperCase() + withoutFlags(because).slice(1)}</p>
     <//>
-    ${grants && html`<${Card} flush title="Who may" icon="users" about=${grants.length > GRANTS_MAX && `The first ${GRANTS_MAX} of ${grants.length} roles.`}>
-      <${Table} label="Who may" rows=${grants.slice(0, GRANTS_MAX)} columns=${columns}
+    ${grants && html`<${Card} flush title="Roles with this permission" icon="users" about=${grants.length > GRANTS_MAX && `The first ${GRANTS_MAX} of ${grants.length} roles.`}>
+      <${Table} label="Roles with this permission" rows=${grants.slice(0, GRANTS_MAX)} columns=${columns}
         rowKey=${(/** @type {Grant} */ grant) => `${grant.namespace} ${grant.role}`} />
     <//>`}
   `}<//>`;

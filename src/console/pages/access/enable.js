@@ -17,7 +17,7 @@ export function AuthenticationOff() {
   const [isOpen, setOpen] = useState(false);
   return html`
     <${Notice} tone="warn" title="Authentication is off">
-      <p>Whoever reaches this port may do everything. Create roles, users and tokens, hand them to all your clients, and then turn it on.</p>
+      <p>Anyone who can reach this port has full access. Create roles, users and tokens, and give every client its credentials before you turn authentication on.</p>
       <div class="row enable"><${Button} icon="lock" onClick=${() => setOpen(true)}>Turn authentication on<//><${Command} text=${tenureCommand("auth enable", query.ns)} /></div>
     <//>
     ${isOpen && html`<${EnableDialog} onClose=${() => setOpen(false)} />`}
@@ -32,13 +32,13 @@ function EnableDialog({ onClose }) {
     await setUpRoot(password);
     await ask("PUT", "/v1/auth", { ...jsonBody({ enabled: true }), query });
     await logInAgain("root", password, query.ns);
-    toast("Authentication is on.");
+    toast("Turned authentication on.");
   };
   return html`<${FormDialog} title="Turn authentication on" kind="danger" submit="Turn it on" onSubmit=${enable} onClose=${onClose}>
     <p>This creates the cluster's user <strong>root</strong>, or sets its password if it exists, and logs you in as root.</p>
     ${newPassword.fields}
-    <${Notice} tone="warn" title="Clients without credentials are refused at once">
-      <p>That holds in every namespace. If you missed one, <code>${tenureCommand("auth disable", query.ns)}</code> undoes it.</p>
+    <${Notice} tone="warn" title="Clients without credentials will be refused immediately">
+      <p>This applies to every namespace. To undo it, run <code>${tenureCommand("auth disable", query.ns)}</code>.</p>
       ${!isSecureContext && html`<p>This connection is not encrypted, so your browser cannot stay logged in. You will need HTTPS or localhost.</p>`}
     <//>
   <//>`;

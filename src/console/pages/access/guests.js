@@ -61,10 +61,10 @@ function EditGuest({ guest, accounts, onClose, onDone }) {
 /** @param {DialogProps & { guest: Guest }} props */
 function RemoveGuest({ guest: { name }, onClose, onDone }) {
   const remove = async () => {
-    await send("DELETE", "guests", { name, messages: { "user-not-found": "Somebody has removed this guest meanwhile." } });
+    await send("DELETE", "guests", { name, messages: { "user-not-found": "This guest has already been removed." } });
     onDone(`Removed the guest ${name}.`);
   };
   return html`<${FormDialog} title=${`Remove ${name}?`} kind="danger" submit="Remove guest" onSubmit=${remove} onClose=${onClose}>
-    <p><strong>${name}</strong> loses access to this namespace at once. The account stays.${isMe(name) && " That is you."}</p>
+    <p><strong>${name}</strong> loses access to this namespace immediately. The account is not deleted.${isMe(name) && " This is your own account."}</p>
   <//>`;
 }

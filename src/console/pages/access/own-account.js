@@ -15,17 +15,17 @@ import { RoleBadges, useNewPassword } from "./shared.js";
 /** @param {{ me: import("../../core/session.js").Identity }} props */
 export function OwnAccount({ me: { user, user_namespace, roles, namespace_roles, rules = [] } }) {
   if (!user) {
-    return html`<${Card} flush><${Empty} icon="lock-open" title="You have no account"><p>Nobody has to log in while authentication is off.</p><//><//>`;
+    return html`<${Card} flush><${Empty} icon="lock-open" title="You have no account"><p>No login is needed while authentication is off.</p><//><//>`;
   }
   return html`<div class="own-account">
     <${Card} title="Your permissions" icon="shield-check" actions=${html`<${CopyAsCurl} path="/v1/auth/whoami" />`}>
       <${Facts} items=${{ User: user, "Belongs to": user_namespace === "default" ? "the cluster" : `the namespace ${user_namespace}`,
         Roles: html`<${RoleBadges} roles=${roles} />`,
         ...(namespace_roles && { "In namespaces": html`<${RoleBadges} roles=${listNamespaceRoles({ namespace_roles })} />` }) }} />
-      <h3>You may</h3>
+      <h3>Allowed actions</h3>
       ${rules.length > 0
         ? html`<${RuleList} label="Your permissions" rules=${rules} max=${50} />`
-        : html`<p class="dim">Nothing yet. Ask an administrator for a role.</p>`}
+        : html`<p class="dim">None. Ask an administrator for a role.</p>`}
     <//>
     <${Card} title="Your password" icon="key-round"><${OwnPassword} user=${user} ns=${user_namespace} /><//>
   </div>`;
@@ -53,12 +53,12 @@ function PasswordForm({ user, ns, onChanged }) {
     await send("PATCH", "users", { name: user, query: { ns }, body: { current_password: current, password } })
       .catch(rephraseField("current_password", "This is not your current password."));
     await logInAgain(user, password, ns);
-    toast("Your password is changed. Your other log-ins and tokens have ended.");
+    toast("Changed your password. Your other sessions and your tokens were revoked.");
     onChanged();
   };
   return html`<${Form} submit="Change password" onSubmit=${change}>
     <${Field} label="Current password" type="password" required autocomplete="current-password" value=${current} onChange=${setCurrent} />
     ${newPassword.fields}
-    <p class="dim small">This ends your other log-ins, and revokes your tokens.</p>
+    <p class="dim small">This ends your other sessions and revokes your tokens.</p>
   <//>`;
 }

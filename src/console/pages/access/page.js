@@ -51,7 +51,7 @@ export default function Access({ rest }) {
     state.reload();
   };
   return html`
-    <${PageHeader} title="Access" about=${`Who may do what in ${me.namespace === "default" ? "this cluster" : `the namespace ${me.namespace}`}.`} />
+    <${PageHeader} title="Access" about=${`Users, roles and tokens of ${me.namespace === "default" ? "this cluster" : `the namespace ${me.namespace}`}.`} />
     ${!me.user && html`<${AuthenticationOff} />`}
     <${Tabs} label="Access" tabs=${tabs} current=${current} onChoose=${(/** @type {string} */ id) => goTo("access", id)}>
       ${list && (isAdmin
@@ -67,6 +67,6 @@ export default function Access({ rest }) {
 /** @param {{ list: string }} props */
 const MissingRight = ({ list }) => html`<${Card} flush>
   <${Empty} icon="lock" title=${`You need the role root to see and change ${list}`}>
-    <p>Ask an administrator for it. <a href=${linkTo("access", "account")}>Your account</a> shows what you may do.</p>
+    <p>Ask an administrator for it. <a href=${linkTo("access", "account")}>Your account</a> lists your permissions.</p>
   <//>
 <//>`;

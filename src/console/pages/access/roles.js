@@ -22,7 +22,7 @@ export function Roles({ accounts, open }) {
   /** @type {{ title: string, cell: (role: Role) => import("./shared.js").Children }[]} */
   const columns = [
     { title: "Name", cell: ({ name, builtin }) => html`<${Name} icon="shield" name=${name}>${builtin && html`<${Badge}>built in<//>`}<//>` },
-    { title: "May", cell: ({ rules }) => html`<${RuleList} rules=${rules} />` },
+    { title: "Permissions", cell: ({ rules }) => html`<${RuleList} rules=${rules} />` },
     { title: "Users", cell: ({ name }) => listNames(usersOf(name, accounts), 4) || html`<span class="dim">none</span>` },
     { title: "", cell: (role) => !role.builtin && html`
       <${Button} kind="quiet" icon="pencil" label=${`Edit ${role.name}`} onClick=${opener(EditRole, role)} />
@@ -45,20 +45,20 @@ function EditRole({ role, accounts, onClose, onDone }) {
     if (!role) {
       await send("POST", "roles", { body: { name, rules: grant } });
     } else if (isRenamed || grant.length + revoke.length > 0) {
-      const conflict = "Somebody has meanwhile changed a rule that you changed too. Nothing was saved. Cancel, and edit the role again.";
+      const conflict = "Someone else changed the same rule. Nothing was saved. Cancel, and edit the role again.";
       await send("PATCH", "roles", { name: role.name, body: { grant, revoke, name: isRenamed ? name : undefined } })
         .catch(rephraseField("revoke", conflict));
     }
     onDone(`${role ? "Saved" : "Created"} the role ${name}.`);
   };
   return html`<${FormDialog} wide title=${role ? `Edit ${role.name}` : "New role"} submit=${role ? "Save" : "Create"} onSubmit=${save} onClose=${onClose}>
-    ${role && !now && html`<${Notice} tone="warn" title="Somebody has deleted or renamed this role meanwhile" />`}
-    ${now && JSON.stringify(now.rules) !== JSON.stringify(role?.rules) && html`<${Notice} title="Somebody has changed this role meanwhile">
-      <p>Saving applies only what you change here. Its users may now:</p>
+    ${role && !now && html`<${Notice} tone="warn" title="This role was deleted or renamed by someone else" />`}
+    ${now && JSON.stringify(now.rules) !== JSON.stringify(role?.rules) && html`<${Notice} title="This role was changed by someone else">
+      <p>Saving applies only what you change here. Its permissions are now:</p>
       <${RuleList} rules=${now.rules} />
     <//>`}
     <${Field} label="Name" required value=${name} onChange=${setName}
-      hint=${isRenamed && "Its users keep it. If your identity provider gives this role, rename it in the members' setting oidc-roles too."} />
+      hint=${isRenamed && "Users keep the role. If your identity provider assigns it, also rename it in the members' oidc-roles setting."} />
     <${RuleEditor} drafts=${drafts} onChange=${setDrafts} />
   <//>`;
 }
@@ -74,10 +74,10 @@ function DeleteRole({ role: { name }, accounts, onClose, onDone }) {
   return html`<${FormDialog} title=${`Delete ${name}?`} kind="danger" submit="Delete role" disabled=${!now} onSubmit=${remove} onClose=${onClose}>
     ${now
       ? html`
-          <p>${users.length > 0 ? `This removes the role from ${plural(users.length, "user")} at once: ${listNames(users)}.` : "No user has this role."}</p>
-          <h3>Its users may</h3>
+          <p>${users.length > 0 ? `This removes the role from ${plural(users.length, "user")} immediately: ${listNames(users)}.` : "No user has this role."}</p>
+          <h3>Permissions</h3>
           <${RuleList} rules=${now.rules} />
         `
-      : html`<p>This role does not exist any more.</p>`}
+      : html`<p>This role no longer exists.</p>`}
   <//>`;
 }

@@ -22,12 +22,12 @@ const KINDS = {
 };
 
 /** @type {Record<string, string>} */
-export const ACTION_TITLES = { read: "read", "read,write": "read and write", write: "write", take: "take", lock: "take and break" };
+export const ACTION_TITLES = { read: "read", "read,write": "read and write", write: "write", take: "acquire", lock: "acquire and break" };
 
 /** What the actions of the built-in roles allow. @type {Record<string, string>} */
 const GLOBAL_ACTIONS = {
-  admin: "do everything, and change users and roles",
-  operate: "run the cluster and change its members, which amounts to root",
+  admin: "do everything, including managing users and roles",
+  operate: "run the cluster and change its members, which is equivalent to root",
   "on-call": "diagnose the cluster and move leadership, without seeing values",
   backup: "download backups of all data",
 };
@@ -38,7 +38,7 @@ function RuleText({ rule }) {
   if (!isEditable(rule)) return html`<span>${GLOBAL_ACTIONS[actions] ?? html`<code>${JSON.stringify(rule)}</code>`}</span>`;
   return html`<span>
     ${ACTION_TITLES[actions]} <span class="dim">${KINDS[kind].title}</span> ${name && html`<code>${name}</code>`}
-    ${kind === "range" && html`<span class="dim">${end ? " to before " : " on"}</span>${end && html`<code>${end}</code>`}`}
+    ${kind === "range" && html`<span class="dim">${end ? " up to, but not including, " : " onward"}</span>${end && html`<code>${end}</code>`}`}
   </span>`;
 }
 
@@ -62,7 +62,7 @@ export function TargetFields({ target: { kind, name, end }, onChange, hideLabel 
     <div class="target-names">
       ${kind !== "all" && html`<${Field} label=${KINDS[kind].label} hideLabel=${hideLabel} class="mono" required
         placeholder=${`such as ${KINDS[kind].example}`} value=${name} onChange=${(/** @type {string} */ name) => onChange({ name })} />`}
-      ${kind === "range" && html`<${Field} label="To before" hideLabel=${hideLabel} class="mono" placeholder="to before"
+      ${kind === "range" && html`<${Field} label="End key (excluded)" hideLabel=${hideLabel} class="mono" placeholder="end key (excluded)"
         value=${end} onChange=${(/** @type {string} */ end) => onChange({ end })} />`}
     </div>
   `;
@@ -79,7 +79,7 @@ function DraftFields({ draft, onChange }) {
   };
   const options = actionsFor(draft.kind).map((value) => ({ value, title: ACTION_TITLES[value] }));
   return html`
-    <${Field} label="May" hideLabel options=${options} value=${draft.actions} onChange=${(/** @type {string} */ actions) => change({ actions })} />
+    <${Field} label="Action" hideLabel options=${options} value=${draft.actions} onChange=${(/** @type {string} */ actions) => change({ actions })} />
     <${TargetFields} hideLabel target=${draft} onChange=${change} />
   `;
 }
@@ -95,7 +95,7 @@ export function RuleEditor({ drafts, onChange }) {
   // New rules are at the end, and are shown however long the list is.
   const isShown = (/** @type {Draft} */ draft, /** @type {number} */ at) => at < max || !draft.original;
   return html`<fieldset ref=${box}>
-    <legend>Its users may</legend>
+    <legend>Permissions</legend>
     ${drafts.map((draft, at) => isShown(draft, at) && html`<div class="rule" role="group" aria-label=${`Rule ${at + 1}`}>
       <${DraftFields} draft=${draft} onChange=${(/** @type {Draft} */ next) => onChange(drafts.map((one) => (one === draft ? next : one)))} />
       <${Button} kind="quiet" icon="x" label=${`Remove rule ${at + 1}`} onClick=${() => remove(at)} />
@@ -105,8 +105,8 @@ export function RuleEditor({ drafts, onChange }) {
       <${Button} icon="plus" onClick=${() => onChange([...drafts, { ...NEW_DRAFT }])}>Add a rule<//>
     </div>
     <p class="dim small">
-      <strong>Take</strong> is to hold a lock, a semaphore or an election; <strong>break</strong> also ends other users' claims. In their names,
-      a final <code>*</code> stands for any ending. Write a binary key as <code>base64:…</code>
+      <strong>Acquire</strong> lets a user hold a lock, a semaphore or an election; <strong>break</strong> lets them end other users' claims. In a name,
+      a final <code>*</code> matches any suffix. Write a binary key as <code>base64:…</code>
     </p>
   </fieldset>`;
 }

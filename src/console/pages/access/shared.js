@@ -77,8 +77,8 @@ export function RoleChooser({ roles, chosen, onChange }) {
         ${found.length === 0 && html`<p class="dim">No role matches.</p>`}
       </div>
     </fieldset>
-    ${chosen.includes("operator") && html`<${Notice} tone="warn" title="The role operator amounts to root">
-      <p>Its users can add a member and read all data there. The role on-call cannot.</p>
+    ${chosen.includes("operator") && html`<${Notice} tone="warn" title="The role operator is equivalent to root">
+      <p>An operator can add a member and read all data from it. The role on-call does not allow this.</p>
     <//>`}
   `;
 }
@@ -90,10 +90,10 @@ export function useNewPassword(label = "New password") {
   return {
     fields: html`
       <${Field} label=${label} type="password" required autocomplete="new-password" value=${password} onChange=${setPassword} />
-      <${Field} label="Repeat it" type="password" required autocomplete="new-password" value=${repeated} onChange=${setRepeated} />
+      <${Field} label="Repeat password" type="password" required autocomplete="new-password" value=${repeated} onChange=${setRepeated} />
     `,
     read() {
-      if (password !== repeated) throw new Error("The two new passwords differ.");
+      if (password !== repeated) throw new Error("The new passwords do not match.");
       return password;
     },
   };

@@ -1,7 +1,7 @@
 // The list of named tokens, and the dialogs that create, replace and revoke one.
 import { useState } from "../../vendor/hooks.js";
 import { tenureCommand } from "../../core/commands.js";
-import { duration } from "../../core/format.js";
+import { dateTime, duration } from "../../core/format.js";
 import { useNow } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { Button, Checkbox, Dialog, Field, Form, FormDialog } from "../../parts/controls.js";
@@ -40,7 +40,7 @@ export function Tokens({ accounts: { tokens, users }, open }) {
   return html`<${List} list="tokens" rows=${rows} columns=${columns} rowKey=${(/** @type {Token} */ { id }) => id}
     textOf=${(/** @type {Token} */ { name, user, id }) => [name, user, id]} add="New token" onAdd=${opener(NewToken)}>
     <${Empty} icon="ticket" title="No tokens yet">
-      <p>A token lets a program in without a password, and you can revoke it at any time.</p>
+      <p>A token lets a program authenticate without a password. You can revoke it at any time.</p>
       <${Command} text=${tenureCommand("token add ci --role reader --lasts 90d")} />
     <//>
   <//>`;
@@ -49,7 +49,7 @@ export function Tokens({ accounts: { tokens, users }, open }) {
 /** @param {{ at: string }} props */
 function Expiry({ at }) {
   const left = Date.parse(at) - useNow();
-  const text = html`<time datetime=${at} title=${new Date(at).toLocaleString()}>${left > 0 ? `in ${duration(left)}` : "expired"}</time>`;
+  const text = html`<time datetime=${at} title=${dateTime(at)}>${left > 0 ? `in ${duration(left)}` : "expired"}</time>`;
   return left > EXPIRES_SOON_MS ? text : html`<${Badge} tone=${left > 0 ? "warn" : "bad"}>${text}<//>`;
 }
 
@@ -71,7 +71,7 @@ function NewToken({ token: old, accounts, onClose, onDone }) {
   const [secret, setSecret] = useState("");
   const create = async () => {
     if (hasOwnUser && accounts.users.some((one) => one.name === name)) {
-      throw new Error(`A user named ${name} exists already. Choose another name, or let the token act as that user.`);
+      throw new Error(`A user named ${name} already exists. Choose another name, or let the token act as that user.`);
     }
     const holder = hasOwnUser ? { roles: keepExisting(roles, accounts) } : { user };
     setSecret((await send("POST", "tokens", { body: { name, ttl: ttl || undefined, ...holder } })).token);
@@ -81,13 +81,13 @@ function NewToken({ token: old, accounts, onClose, onDone }) {
   const suggestions = accounts.users.filter((one) => one.name.includes(user)).slice(0, 50);
   return html`<${Dialog} title=${old ? `Replace ${old.name}` : "New token"} onClose=${onClose}>
     <${Form} submit="Create" onSubmit=${create} actions=${html`<${Button} onClick=${onClose}>Cancel<//>`}>
-      ${old && html`<p>A token cannot be changed. This creates a new one with a new secret. Once you have copied it, you revoke the old one.</p>`}
-      <${Field} label="Name" required placeholder="What it is for" value=${name} onChange=${setName} />
+      ${old && html`<p>A token cannot be changed. This creates a new one with a new secret. You can revoke the old token after you have copied the secret.</p>`}
+      <${Field} label="Name" required placeholder="such as ci" value=${name} onChange=${setName} />
       <${Field} label="Lifetime" pattern="([0-9]+[smhd])+" placeholder="never expires"
         hint="Such as 12h or 90d. Leave it empty for a token that never expires." value=${ttl} onChange=${setTtl} />
       <fieldset>
-        <legend>It acts as</legend>
-        <${Checkbox} type="radio" name="holder" checked=${hasOwnUser} onChange=${() => setHasOwnUser(true)}>A new user, named like the token<//>
+        <legend>Acts as</legend>
+        <${Checkbox} type="radio" name="holder" checked=${hasOwnUser} onChange=${() => setHasOwnUser(true)}>A new user with the token's name<//>
         <${Checkbox} type="radio" name="holder" checked=${!hasOwnUser} onChange=${() => setHasOwnUser(false)}>An existing user<//>
       </fieldset>
       ${hasOwnUser
@@ -112,10 +112,10 @@ function Secret({ name, secret, old, onClose, onDone }) {
     }
     onClose();
   };
-  return html`<${Dialog} title=${`The secret of ${name}`} onClose=${onClose}>
+  return html`<${Dialog} title=${`Secret of the token ${name}`} onClose=${onClose}>
     <${Form} submit=${old ? "Revoke the old token" : "Done"} kind=${old ? "danger" : "primary"} onSubmit=${finish}
       actions=${old && html`<${Button} onClick=${onClose}>Keep both for now<//>`}>
-      <${Notice} tone="warn" title="Copy it now"><p>It is shown only this once.</p><//>
+      <${Notice} tone="warn" title="Copy it now"><p>It will not be shown again.</p><//>
       <${Command} text=${secret} label="Copy the token" />
       <p class="dim">Programs send it as a bearer token. The command line reads it from <code>TENURE_TOKEN</code>.</p>
       ${old && html`<p>The old token <code>${old.id}</code> works until you revoke it.</p>`}
@@ -130,6 +130,6 @@ function RevokeToken({ token, onClose, onDone }) {
     onDone(`Revoked the token ${token.name}.`);
   };
   return html`<${FormDialog} title=${`Revoke ${token.name}?`} kind="danger" submit="Revoke token" onSubmit=${revoke} onClose=${onClose}>
-    <p>Programs that use the token <code>${token.id}</code> are refused at once. Its user <strong>${token.user}</strong> stays.</p>
+    <p>Programs that use the token <code>${token.id}</code> lose access immediately. The user <strong>${token.user}</strong> is not deleted.</p>
   <//>`;
 }

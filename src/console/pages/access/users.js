@@ -33,7 +33,7 @@ export function Users({ accounts: { users, tokens }, open }) {
     { title: "Name", cell: ({ name }) => html`<${Name} icon="user" name=${name}>${isMe(name) && html`<${Badge}>you<//>`}<//>` },
     { title: "Roles", cell: (user) => html`<${RoleBadges} roles=${[...user.roles, ...listNamespaceRoles(user)]} />` },
     { title: "Logs in with", cell: describeLogin },
-    { title: "Last log-in", cell: ({ last_login_at: at }) => (at ? html`<${Ago} at=${at} />` : html`<span class="dim">not recorded</span>`) },
+    { title: "Last login", cell: ({ last_login_at: at }) => (at ? html`<${Ago} at=${at} />` : html`<span class="dim">not recorded</span>`) },
     { title: "", cell: (user) => html`
       <${Button} kind="quiet" icon="pencil" label=${`Edit the roles of ${user.name}`} onClick=${opener(EditRoles, user)} />
       <${Button} kind="quiet" icon="key-round" label=${`Set the password of ${user.name}`} onClick=${opener(SetPassword, user)} />
@@ -44,7 +44,7 @@ export function Users({ accounts: { users, tokens }, open }) {
     textOf=${(/** @type {User} */ user) => [user.name, ...user.roles, ...listNamespaceRoles(user)]}
     add="New user" onAdd=${() => open((props) => html`<${NewUser} ...${props} />`)}>
     <${Empty} icon="users" title="No users yet">
-      <p>A user is a person or a program. Its roles say what it may do.</p>
+      <p>A user is a person or a program. Its roles determine its permissions.</p>
       <${Command} text=${tenureCommand("user add ann --role reader")} />
     <//>
   <//>`;
@@ -81,8 +81,8 @@ export function EditRoles({ user: { name, roles: before }, accounts, onClose, on
     onDone(`Saved the roles of ${name}.`);
   };
   return html`<${FormDialog} title=${`Roles of ${name}`} submit="Save" disabled=${!now} onSubmit=${save} onClose=${onClose}>
-    ${!now && html`<${Notice} tone="warn" title="Somebody has deleted this user meanwhile" />`}
-    ${now && String(now.roles) !== String(before) && html`<${Notice} title="Somebody has changed these roles meanwhile">
+    ${!now && html`<${Notice} tone="warn" title="This user was deleted by someone else" />`}
+    ${now && String(now.roles) !== String(before) && html`<${Notice} title="This user's roles were changed by someone else">
       <p>They are now: ${listNames(now.roles) || "none"}. Saving applies only what you change here.</p>
     <//>`}
     <${RoleChooser} roles=${accounts.roles} chosen=${chosen} onChange=${setChosen} />
@@ -106,9 +106,9 @@ function SetPassword({ user: { name }, accounts, onClose, onDone }) {
     ${newPassword.fields}
     ${tokens.length > 0
       ? html`<${Notice} tone="warn" title=${`This revokes ${plural(tokens.length, "token")}`}>
-          <p>A new password ends the user's log-ins, and these tokens: ${listNames(tokens)}.</p>
+          <p>A new password ends the user's sessions and revokes these tokens: ${listNames(tokens)}.</p>
         <//>`
-      : html`<p class="dim">A new password ends the user's log-ins.</p>`}
+      : html`<p class="dim">A new password ends the user's sessions.</p>`}
   <//>`;
 }
 
@@ -121,7 +121,7 @@ function DeleteUser({ user: { name }, onClose, onDone }) {
     onDone(`Deleted the user ${name}.`);
   };
   return html`<${FormDialog} title=${`Delete ${name}?`} kind="danger" submit="Delete user" disabled=${!state.data} onSubmit=${remove} onClose=${onClose}>
-    <p><strong>${name}</strong> loses access at once.${isMe(name) && " That is you, so you will be logged out."}</p>
+    <p><strong>${name}</strong> loses access immediately.${isMe(name) && " This is your own account, so you will be logged out."}</p>
     <${Loaded} state=${state}>${(/** @type {{ holdings: Holdings }} */ { holdings: { tokens, leases, claims, more } }) => html`
       ${tokens.length > 0 && html`<p>This revokes ${plural(tokens.length, "token")}: ${listNames(tokens.map((token) => token.name))}.</p>`}
       ${leases.length > 0 && html`
@@ -129,7 +129,7 @@ function DeleteUser({ user: { name }, onClose, onDone }) {
           The user holds ${more > 0 && "at least "}${plural(leases.length, "lease")}${claims.length > 0 &&
           `, with ${listNames(claims.map((claim) => `the ${claim.kind} ${claim.name}`))}`}. Leases stay until they expire.
         </p>
-        <${Checkbox} checked=${endsLeases} onChange=${setEndsLeases}>End them now, and delete their keys and claims<//>
+        <${Checkbox} checked=${endsLeases} onChange=${setEndsLeases}>Revoke the leases now, and delete their keys and claims<//>
       `}
     `}<//>
   <//>`;

@@ -27,10 +27,13 @@ const MESSAGE_CHARS_MAX = 200;
 const TONES = /** @type {const} */ ({ done: "good", refused: "bad", failed: "warn", unknown: "warn" });
 const RESULTS = [{ value: "", title: "All results" }, ...Object.keys(TONES).map((value) => ({ value, title: `Only ${value}` }))];
 
+/** Names the source of a line that has no user. @param {string} by */
+const describeCaller = (by) => (by === "lease" ? "lease expiry" : by === "nobody" ? "anonymous" : by);
+
 export default function AuditPage() {
   const state = useLoaded((signal) => get("/v1/audit", QUERY, signal), [], { every: 3000 });
   return html`
-    <${PageHeader} title="Audit log" about="Who did what: changes, reads of secrets, refusals and log-ins on all members.">
+    <${PageHeader} title="Audit log" about="Changes, reads of secrets, refused requests and logins on all members.">
       <${CopyAsCurl} path="/v1/audit" options=${{ query: QUERY }} />
     <//>
     <${Loaded} state=${state}>${(/** @type {Audit} */ audit) => html`<${Log} audit=${audit} />`}<//>
@@ -44,34 +47,34 @@ function Log({ audit: { members, items } }) {
   const [opened, setOpened] = useState(/** @type {Line | null} */ (null));
   if (members.every(({ enabled }) => enabled === false)) {
     return html`<${Card}><${Empty} icon="scroll-text" title="The audit log is off">
-      <p>Start every member with a file to write it to. Its newest lines then appear here.</p>
+      <p>Start every member with an audit log file to see the newest entries here.</p>
       <${Command} text="tenure serve --audit-log audit.log" />
     <//><//>`;
   }
   const gaps = members.filter(({ enabled }) => !enabled);
   const wanted = search.trim().toLowerCase();
-  const isWanted = (/** @type {Line} */ line) => `${describeOperation(line)} ${JSON.stringify(line)}`.toLowerCase().includes(wanted);
+  const isWanted = (/** @type {Line} */ line) => `${describeOperation(line)} ${describeCaller(line.by)} ${JSON.stringify(line)}`.toLowerCase().includes(wanted);
   const matches = items.filter((line) => (!result || line.result === result) && isWanted(line));
   const columns = [
     ...COLUMNS,
     { title: "", cell: (/** @type {Line} */ line) => html`<${Button} kind="quiet" onClick=${() => setOpened(line)}>Details<//>` },
   ];
   return html`
-    ${gaps.length > 0 && html`<${Notice} tone="warn" title="The lines of some members are missing">
-      ${gaps.map(({ name, problem }) => html`<p>${problem ?? `${name} runs without --audit-log.`}</p>`)}
+    ${gaps.length > 0 && html`<${Notice} tone="warn" title="Entries from some members are missing">
+      ${gaps.map(({ name, problem }) => html`<p>${problem ?? `The audit log is off on ${name}.`}</p>`)}
     <//>`}
     <div class="row">
       <${SearchField} label="Search users, operations and keys" value=${search} onChange=${setSearch} />
       <${Field} label="Result" hideLabel options=${RESULTS} value=${result} onChange=${setResult} />
     </div>
     <${Card} flush>
-      ${items.length === 0 && html`<${Empty} icon="scroll-text" title="No lines yet"><p>The next change or log-in appears here.</p><//>`}
-      ${items.length > 0 && matches.length === 0 && html`<${Empty} icon="search" title="No line matches"><p>Older lines are in the members' files.</p><//>`}
-      ${matches.length > 0 && html`<${Bounded} rows=${matches} step=${ROWS_STEP} noun="lines">${(/** @type {Line[]} */ shown) =>
+      ${items.length === 0 && html`<${Empty} icon="scroll-text" title="No entries yet"><p>The next change or login appears here.</p><//>`}
+      ${items.length > 0 && matches.length === 0 && html`<${Empty} icon="search" title="No entries match"><p>Older entries are in the members' files.</p><//>`}
+      ${matches.length > 0 && html`<${Bounded} rows=${matches} step=${ROWS_STEP} noun="entries">${(/** @type {Line[]} */ shown) =>
         html`<${Table} label="Audit log" rows=${shown} rowKey=${keyOf} columns=${columns} />`}<//>`}
     <//>
     <p class="dim small">
-      ${matches.length < items.length ? `${count(matches.length)} of the` : "The"} newest ${plural(items.length, "line")}. The members' files have the whole log.
+      ${matches.length < items.length ? `${count(matches.length)} of the` : "The"} newest ${plural(items.length, "entry", "entries")}. The members' files have the whole log.
     </p>
     ${opened && html`<${Dialog} title=${`${describeOperation(opened)} at ${time(opened.time)}`} wide onClose=${() => setOpened(null)}>
       <div class="row"><${CopyButton} text=${JSON.stringify(opened)}>Copy as JSON<//></div>
@@ -104,9 +107,9 @@ function describeTargets({ on: touched = [], claim, compared = [], secrets = [],
 /** @type {{ title: string, cell: (line: Line) => import("../../core/html.js").Children }[]} */
 const COLUMNS = [
   { title: "Time", cell: (line) => html`<time datetime=${line.time}>${time(line.time)}</time>` },
-  { title: "User", cell: ({ user, by }) => user ?? html`<span class="dim">${by === "lease" ? "expiry" : by}</span>` },
+  { title: "User", cell: ({ user, by }) => user ?? html`<span class="dim">${describeCaller(by)}</span>` },
   { title: "Operation", cell: describeOperation },
-  { title: "On", cell: describeTargets },
+  { title: "Target", cell: describeTargets },
   { title: "Result", cell: ({ result }) => html`<span class="numeric"><${Badge} tone=${TONES[result]} dot>${result}<//></span>` },
   { title: "From", cell: ({ address, member }) => html`<span class="dim numeric">${address ? `${address} → ${member}` : member}</span>` },
 ];

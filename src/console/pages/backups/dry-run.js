@@ -38,11 +38,11 @@ export function DryRun({ newest }) {
     setShown({ outcome, comparedAt: Date.now(), asked });
     announce(`A restore would change ${plural(outcome.written + outcome.deleted, "key")}.`);
   };
-  const about = "The member rebuilds that moment from the backup and compares it with your keys. Nothing is changed.";
-  return html`<${Card} title="Try a restore" icon="rotate-ccw" about=${about}>
+  const about = "The member reads the backup as of the chosen time and compares it with your current keys. Nothing is changed.";
+  return html`<${Card} title="Preview a restore" icon="rotate-ccw" about=${about}>
     <${Form} submit="Show what would change" onSubmit=${run} actions=${html`<${CopyAsCurl} method="POST" path=${PATH} options=${{ query }} />`}>
       <div class="grid">
-        <${TimeField} label="Moment" required value=${moment} onChange=${setMoment} />
+        <${TimeField} label="Point in time" required value=${moment} onChange=${setMoment} />
         <${Field} label="Only keys that begin with" placeholder="All keys of this namespace" value=${prefix} onChange=${setPrefix} />
       </div>
     <//>
@@ -72,15 +72,15 @@ function toMasks(change, query, signal) {
 /** @param {{ outcome: Outcome, comparedAt: number, query: Query, leaving: AbortSignal }} props */
 function Result({ outcome: { at, written, deleted, unchanged, left_alone, more, changes, command }, comparedAt, query, leaving }) {
   const listed = changes.map((change) => ({ name: nameOf(change), ...(change.secret ? toMasks(change, query, leaving) : toTexts(change)) }));
-  const facts = { Written: count(written), Deleted: count(deleted), Unchanged: count(unchanged), "Left alone (on a lease)": count(left_alone) };
+  const facts = { Written: count(written), Deleted: count(deleted), Unchanged: count(unchanged), "Skipped (on a lease)": count(left_alone) };
   return html`<section class="stack result">
-    <h3>The backup of ${time(at)}, compared with your keys of ${time(comparedAt)}</h3>
+    <h3>The backup as of ${time(at)}, compared with your keys as of ${time(comparedAt)}</h3>
     <${Facts} items=${facts} />
     ${listed.length === 0 ? html`<${Notice} tone="good" title="A restore would change nothing" />` : html`
       <${ChangeList} changes=${listed} />
       ${more && html`<p class="dim">These are the first ${count(listed.length)} changes. Enter a prefix to see others.</p>`}
       ${changes.some(({ truncated }) => truncated) && html`<p class="dim">Only the beginning of long values is shown.</p>`}
-      <p>To restore for real, run this on a host that can read the backup:</p>
+      <p>To perform the restore, run this on a host that can read the backup:</p>
       <${Command} text=${completeCommand(command)} />
     `}
   </section>`;

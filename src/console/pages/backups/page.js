@@ -1,6 +1,6 @@
 // The continuous backup: how recent it is, which moments it can restore, and its images.
 import { buildSharedUrl, get } from "../../core/api.js";
-import { duration, size, time } from "../../core/format.js";
+import { dateTime, duration, size, time } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { Button } from "../../parts/controls.js";
@@ -22,7 +22,7 @@ import { DryRun } from "./dry-run.js";
 export default function BackupsPage() {
   const state = useLoaded((signal) => get("/v1/backups", {}, signal), [], { every: 5000 });
   return html`
-    <${PageHeader} title="Backups" about="What you can bring back, and what a restore would change.">
+    <${PageHeader} title="Backups" about="Check your backups and preview a restore.">
       <${CopyAsCurl} path="/v1/backups" />
       ${state.data && html`<${Button} icon="download" href=${buildSharedUrl("/v1/snapshot")} download>Download a backup<//>`}
     <//>
@@ -31,7 +31,7 @@ export default function BackupsPage() {
 }
 
 const NotSetUp = () => html`<${Card}><${Empty} icon="archive" title="Continuous backup is off">
-  <p>Start all members with the same directory or bucket. You can then restore any moment of the last seven days.</p>
+  <p>Start all members with the same directory or bucket. You can then restore to any point in the last seven days.</p>
   <${Command} text="tenure serve --backup-to s3://BUCKET/PATH" />
 <//><//>`;
 
@@ -52,13 +52,13 @@ function Continuous({ backups: { location, encrypted, warning, restorable, timel
       <${Stat} icon="clock" label="Backed up until" value=${restorable ? time(restorable.to) : "Not yet"}>
         ${restorable && html`<${Ago} at=${restorable.to} />`}
       <//>
-      <${Stat} icon="calendar" label="You can go back" value=${restorable ? duration(Date.parse(restorable.to) - Date.parse(restorable.from)) : "Not yet"}>
-        ${restorable && `to ${time(restorable.from)}`}
+      <${Stat} icon="calendar" label="Restore window" value=${restorable ? duration(Date.parse(restorable.to) - Date.parse(restorable.from)) : "Not yet"}>
+        ${restorable && `since ${time(restorable.from)}`}
       <//>
       <${Stat} icon="archive" label="Last full image" value=${newest ? html`<${Ago} at=${newest.at} />` : "None yet"}>${newest && size(newest.bytes)}<//>
       <${Stat} icon=${encrypted ? "lock" : "lock-open"} label="Location" value=${encrypted ? "Encrypted" : "Unencrypted"}><code>${location}</code><//>
     </div>
-    ${(periods.length > 1 || differing.length > 0) && html`<${Card} title="Restorable periods" icon="calendar" about="A moment in a gap cannot be restored." flush>
+    ${(periods.length > 1 || differing.length > 0) && html`<${Card} title="Restorable periods" icon="calendar" about="You cannot restore to a time inside a gap." flush>
       <${Table} label="Restorable periods" rows=${spans} rowKey=${(/** @type {Span} */ span) => `${span.subject} ${span.from} ${span.isGap}`} columns=${SPAN_COLUMNS} />
     <//>`}
     ${restorable && html`<${DryRun} newest=${restorable.to} />`}
@@ -72,8 +72,8 @@ function Continuous({ backups: { location, encrypted, warning, restorable, timel
 
 /** @type {{ title: string, cell: (image: Image) => import("../../core/html.js").Children, isNumber?: boolean }[]} */
 const COLUMNS = [
-  { title: "Taken", cell: ({ at }) => new Date(at).toLocaleString() },
-  { title: "Check", cell: ({ verified }) => html`<${Badge} dot tone=${verified ? "good" : "warn"}>${verified ? "Read back" : "Not read back yet"}<//>` },
+  { title: "Taken", cell: ({ at }) => dateTime(at) },
+  { title: "Status", cell: ({ verified }) => html`<${Badge} dot tone=${verified ? "good" : "warn"}>${verified ? "Verified" : "Not verified yet"}<//>` },
   { title: "Size", isNumber: true, cell: ({ bytes }) => size(bytes) },
 ];
 
@@ -95,7 +95,7 @@ function listSpans(subject, periods) {
 const SPAN_COLUMNS = [
   { title: "Namespaces", cell: ({ subject }) => subject },
   { title: "State", cell: ({ isGap }) => html`<${Badge} dot tone=${isGap ? "warn" : "good"}>${isGap ? "Gap" : "Restorable"}<//>` },
-  { title: "From", cell: ({ from }) => new Date(from).toLocaleString() },
-  { title: "Until", cell: ({ to }) => new Date(to).toLocaleString() },
+  { title: "From", cell: ({ from }) => dateTime(from) },
+  { title: "Until", cell: ({ to }) => dateTime(to) },
   { title: "Length", cell: ({ from, to }) => duration(Date.parse(to) - Date.parse(from)) },
 ];

@@ -75,7 +75,7 @@ function useLeaderAnnouncements(elections) {
   const known = useRef(/** @type {Map<string, number | undefined>} */ (new Map()));
   useEffect(() => {
     const changed = elections?.find(({ name, holders: [leader] }) => leader && known.current.has(name) && known.current.get(name) !== leader.token);
-    if (changed) announce(`${nameHolder(changed.holders[0])} now leads ${changed.name}.`);
+    if (changed) announce(`${nameHolder(changed.holders[0])} is now the leader of ${changed.name}.`);
     known.current = new Map(elections?.map(({ name, holders }) => [name, holders[0]?.token]));
   }, [elections]);
 }
@@ -109,13 +109,13 @@ function Queues({ kind, queues, search, onEnd }) {
     { title: "Name", cell: (row) => html`<${Name} ...${row} />` },
     { title: "State", cell: (row) => !row.isShowMore && html`<${State} kind=${kind} ...${row} />` },
     {
-      title: "Who",
+      title: "Owner",
       cell: ({ queue, claim, isShowMore }) => isShowMore
         ? html`<${ShowMore} shown=${limitOf(queue)} total=${claimsOf(queue).length} noun="claims" onMore=${() => showMore(queue)} />`
         : claim && html`<${Who} claim=${claim} />`,
     },
     { title: "Token", cell: ({ claim }) => claim && html`<span class="mono dim">${claim.token}</span>` },
-    { title: "For how long", cell: ({ claim }) => claim && html`<${Elapsed} since=${claim.since} />` },
+    { title: "Duration", cell: ({ claim }) => claim && html`<${Elapsed} since=${claim.since} />` },
     { title: "Lease left", cell: ({ claim }) => claim && claim.ttl_ms > 0 && html`<${LeaseLeft} remainingMs=${claim.remaining_ms} ttlMs=${claim.ttl_ms} />` },
     { title: "", cell: (row) => !row.isShowMore && row.claim?.state !== "waiting" && html`<${EndButton} kind=${kind} row=${row} onEnd=${onEnd} />` },
   ];
@@ -133,7 +133,7 @@ function Name({ queue: { name, used, limit }, isFirst }) {
 /** @param {Row & { kind: Kind }} props */
 function State({ kind, claim, place }) {
   if (!claim) return html`<${Badge}>Free<//>`;
-  if (claim.state === "waiting") return html`<${Badge} icon="hourglass">No. ${place} in line<//>`;
+  if (claim.state === "waiting") return html`<${Badge} icon="hourglass">Waiting (#${place})<//>`;
   return html`<${Badge} tone="accent" icon=${kind.path === "elections" ? "crown" : "lock"}>${kind.holds}<//>`;
 }
 
@@ -162,19 +162,19 @@ function EndButton({ kind, row, onEnd }) {
 function EndDialog({ kind, row: { queue, claim }, onDone, onClose }) {
   const end = async () => {
     await (claim ? endClaim(kind, claim) : removeSemaphore(kind, queue)).finally(onDone);
-    toast(claim ? `You took ${queue.name} away from ${nameHolder(claim)}.` : `You removed ${queue.name}.`);
+    toast(claim ? `Ended the claim of ${nameHolder(claim)} on the ${kind.noun} ${queue.name}.` : `Removed the semaphore ${queue.name}.`);
   };
   if (!claim) {
     return html`<${FormDialog} kind="danger" title=${`Remove the semaphore ${queue.name}?`} submit="Remove" onSubmit=${end} onClose=${onClose}>
-      <p>Nobody holds it. Its limit of ${queue.limit} is forgotten, and the next program that uses it sets a new one.</p>
+      <p>It has no holders. Its limit of ${queue.limit} is deleted, and the next program that uses it sets a new one.</p>
     <//>`;
   }
   const [next] = queue.waiters;
-  const title = kind.path === "elections" ? `End the term in ${queue.name}?` : `Break the ${kind.noun} ${queue.name}?`;
+  const title = kind.path === "elections" ? `Remove the leader of the election ${queue.name}?` : `Break the ${kind.noun} ${queue.name}?`;
   return html`<${FormDialog} kind="danger" title=${title} submit=${kind.end} onSubmit=${end} onClose=${onClose}>
     <p>
       <strong>${nameHolder(claim)}</strong> loses its claim with the token ${claim.token}.${" "}
-      ${next ? html`Next in line is <strong>${nameHolder(next)}</strong>.` : "Nobody is waiting."}
+      ${next ? html`Next in line is <strong>${nameHolder(next)}</strong>.` : "No one is waiting."}
     </p>
     <p class="dim">The program keeps running until it notices. Until then, only its fenced writes are refused.</p>
   <//>`;

@@ -13,16 +13,16 @@
 /** @type {Kind[]} */
 export const KINDS = [
   {
-    path: "locks", noun: "lock", title: "Locks", icon: "lock", holds: "Holds", end: "Break",
+    path: "locks", noun: "lock", title: "Locks", icon: "lock", holds: "Holding", end: "Break",
     about: "A lock lets one program run at a time. The others wait in order.", example: "lock deploy -- sleep 60",
   },
   {
-    path: "semaphores", noun: "semaphore", title: "Semaphores", icon: "ticket", holds: "Holds", end: "Break",
+    path: "semaphores", noun: "semaphore", title: "Semaphores", icon: "ticket", holds: "Holding", end: "Break",
     about: "A semaphore lets a limited number of programs run at a time.", example: "sem builders --limit 3 -- sleep 60",
   },
   {
-    path: "elections", noun: "election", title: "Elections", icon: "vote", holds: "Leads", end: "End term",
-    about: "An election picks one leader, and the next candidate when it fails.", example: "elect scheduler --value node-1 -- sleep 60",
+    path: "elections", noun: "election", title: "Elections", icon: "vote", holds: "Leader", end: "Remove leader",
+    about: "An election picks one leader. If the leader fails, the next candidate takes over.", example: "elect scheduler --value node-1 -- sleep 60",
   },
 ];
 

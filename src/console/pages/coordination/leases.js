@@ -25,7 +25,7 @@ const LEASES_SHOWN = 20;
 const KEYS_SHOWN = 50;
 /** The member lists no more keys of one lease. */
 const KEYS_MAX = 10_000;
-const ENDED = "This lease has ended meanwhile, and its keys are gone.";
+const ENDED = "This lease has already ended, and its keys were deleted.";
 
 /** @param {Lease} lease */
 const nameLease = ({ id, name }) => name ?? id;
@@ -47,7 +47,7 @@ export function Leases({ search }) {
   const state = useLoaded((signal) => loadLeases(latestSearch.current, signal), [], { every: EVERY_MS });
   useEffect(() => void (state.data?.more && state.reload()), [search]);
   const [dialog, setDialog] = useState(/** @type {{ lease: Lease, isRevoking?: boolean } | null} */ (null));
-  const about = `${isRoot() ? "" : "Your own, and those whose keys you may read. "}Leases created for one claim or one key with a TTL are not listed.`;
+  const about = `${isRoot() ? "" : "You see your own leases and those whose keys you may read. "}Leases created for one claim or one key with a TTL are not listed.`;
   return html`<${Card} flush class="leases" icon="timer" about=${about} actions=${html`<${CopyAsCurl} path="/v1/leases" />`}
     title=${html`Leases${state.data && html` <span class="count">${count(state.data.leases.length)}${state.data.more && "+"}</span>`}`}>
     <${Loaded} state=${state}>${(/** @type {NonNullable<typeof state.data>} */ { leases, more }) => html`
@@ -62,7 +62,7 @@ export function Leases({ search }) {
 function LeaseTable({ leases, search, onOpen }) {
   if (leases.length === 0) {
     return html`<div class="row none">
-      <p class="dim">There are no leases. Keys on a lease are deleted when nobody renews it.</p>
+      <p class="dim">There are no leases. Keys attached to a lease are deleted when it expires.</p>
       <${Command} text=${tenureCommand("lease grant 60s --name worker-1")} />
     </div>`;
   }
@@ -104,14 +104,14 @@ function RevokeDialog({ lease, onDone, onClose }) {
     const current = await readLease(lease.id, { keys: true });
     if (current?.keys?.some((key) => !shown.has(nameOf(key)))) {
       state.reload();
-      throw new Error("More keys were attached meanwhile, so nothing was revoked. Check the list and try again.");
+      throw new Error("More keys were attached to this lease, so nothing was revoked. Check the list and try again.");
     }
     const { deleted } = await rephrase(ask("DELETE", `/v1/leases/${lease.id}`), { "lease-not-found": ENDED }).finally(onDone);
-    toast(`You revoked ${nameLease(lease)}, which deleted ${plural(deleted, "key")}.`);
+    toast(`Revoked the lease ${nameLease(lease)}, which deleted ${plural(deleted, "key")}.`);
   };
   const title = `Revoke the lease ${nameLease(lease)}?`;
   return html`<${FormDialog} kind="danger" title=${title} submit="Revoke" disabled=${!state.data} onSubmit=${revoke} onClose=${onClose}>
-    <p>The lease <code>${lease.id}</code> ends at once. Its keys are deleted, and its claims end.</p>
+    <p>The lease <code>${lease.id}</code> ends immediately. Its keys are deleted, and its claims end.</p>
     <${Loaded} state=${state}>${(/** @type {Lease | null} */ current) => html`<${AttachedKeys} lease=${current} />`}<//>
   <//>`;
 }

@@ -10,7 +10,7 @@ import { Leases } from "./leases.js";
 export default function Coordination() {
   const [search, setSearch] = useState("");
   return html`
-    <${PageHeader} title="Coordination" about="Who holds what, for how long, and who is waiting.">
+    <${PageHeader} title="Coordination" about="Locks, semaphores, elections and leases, with their holders and waiters.">
       <${SearchField} label="Search names and holders" value=${search} onChange=${setSearch} />
     <//>
     ${KINDS.map((kind) => html`<${Claims} key=${kind.path} kind=${kind} search=${search.trim()} />`)}

@@ -118,7 +118,7 @@ export async function endClaim(kind, { name, token, lease }) {
   const entry = items.find((entry) => entry.create_revision === token && (entry.lease ?? lease) === lease);
   const key = { key: entry?.key, key_base64: entry?.key_base64 };
   const isEnded = entry && (await runTransaction({ if: [{ ...key, create_revision: token }], then: [{ delete: key }] }));
-  if (!isEnded) throw new Error(`This claim has ended meanwhile, so nothing was changed. Somebody else may hold the ${kind.noun} now.`);
+  if (!isEnded) throw new Error(`This claim has already ended, so nothing was changed. The ${kind.noun} may have a new holder.`);
 }
 
 /** Deletes the limit of a semaphore that nobody uses. @param {Kind} kind @param {Queue} queue */
@@ -126,7 +126,7 @@ export async function removeSemaphore(kind, { name, limit }) {
   const key = baseKey(kind, name);
   const conditions = [{ prefix: `${key}/`, exists: false }, { key, value: String(limit) }];
   const isRemoved = await runTransaction({ if: conditions, then: [{ delete: { key } }] });
-  if (!isRemoved) throw new Error("Somebody has used or removed this semaphore meanwhile, so nothing was changed.");
+  if (!isRemoved) throw new Error("This semaphore has just been used or removed, so nothing was changed.");
 }
 
 /** @param {object} transaction @returns {Promise<boolean>} Whether its conditions held. */

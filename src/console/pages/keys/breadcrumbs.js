@@ -8,7 +8,7 @@ import { Icon } from "../../parts/icon.js";
 export function Breadcrumbs({ path }) {
   if (path === "") return null;
   const names = path.startsWith("base64:") ? [] : (path.slice(0, -1).match(/[^/]*\//g) ?? []);
-  return html`<nav class="breadcrumbs" aria-label="Folders above">
+  return html`<nav class="breadcrumbs" aria-label="Parent folders">
     <a href=${folderLink("")}>All keys</a>
     ${names.map((name, at) => {
       const prefix = names.slice(0, at + 1).join("");

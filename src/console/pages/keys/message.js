@@ -8,7 +8,7 @@ const BYTES_MAX = 1024;
 /** Returns why a message cannot be sent, or `undefined` if it can. @param {string} message */
 export function findMessageError(message) {
   const { length } = new TextEncoder().encode(message.trim());
-  return length > BYTES_MAX ? `Shorten the message: it has ${count(length)} bytes, and the limit is ${count(BYTES_MAX)}.` : undefined;
+  return length > BYTES_MAX ? `Shorten the message: it is ${count(length)} bytes, and the limit is ${count(BYTES_MAX)}.` : undefined;
 }
 
 /** Adds a message to the options of a write. @param {import("../../core/api.js").Options} options @param {string} message */
@@ -27,7 +27,7 @@ export function MessageField(props) {
   const error = findMessageError(props.value);
   const validate = (/** @type {HTMLElement | null} */ element) => element?.querySelector("input")?.setCustomValidity(error ?? "");
   return html`<div ref=${validate}>
-    <${Field} label="Message (optional)" placeholder="Why you make this change" spellcheck data-no-autofocus
+    <${Field} label="Message (optional)" placeholder="Reason for this change" spellcheck data-no-autofocus
       aria-invalid=${error !== undefined} hint=${error} ...${props} />
   </div>`;
 }

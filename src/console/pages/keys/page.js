@@ -28,7 +28,7 @@ export default function Keys({ rest }) {
     hadDetail.current = hasDetail;
   }, [hasDetail]);
   return html`
-    <${PageHeader} title="Keys" about="Browse, search and edit your keys. The page updates by itself.">
+    <${PageHeader} title="Keys" about="Browse, search and edit your keys. The page updates automatically.">
       <${Button} kind="primary" icon="plus" href=${newKeyLink(prefixForNewKey(target))}>New key<//>
     <//>
     <div ref=${panes} class=${hasDetail ? "panes has-detail" : "panes"}>

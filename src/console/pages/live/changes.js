@@ -45,7 +45,7 @@ export function Changes({ targets }) {
     <${Card} flush class="feed">
       <div class="row toolbar">
         <span role="status"><${Badge} dot tone=${tone}>${status}<//></span>
-        <span class="dim numeric">${rate} a second${waiting > 0 && `, ${plural(waiting, "new change")}`}</span>
+        <span class="dim numeric">${rate} per second${waiting > 0 && `, ${plural(waiting, "new change")}`}</span>
         <span class="grow"></span>
         <${SearchField} label="Filter by key, value or user" value=${search} onChange=${setSearch} />
         <${Button} icon=${pause ? "play" : "pause"} onClick=${() => setPause(pause ? null : { snapshot, isByButton: true })}>${pause ? "Resume" : "Pause"}<//>
@@ -72,7 +72,7 @@ const Rows = ({ changes, open, onToggle }) => html`
 function NoChanges({ search, targets: { prefix, key } }) {
   if (search) return html`<${Empty} icon="search" title=${`No recent change contains “${search}”`}><p>New ones that do will appear here.</p><//>`;
   return html`<${Empty} icon="radio" title="No changes yet">
-    <p>The history has none for these keys. Write one, and it appears here at once.</p>
+    <p>The history has no changes to these keys. Write a key to see it appear here.</p>
     <${Command} text=${tenureCommand(`put ${shellQuote(prefix.length > 0 ? `${prefix[0]}greeting` : key[0])} hello`)} />
   <//>`;
 }

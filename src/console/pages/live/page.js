@@ -24,7 +24,7 @@ export default function Live({ rest }) {
   const targets = { prefix, key: keys.slice(0, TARGETS_MAX - prefix.length) };
   const followed = [...targets.prefix, ...targets.key];
   const shownPrefix = rest || (followed.length === 1 && prefix[0]) || "";
-  const about = followed.join() === rest ? "Every change as it happens, newest first." : `Changes to what you may read: ${followed.join(", ")}`;
+  const about = followed.join() === rest ? "Every change as it happens, newest first." : `Changes to the keys that you may read: ${followed.join(", ")}`;
   return html`
     <${PageHeader} title="Live" about=${about}>
       <${PrefixForm} followed=${shownPrefix} />

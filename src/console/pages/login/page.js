@@ -75,7 +75,7 @@ function SessionNotice() {
       <p>Your browser keeps a session only over HTTPS or on localhost. Give the member a certificate, or use an SSH tunnel.</p>
     <//>`;
   }
-  if (session === "ended") return html`<${Notice} title="Your session has ended"><p>Log in again to go on where you were.</p><//>`;
+  if (session === "ended") return html`<${Notice} title="Your session has ended"><p>Log in again to continue.</p><//>`;
   return session === "elsewhere" && namespace.value && html`<${Notice} tone="warn" title=${`You have no permissions in the namespace ${namespace.value}`}>
     <p>Log in as one of its users, or go back.</p>
     <p><${Button} onClick=${() => chooseNamespace("")}>Back to your namespace<//></p>

@@ -21,7 +21,7 @@ export async function logInWithPassword(user, password, name) {
   const advice = name ? "" : " If your account belongs to a namespace, enter that too.";
   await rephrase(call("POST", "/v1/auth/login", { ...jsonBody({ user, password, cookie: true }), query: inNamespace(name) }), {
     ...namespaceMessages(name),
-    unauthenticated: `The user or the password is wrong.${advice}`,
+    unauthenticated: `Incorrect user name or password.${advice}`,
   });
   await enterConsole(name);
 }

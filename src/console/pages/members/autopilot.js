@@ -44,13 +44,13 @@ export function Autopilot() {
   if (!status || state.error) return null;
   const { next, waiting, members, steps } = status;
   const isPaused = status.state === "paused";
-  const about = next ? `${isPaused ? "It would" : "Next, it will"} ${describeStep(next)}.` : "There is no step to take now.";
+  const about = next ? `${isPaused ? "It would" : "Next, it will"} ${describeStep(next)}.` : "No steps are planned right now.";
   return html`<${Card} flush title="Autopilot" icon="boxes" about=${about}
     actions=${html`<${Badge} tone=${isPaused ? "warn" : "good"} dot>${isPaused ? "Paused" : "On"}<//>`}>
-    <${Table} label="Who holds what" rows=${members} rowKey=${(/** @type {Holder} */ { id }) => id} columns=${COLUMNS} />
+    <${Table} label="Replica placement" rows=${members} rowKey=${(/** @type {Holder} */ { id }) => id} columns=${COLUMNS} />
     <ol class="plain autopilot-steps" aria-label="Autopilot's steps">
       ${waiting.map(({ text, needs_operator }) => html`<li>
-        <span class="grow">${text}</span> <${Badge} tone=${needs_operator ? "bad" : "warn"}>${needs_operator ? "Needs you" : "Waiting"}<//>
+        <span class="grow">${text}</span> <${Badge} tone=${needs_operator ? "bad" : "warn"}>${needs_operator ? "Action needed" : "Waiting"}<//>
       </li>`)}
       ${steps.slice(0, STEPS_SHOWN).map((step) => html`<li>
         <span class="grow">${describeStep(step)}</span> <span class="dim small"><${Ago} at=${Date.parse(step.time)} /></span>

@@ -43,13 +43,13 @@ export function MemberCard({ member, report, groupIds, onMakeLeader }) {
 
 /** @param {Member} member */
 function describeContact({ state, last_contact_ms }) {
-  if (state === "leader") return "Is the leader";
+  if (state === "leader") return undefined;
   return last_contact_ms === null ? "Unknown" : `${duration(last_contact_ms)} ago`;
 }
 
 /** Says why figures are missing. @param {{ member: Member, problem?: string }} props */
 function Absence({ member, problem }) {
-  if (isUp(member)) return problem && html`<${Notice} title="Some figures are missing"><p>${problem}</p><//>`;
+  if (isUp(member)) return problem && html`<${Notice} title="Some metrics are missing"><p>${problem}</p><//>`;
   if (member.role === "voter" || member.client_url) return html`<${Notice} tone="bad" title=${`${member.name} is not responding`}>${problem && html`<p>${problem}</p>`}<//>`;
   return html`<${Notice} tone="warn" title=${`${member.name} has not joined yet`}>
     <p>Run its join command on its host. If you no longer want it, remove it:</p>

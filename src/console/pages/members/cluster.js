@@ -44,7 +44,7 @@ export function useGroups() {
 export function StateBadge({ member }) {
   if (!isUp(member)) return html`<${Badge} tone="bad" dot>Unreachable<//>`;
   if (member.state === "leader") return html`<${Badge} tone="accent" icon="crown">Leader<//>`;
-  if (member.state === "candidate") return html`<${Badge} tone="warn" dot>Has no leader<//>`;
+  if (member.state === "candidate") return html`<${Badge} tone="warn" dot>No leader<//>`;
   return html`<${Badge} tone="good" dot>${member.role === "learner" ? "Learner" : "Follower"}<//>`;
 }
 

@@ -44,11 +44,11 @@ export function AddMemberDialog({ onChange, onClose }) {
 export function MakeLeaderDialog({ member: { id, name }, onChange, onClose }) {
   const move = async () => {
     const request = ask("POST", "/v1/cluster/leader", { query: { to: id } });
-    await rephrase(request, { timeout: `${name} did not take over in time. Check who leads now before you try again.` });
-    toast(`${name} is the leader now.`);
+    await rephrase(request, { timeout: `${name} did not take over in time. Check which member is the leader before you try again.` });
+    toast(`${name} is now the leader.`);
     onChange();
   };
-  return html`<${FormDialog} title=${`Make ${name} the leader?`} submit="Hand over" onSubmit=${move} onClose=${onClose}>
-    <p>The current leader hands over to ${name}. Requests that arrive meanwhile wait a moment.</p>
+  return html`<${FormDialog} title=${`Make ${name} the leader?`} submit="Transfer leadership" onSubmit=${move} onClose=${onClose}>
+    <p>The current leader transfers leadership to ${name}. Requests are briefly delayed during the transfer.</p>
   <//>`;
 }

@@ -7,31 +7,39 @@ import { hasAction, isClusterUser } from "../../core/rights.js";
 import { identity } from "../../core/session.js";
 import { Command } from "../../parts/copy.js";
 import { Badge } from "../../parts/figures.js";
+import { isUp } from "./health.js";
 
 /**
+ * @typedef {import("./health.js").Member} Member
  * @typedef {{ level: "now" | "soon" | "note", members: string[], problem: string, advice: string, command: string | null }} Finding
  * @typedef {{ at: number, findings: Finding[], members: { name: string, examined: boolean }[] }} Examination
  */
 
 const KEEP_MS = 30_000;
-const LEVELS = /** @type {const} */ ({ now: ["bad", "Now"], soon: ["warn", "Soon"], note: [undefined, "Note"] });
+const LEVELS = /** @type {const} */ ({ now: ["bad", "Critical"], soon: ["warn", "Warning"], note: [undefined, "Info"] });
 
-/** @type {{ askedAt: number, answer: Promise<Examination> } | undefined} */
+/** @type {{ askedAt: number, unreachable: string, answer: Promise<Examination> } | undefined} */
 let last;
 identity.subscribe(() => (last = undefined));
 
 /** Whether the user may ask the doctor and move leadership. */
 export const isOnCall = () => isClusterUser() && (hasAction("operate") || Boolean(identity.value?.roles.includes("on-call")));
 
-export function examine(maxAgeMs = KEEP_MS) {
-  if (last && performance.now() - last.askedAt < maxAgeMs) return last.answer;
+/** @param {Member[]} members */
+const listUnreachable = (members) => members.flatMap((member) => (isUp(member) ? [] : member.name)).join();
+
+/** Reuses a recent examination, unless a member has failed or returned since. @param {Member[]} members */
+export function examine(members, maxAgeMs = KEEP_MS) {
+  const unreachable = listUnreachable(members);
+  if (last?.unreachable === unreachable && performance.now() - last.askedAt < maxAgeMs) return last.answer;
   const answer = get("/v1/doctor").then((found) => /** @type {Examination} */ ({ ...found, at: Date.now() }));
   answer.catch((error) => hasCode(error, "no-answer") && (last = undefined));
-  last = { askedAt: performance.now(), answer };
+  last = { askedAt: performance.now(), unreachable, answer };
   return answer;
 }
 
-export const useDoctor = () => useLoaded(() => examine(), [], { every: 5000 });
+/** @param {Member[]} members */
+export const useDoctor = (members) => useLoaded(() => examine(members), [listUnreachable(members)], { every: 5000 });
 
 /** Capitalises the doctor's phrase, unless it begins with a name, and sets what it quotes as code. @param {string} text @param {string[]} names */
 const polish = (text, names) => text

@@ -1,4 +1,5 @@
 // The state of a cluster in words.
+import { plural } from "../../core/format.js";
 
 /**
  * @typedef {{ id: string, name: string, role: string, state: string, client_url: string, peer_url: string, version: string | null,
@@ -10,7 +11,7 @@
  * @typedef {{ id: string, member: string, role: string, state: string }} Replica
  * @typedef {{ namespace: string | null, from: number, to: number, stage: string }} Move
  * @typedef {{ id: number, state: string, leader: string | null, namespaces: number, members: string[], replicas: Replica[], move?: Move }} Group
- * @typedef {{ tone: "good" | "warn" | "bad", sentence: string }} Verdict
+ * @typedef {{ tone: "good" | "warn" | "bad", sentence: string, detail: string }} Verdict
  */
 
 /** @type {Record<string, string>} */
@@ -19,11 +20,11 @@ const ALARMS = {
   "disk-low": "The disk is nearly full. Free some space before it runs out.",
   "memory-low": "The member is near its memory limit. Give it more memory, or delete keys and compact.",
   "memory-full": "Memory is nearly used up, so writes that add data are refused. Add memory, or delete keys and compact.",
-  corrupt: "The member's data differs from the majority's. It fetches a good copy by itself.",
+  corrupt: "The member's data differs from the majority's. It fetches a good copy automatically.",
   "clock-skew": "The clock differs from the other members'. Run NTP.",
   "slow-disk": "The disk is not responding. Check the host's kernel log.",
   "values-damaged": "A value file is damaged, and the member could not start again. Replace it.",
-  "autopilot-blocked": "Autopilot cannot go on until you act. Its card on Members says why.",
+  "autopilot-blocked": "Autopilot is blocked and needs your action. See Autopilot on the Members page.",
   "snapshot-failed": "A snapshot could not be written, and the log grows until one can.",
   certificate: "A certificate expires soon, or a newer one could not be read.",
   "split-restore": "One restore has created two clusters, and both accept writes. Keep only one.",
@@ -45,27 +46,29 @@ export function listAlarms(statuses) {
 export const isUp = ({ state }) => state !== "unreachable";
 
 /** @param {Cluster} cluster @returns {Verdict} */
-export function judgeQuorum({ members, quorum, leader }) {
+export function judgeQuorum({ members, quorum, leader }, subject = "The cluster") {
   const voters = members.filter(({ role }) => role === "voter");
   const up = voters.filter(isUp).length;
-  const shown = `${up} of ${voters.length} voter${voters.length === 1 ? "" : "s"} up`;
-  if (up < quorum) return { tone: "bad", sentence: `${shown}: no quorum, writes are refused` };
-  if (!leader) return { tone: "bad", sentence: `${shown}: a leader is being elected` };
-  const margin = up === quorum ? "the next loss stops it" : `tolerates ${up - quorum} more loss${up - quorum === 1 ? "" : "es"}`;
-  return { tone: members.every(isUp) ? "good" : "warn", sentence: `${shown}: serving, ${margin}` };
+  const sentence = `${up} of ${plural(voters.length, "voter")} ${up === 1 ? "is" : "are"} up`;
+  if (up < quorum) return { tone: "bad", sentence, detail: `${subject} has no quorum, so writes are refused.` };
+  if (!leader) return { tone: "bad", sentence, detail: "A leader is being elected." };
+  const margin = up === quorum ? "stops serving if a voter fails" : `can tolerate ${plural(up - quorum, "voter failure")}`;
+  const learnersDown = members.filter((member) => member.role !== "voter" && !isUp(member)).length;
+  const learners = learnersDown > 0 ? ` ${plural(learnersDown, "learner is", "learners are")} unreachable.` : "";
+  return { tone: members.every(isUp) ? "good" : "warn", sentence, detail: `${subject} ${margin}.${learners}` };
 }
 
 /** Returns nothing for a healthy group. @param {Group} group @returns {Verdict[]} */
 function judgeGroup({ id, leader, namespaces, replicas }) {
   const down = replicas.filter((replica) => !isUp(replica)).map(({ member }) => member);
-  const problems = [!leader && "has no leader", down.length > 0 && `is unreachable on ${down.join(", ")}`].filter(Boolean);
-  return problems.length > 0 ? [{ tone: !leader && namespaces > 0 ? "bad" : "warn", sentence: `Group ${id} ${problems.join(" and ")}` }] : [];
+  const lost = `${down.length === 1 ? "replica" : "replicas"} on ${down.join(", ")}`;
+  if (leader) return down.length > 0 ? [{ tone: "warn", sentence: `Group ${id} cannot reach its ${lost}`, detail: "It still has a leader." }] : [];
+  return [{ tone: namespaces > 0 ? "bad" : "warn", sentence: `Group ${id} has no leader`, detail: down.length > 0 ? `Its ${lost} cannot be reached.` : "" }];
 }
 
 /** Returns the verdicts on group 0 and on each unhealthy group, worst first. @param {Cluster} cluster @param {Group[]} groups */
 export function judgeCluster(cluster, groups = []) {
-  const { tone, sentence } = judgeQuorum(cluster);
   const others = groups.filter(({ id }) => id > 0);
-  const verdicts = [{ tone, sentence: others.length > 0 ? `Group 0 has ${sentence}` : sentence }, ...others.flatMap(judgeGroup)];
+  const verdicts = [judgeQuorum(cluster, others.length > 0 ? "Group 0" : undefined), ...others.flatMap(judgeGroup)];
   return ["bad", "warn", "good"].flatMap((wanted) => verdicts.filter((verdict) => verdict.tone === wanted));
 }

@@ -28,7 +28,7 @@ export default function Members() {
   const canAdd = isClusterUser() && hasAction("operate");
   const reportOf = (/** @type {string} */ name) => (reports.error ? undefined : reports.data?.find((report) => report.name === name));
   return html`
-    <${PageHeader} title="Members" about="The servers of this cluster, how they are doing, and what needs your attention.">
+    <${PageHeader} title="Members" about="The servers of this cluster and their health.">
       <${CopyAsCurl} path=${isClusterUser() ? "/v1/cluster/status" : "/v1/cluster"} />
       ${canAdd && html`<${Button} kind="primary" icon="plus" onClick=${() => setAdding(true)}>Add a member<//>`}
     <//>
@@ -42,7 +42,7 @@ export default function Members() {
       </div>
       <${Autopilot} />
       ${groups.length > 0 && html`<${Groups} groups=${groups} />`}
-      <div class="columns">${isOnCall() ? html`<${Advice} />` : html`<${MissingRights} />`}<${Leaders} /></div>
+      <div class="columns">${isOnCall() ? html`<${Advice} members=${data.members} />` : html`<${MissingRights} />`}<${Leaders} /></div>
       ${isOnCall() && !canAdd && html`<p class="dim">To add a member, you need the role operator or root.</p>`}
     `}<//>
     ${isAdding && html`<${AddMemberDialog} onChange=${cluster.reload} onClose=${() => setAdding(false)} />`}
@@ -52,35 +52,39 @@ export default function Members() {
 
 /** @param {{ verdicts: import("./health.js").Verdict[] }} props */
 const Health = ({ verdicts: [worst, ...others] }) =>
-  html`<${Notice} tone=${worst.tone} title=${worst.sentence}>${others.map(({ sentence }) => html`<p>${sentence}.</p>`)}<//>`;
+  html`<${Notice} tone=${worst.tone} title=${worst.sentence}>
+    ${worst.detail && html`<p>${worst.detail}</p>`}
+    ${others.map(({ sentence, detail }) => html`<p>${sentence}. ${detail}</p>`)}
+  <//>`;
 
 const MissingRights = () => html`<${Notice} title="You do not have permission to see more">
-  ${!isClusterUser() && html`<p>Uptime, disk, memory and alarms of all members show only in the namespace default, to its users.</p>`}
-  <p>The doctor's advice and moving leadership need the cluster's role on-call, operator or root. Adding a member needs operator or root.</p>
+  ${!isClusterUser() && html`<p>Uptime, disk, memory and alarms of all members are shown only to users of the namespace default.</p>`}
+  <p>To run diagnostics or transfer leadership, you need the cluster's role on-call, operator or root. To add a member, you need operator or root.</p>
 <//>`;
 
-function Advice() {
-  const state = useDoctor();
+/** @param {{ members: import("./health.js").Member[] }} props */
+function Advice({ members }) {
+  const state = useDoctor(members);
   const { run, isBusy } = useAction();
   const checkAgain = () => run(async () => {
-    const { findings } = await examine(0).finally(state.reload);
-    toast(`The doctor has ${plural(findings.length, "finding")}.`);
+    const { findings } = await examine(members, 0).finally(state.reload);
+    toast(findings.length > 0 ? `Check finished with ${plural(findings.length, "finding")}.` : "No problems found.");
   });
   const { data } = state;
   const skipped = data?.members.filter(({ examined }) => !examined).map(({ name }) => name) ?? [];
-  const about = data && html`What <code>tenure doctor</code> found <${Ago} at=${data.at} />.${skipped.length > 0 && ` It could not examine ${skipped.join(", ")}.`}`;
+  const about = data && html`Checked by <code>tenure doctor</code> <${Ago} at=${data.at} />.${skipped.length > 0 && ` It could not check ${skipped.join(", ")}.`}`;
   const actions = html`<${Button} icon="refresh-cw" aria-busy=${isBusy} aria-disabled=${isBusy} onClick=${checkAgain}>Check again<//>`;
-  return html`<${Card} flush title="Advice" icon="stethoscope" about=${about} actions=${actions}>
+  return html`<${Card} flush title="Diagnostics" icon="stethoscope" about=${about} actions=${actions}>
     <${Loaded} state=${state}>${(/** @type {import("./doctor.js").Examination} */ { findings }) => findings.length > 0
       ? html`<${Findings} findings=${findings} />`
-      : html`<${Empty} icon="circle-check" title="Nothing needs doing">The doctor checks quorum, disks, clocks, certificates, backups and settings.<//>`}<//>
+      : html`<${Empty} icon="circle-check" title="No problems found">The checks cover quorum, disks, clocks, certificates, backups and settings.<//>`}<//>
   <//>`;
 }
 
-const Leaders = () => html`<${Card} title="Leader changes" icon="vote" about="Seen by this tab on Overview and Members.">
+const Leaders = () => html`<${Card} title="Leader changes" icon="vote" about="Recorded while this tab shows Overview or Members.">
   <ol class="plain leaders" aria-label="Leader changes">
     ${leaders.map(({ at, term, leader }) => html`<li>
-      <span class="grow">${leader ? html`<strong>${leader}</strong> leads` : "No leader"} in term ${term}</span> <time class="dim small">${time(at)}</time>
+      <span class="grow">${leader ? html`<strong>${leader}</strong> is the leader` : "No leader"} in term ${term}</span> <time class="dim small">${time(at)}</time>
     </li>`)}
   </ol>
   ${leaders.length === 1 && html`<p class="dim small">No change since then.</p>`}

@@ -28,7 +28,7 @@ export const GROUPS = {
   ],
   "Store (namespace default)": [
     level("Keys", "keys", "stored", NUMBER),
-    level("Leases", "leases", "alive", NUMBER),
+    level("Leases", "leases", "active", NUMBER),
     level("Data", "data_bytes", "values and history", UNITS.bytes),
   ],
   Resources: [

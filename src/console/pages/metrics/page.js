@@ -25,7 +25,7 @@ export default function Metrics({ rest }) {
   const [showsTables, setShowsTables] = useState(false);
   const span = SPANS.find(({ value }) => value === rest) ?? SPANS[1];
   return html`
-    <${PageHeader} title="Metrics" about="What each member has measured in the last hour, every 5 seconds.">
+    <${PageHeader} title="Metrics" about="Metrics of each member for the last hour, sampled every 5 seconds.">
       <${Checkbox} checked=${showsTables} onChange=${setShowsTables}>Show as tables<//>
       <${SegmentedControl} label="Time span" options=${SPANS} value=${span.value} onChange=${(/** @type {string} */ value) => goTo("metrics", value)} />
       <${CopyAsCurl} path="/v1/cluster/metrics" />
@@ -41,10 +41,10 @@ export default function Metrics({ rest }) {
 function Gaps({ history: { members, endMs } }) {
   return members.map((member) => {
     const { name, problem, samples } = member;
-    if (problem) return html`<${Notice} key=${name} tone="warn" title=${`No current figures from ${name}`}><p>${problem}</p><//>`;
+    if (problem) return html`<${Notice} key=${name} tone="warn" title=${`No current metrics from ${name}`}><p>${problem}</p><//>`;
     const offset = newestTime(member) - endMs;
-    return samples.length > 0 && Math.abs(offset) > CLOCK_OFFSET_MAX_MS && html`<${Notice} key=${name} tone="warn" title=${`The line of ${name} is shifted`}>
-      <p>Its newest sample is ${duration(Math.abs(offset))} ${offset > 0 ? "ahead of" : "behind"} the others. If that lasts, check its clock.</p>
+    return samples.length > 0 && Math.abs(offset) > CLOCK_OFFSET_MAX_MS && html`<${Notice} key=${name} tone="warn" title=${`The clock of ${name} may be wrong`}>
+      <p>Its newest sample is ${duration(Math.abs(offset))} ${offset > 0 ? "ahead of" : "behind"} the others. If this continues, check its clock.</p>
     <//>`;
   });
 }

@@ -16,8 +16,8 @@ import { FIELDS, parseChanges, toTexts } from "./limits.js";
  */
 
 const MESSAGES = {
-  "namespace-exists": "A namespace with this name exists already.",
-  "namespace-not-found": "Somebody has deleted this namespace meanwhile.",
+  "namespace-exists": "A namespace with this name already exists.",
+  "namespace-not-found": "This namespace no longer exists.",
 };
 
 const COLORS = ["None", "Red", "Orange", "Yellow", "Green", "Blue", "Purple"].map((title, at) => ({ title, value: at === 0 ? "" : title.toLowerCase() }));
@@ -42,19 +42,19 @@ export function EditNamespace({ shown, now, onClose, onDone }) {
   const field = (/** @type {keyof typeof FIELDS} */ limit) => html`<${Field} label=${FIELDS[limit].label} placeholder=${FIELDS[limit].placeholder}
     hint=${FIELDS[limit].hint} value=${texts[limit]} onChange=${(/** @type {string} */ text) => setTexts((known) => ({ ...known, [limit]: text }))} />`;
   return html`<${FormDialog} title=${shown ? `Edit ${name}` : "New namespace"} submit=${shown ? "Save" : "Create"} onSubmit=${save} onClose=${onClose}>
-    ${shown && !now && html`<${Notice} tone="warn" title="This namespace does not exist any more" />`}
-    ${isOutdated && html`<${Notice} title="Somebody has changed this namespace meanwhile">
+    ${shown && !now && html`<${Notice} tone="warn" title="This namespace no longer exists" />`}
+    ${isOutdated && html`<${Notice} title="This namespace was changed by someone else">
       <p>Saving applies only what you change here.</p>
     <//>`}
     ${!shown && html`<${Field} label="Name" required hint="Lower-case letters, digits and hyphens." value=${name} onChange=${setName} />`}
-    <${Field} label="Colour" options=${COLORS} value=${color} onChange=${setColor}
+    <${Field} label="Color" options=${COLORS} value=${color} onChange=${setColor}
       hint="The console shows it on every page, so that production does not look like staging." />
     ${field("hosts")}
     <div>
       <h3>Limits</h3>
       <p class="dim small">
         Writes beyond a limit are refused, and no key is deleted. Only a history limit removes something: older versions.
-        ${!shown && " Without a size, the namespace gets that of default."}
+        ${!shown && " If you leave the size empty, the size limit of the namespace default applies."}
       </p>
     </div>
     <div class="limits">${/** @type {const} */ (["max_keys", "max_bytes", "max_leases", "max_history", "max_requests", "max_watches"]).map(field)}</div>
@@ -97,7 +97,7 @@ export function DeleteNamespace({ shown, now, onClose, onDone }) {
     onSubmit=${remove} onClose=${onClose}>
     ${now
       ? html`<p>This deletes ${contents}, and all its locks, users, roles and tokens. It cannot be undone.</p>`
-      : html`<p>This namespace does not exist any more.</p>`}
+      : html`<p>This namespace no longer exists.</p>`}
     <${Field} label=${`Type ${name} to confirm`} value=${typed} onChange=${setTyped} />
   <//>`;
 }

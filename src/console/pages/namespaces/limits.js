@@ -17,12 +17,12 @@ export const FIELDS = {
   max_bytes: { label: "Size", placeholder: "such as 64 MiB", parse: parseSize },
   max_leases: { label: "Leases", placeholder: "no limit", parse: parseCount },
   max_history: { label: "History", placeholder: "such as 7d", parse: parseDuration },
-  max_requests: { label: "Requests a second", placeholder: "no limit", hint: "On each member.", parse: parseCount },
+  max_requests: { label: "Requests per second", placeholder: "no limit", hint: "On each member.", parse: parseCount },
   max_watches: { label: "Open watches", placeholder: "no limit", hint: "On each member.", parse: parseCount },
   hosts: {
     label: "Host names",
     placeholder: "such as etcd.team-a.example",
-    hint: "Clients that connect by one of these land in this namespace. Separate them with commas.",
+    hint: "Clients that connect to one of these host names use this namespace. Separate names with commas.",
     parse: (text) => text.toLowerCase().split(/[\s,]+/).filter(Boolean),
   },
 };

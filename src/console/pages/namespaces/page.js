@@ -21,7 +21,7 @@ import { DeleteNamespace, EditNamespace, MoveNamespace } from "./dialogs.js";
 /** @typedef {import("./limits.js").Namespace} Namespace @typedef {import("../../core/html.js").Children} Children */
 /** @typedef {(namespace: Namespace) => Children} Cell */
 
-const ABOUT = "Each namespace is a store of its own, with its own keys, users and limits.";
+const ABOUT = "Each namespace is a separate store with its own keys, users and limits.";
 const EVERY_MS = 2000;
 const ROWS_STEP = 100;
 
@@ -41,7 +41,8 @@ function AllNamespaces({ current }) {
     state.reload();
   };
   const actions = (/** @type {Namespace} */ shown) => html`
-    ${shown.name !== current && html`<${Button} onClick=${() => chooseNamespace(shown.name === "default" ? "" : shown.name)}>Show this one<//>`}
+    ${shown.name !== current && html`<${Button} label=${`Switch to ${shown.name}`}
+      onClick=${() => chooseNamespace(shown.name === "default" ? "" : shown.name)}>Switch<//>`}
     ${shown.name === "default" ? html`<span class="no-actions"></span>` : html`
       <${Button} kind="quiet" icon="pencil" label=${`Edit ${shown.name}`} onClick=${() => setDialog({ Content: EditNamespace, shown })} />
       <${Button} kind="quiet" icon="trash" label=${`Delete ${shown.name}`} onClick=${() => setDialog({ Content: DeleteNamespace, shown })} />
@@ -73,7 +74,7 @@ function List({ all, current, actions, groupCell }) {
   const found = all.filter(({ name, hosts }) => [name, ...hosts].some((text) => text.includes(search.toLowerCase())));
   const total = (/** @type {"keys" | "bytes" | "leases"} */ figure) => all.reduce((sum, one) => sum + one[figure], 0);
   const missing = all.filter(({ unavailable }) => unavailable).length;
-  const note = missing > 0 && `without ${plural(missing, "unavailable namespace")}`;
+  const note = missing > 0 && `excluding ${plural(missing, "unavailable namespace")}`;
   return html`
     <div class="stats">
       <${Stat} icon="layers" label="Namespaces" value=${count(all.length)} />
@@ -88,9 +89,9 @@ function List({ all, current, actions, groupCell }) {
             html`<${NamespaceTable} rows=${shown} current=${current} actions=${actions} groupCell=${groupCell} />`}<//>`
         : html`<${Empty} icon="search" title=${`No namespaces match “${search}”`} />`}
     <//>
-    ${all.length === 1 && html`<${Empty} icon="layers" title="Give a team a store of its own">
-      <p>It shares the members with the others, but sees none of their keys.</p>
-      <${Command} text=${clusterCommand("namespace create team-a --max-bytes 64MiB")} />
+    ${all.length === 1 && html`<${Empty} icon="layers" title="Give a team its own namespace">
+      <p>Namespaces run on the same members, but their keys are separate.</p>
+      <${Command} text=${clusterCommand("ns add team-a --max-bytes 64MiB")} />
     <//>`}
   `;
 }
@@ -106,7 +107,7 @@ function OwnNamespace({ current }) {
   <//>`;
   return html`
     <${PageHeader} title="Namespaces" about=${ABOUT}>${hasFigures && html`<${CopyAsCurl} path=${path} />`}<//>
-    <${Notice} title=${`You work in the namespace ${current}`}>
+    <${Notice} title=${`You are in the namespace ${current}`}>
       <p>To see ${hasFigures ? "the others" : "its usage and the other namespaces"}, or to change any, you need the cluster's role root.</p>
     <//>
     ${hasFigures && html`<${Loaded} state=${state}>${table}<//>`}
@@ -121,7 +122,7 @@ function NamespaceTable({ rows, current, actions, groupCell }) {
       <div class="row">
         <strong>${name}</strong>
         ${color && html`<${ColorBadge} color=${color} />`}
-        ${name === current && html`<${Badge} tone="accent">shown<//>`}
+        ${name === current && html`<${Badge} tone="accent">current<//>`}
         ${stopped && html`<${Badge} tone="bad" dot>read-only until a backup is restored<//>`}
         ${unavailable && html`<${Badge} tone="bad" dot>unavailable<//>`}
       </div>

@@ -32,7 +32,7 @@ export function FirstStep() {
 }
 
 /** @param {{ members: import("../members/health.js").Member[] }} props */
-export const Members = ({ members }) => html`<${Card} flush title="Members" icon="server" actions=${more("members", members.length > 1 ? "Details" : "Details, and how to add more")}>
+export const Members = ({ members }) => html`<${Card} flush title="Members" icon="server" actions=${more("members", members.length > 1 ? "Details" : "Details and adding members")}>
   <ul class="plain rows">
     ${members.map((member) => html`<li key=${member.id}>
       <strong>${member.name}</strong>
@@ -43,15 +43,16 @@ export const Members = ({ members }) => html`<${Card} flush title="Members" icon
   </ul>
 <//>`;
 
-export function Advice() {
-  const state = useDoctor();
+/** @param {{ members: import("../members/health.js").Member[] }} props */
+export function Advice({ members }) {
+  const state = useDoctor(members);
   const { at, findings = [] } = state.data ?? {};
   const actions = html`${at && html`<span class="dim small"><${Ago} at=${at} /></span>`}
     ${findings.length > FINDINGS_MAX && more("members", `All ${plural(findings.length, "finding")}`)}`;
-  return html`<${Card} flush title="Advice" icon="stethoscope" actions=${actions}>
+  return html`<${Card} flush title="Diagnostics" icon="stethoscope" actions=${actions}>
     <${Loaded} state=${state}>${() => findings.length > 0
       ? html`<${Findings} findings=${findings.slice(0, FINDINGS_MAX)} />`
-      : html`<p class="card-body dim">The doctor has found nothing that needs doing.</p>`}<//>
+      : html`<p class="card-body dim">No problems found.</p>`}<//>
   <//>`;
 }
 

@@ -21,6 +21,7 @@ import { Advice, FirstStep, Members, RecentChanges } from "./cards.js";
 /** @typedef {import("../members/health.js").Status} Status */
 
 const SPAN_MS = 300_000;
+const HEADLINES = { good: "Healthy", warn: "Degraded", bad: "Unavailable" };
 
 export default function Overview() {
   const status = useLoaded((signal) => get("/v1/status", {}, signal), [], { every: 2000 });
@@ -30,7 +31,7 @@ export default function Overview() {
   const statuses = (!reports.error && reports.data?.map((report) => report.status)) || [];
   const isCurrent = !cluster.error && !status.error && !(groups.error && groups.data?.length);
   return html`
-    <${PageHeader} title="Overview" about=${`How the cluster is doing, and what is in the namespace ${identity.value?.namespace}.`}>
+    <${PageHeader} title="Overview" about=${`Cluster health, and usage of the namespace ${identity.value?.namespace}.`}>
       <${CopyAsCurl} path="/v1/cluster" />
     <//>
     <${Loaded} state=${{ ...status, error: status.error ?? cluster.error }}>${(/** @type {Status} */ own) => html`
@@ -39,7 +40,10 @@ export default function Overview() {
       <${Figures} status=${own} />
       ${isClusterUser() && html`<${Charts} nowMs=${Date.parse(own.time)} />`}
       <div class="pair">
-        <div class="stack">${cluster.data && html`<${Members} members=${cluster.data.members} />`}${isOnCall() && html`<${Advice} />`}</div>
+        <div class="stack">
+          ${cluster.data && html`<${Members} members=${cluster.data.members} />`}
+          ${isOnCall() && (cluster.data || cluster.error) && html`<${Advice} members=${cluster.data?.members ?? []} />`}
+        </div>
         <${RecentChanges} />
       </div>
     `}<//>
@@ -53,13 +57,15 @@ export default function Overview() {
 function Banner({ cluster, groups, alarms, isCurrent }) {
   const [worst, ...others] = cluster ? judgeCluster(cluster, groups) : [];
   const tone = !worst || !isCurrent ? "unknown" : alarms.length > 0 ? "bad" : worst.tone;
+  const headline = !isCurrent ? "Last known" : alarms.length > 0 && worst?.tone !== "bad" ? "Needs attention" : worst && HEADLINES[worst.tone];
   return html`<section class=${`card banner ${tone}`} aria-label="State of the cluster" aria-live="polite">
     <span class="banner-icon"><${Icon} name=${tone === "good" ? "circle-check" : tone === "unknown" ? "hourglass" : "triangle-exclamation-point"} /></span>
     <div class="grow">
-      <h2>${worst ? `${isCurrent ? "" : "Last known: "}${worst.sentence}` : "Asking the members…"}</h2>
-      ${others.map(({ sentence }) => html`<p>${sentence}.</p>`)}
+      <h2>${worst ? `${headline}: ${worst.sentence}` : "Checking the cluster…"}</h2>
+      ${worst?.detail && html`<p>${worst.detail}</p>`}
+      ${others.map(({ sentence, detail }) => html`<p>${sentence}. ${detail}</p>`)}
       ${cluster && html`<p class="dim">
-        Cluster ${cluster.name} · ${groups?.length ? "group 0: " : ""}${cluster.leader ? `${cluster.leader} leads` : "no leader"} in term ${cluster.term}${alarms.length === 0 && " · no alarms reported"}
+        Cluster ${cluster.name} · ${groups?.length ? "group 0: " : ""}${cluster.leader ? `${cluster.leader} is the leader` : "no leader"} in term ${cluster.term}${alarms.length === 0 && " · no alarms reported"}
       </p>`}
       ${alarms.map(({ alarm, names }) => html`<p key=${alarm}><strong>Alarm ${alarm} on ${names.join(", ")}.</strong> ${explainAlarm(alarm)}</p>`)}
     </div>

@@ -14,7 +14,7 @@ const DEPARTURES_SHOWN = 10;
 
 /** @param {Departure} departure */
 export function explainDeparture({ reason, by }) {
-  if (!reason) return "It may have left earlier: the history does not tell when or why";
+  if (!reason) return "It may have left earlier: the history does not record when or why";
   if (reason === "expired") return "Its lease expired: it stopped renewing";
   if (reason === "lease_revoked") return "Its lease was revoked: it stopped, failed its check, or was removed";
   return by ? `Its key was deleted by ${by}` : "Its key was deleted";
@@ -31,12 +31,12 @@ export function Departures({ services, completeSince }) {
     {
       title: "Instance",
       cell: ({ key, service, name }) => html`<span class="row">
-        <a href=${linkTo("services", service)}>${service}/${name}</a>${present.has(key) && html`<${Badge} tone="good">Back<//>`}
+        <a href=${linkTo("services", service)}>${service}/${name}</a>${present.has(key) && html`<${Badge} tone="good">Rejoined<//>`}
       </span>`,
     },
     { title: "Address", cell: ({ address, secret }) => (secret ? html`<${Mask} />` : address && html`<code>${shorten(address)}</code>`) },
     { title: "Left", cell: ({ at }) => at && html`<${Ago} at=${at} />` },
-    { title: "Why", cell: explainDeparture },
+    { title: "Reason", cell: explainDeparture },
   ];
   const about = isCut
     ? `Since ${time(completeSince)}. There were too many changes to look further back.`

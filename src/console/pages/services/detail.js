@@ -57,8 +57,8 @@ export function ServiceDetail({ name, catalog: { services, completeSince } }) {
     <${Departures} services=${services} completeSince=${completeSince} />
     ${service && html`<${Card} icon="terminal" title="Use this service">
       <div class="grid">
-        <div class="usage"><p class="dim">Follow who comes and goes</p><${Command} text=${tenureCommand(`discover ${shellQuote(name)} --watch`)} /></div>
-        <div class="usage"><p class="dim">Print one address a line</p><${Command} text=${tenureCommand(`discover ${shellQuote(name)} -o value`)} /></div>
+        <div class="usage"><p class="dim">Watch instances join and leave</p><${Command} text=${tenureCommand(`discover ${shellQuote(name)} --watch`)} /></div>
+        <div class="usage"><p class="dim">Print one address per line</p><${Command} text=${tenureCommand(`discover ${shellQuote(name)} -o value`)} /></div>
       </div>
     <//>`}
   `;

@@ -18,7 +18,7 @@ import { useServices } from "./use-services.js";
 export default function Services({ rest: name }) {
   const { state, prefix, ranges } = useServices(name);
   const readable = ranges.map((range) => ("prefix" in range ? range.prefix : range.start)).join(", ");
-  const about = name ? "The instances of this service, and how they are doing." : "What is registered, where it runs, and how it is doing.";
+  const about = name ? "The instances of this service and their health." : "Registered services, their addresses and their health.";
   return html`
     <${PageHeader} title=${name || "Services"} about=${readable === prefix ? about : `${about} You may read only ${readable}.`}>
       ${name && html`<${Button} kind="quiet" icon="arrow-left" href=${linkTo("services")}>All services<//>`}

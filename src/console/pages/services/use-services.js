@@ -67,7 +67,7 @@ function useOutageAnnouncements(services = []) {
   const wereUp = useRef(new Set());
   useEffect(() => {
     const lost = services.filter(({ name, instances }) => instances.length === 0 && wereUp.current.has(name));
-    if (lost.length > 0) announce(`The last instance has left ${lost.map(({ name }) => name).join(", ")}.`);
+    if (lost.length > 0) announce(`Services without instances: ${lost.map(({ name }) => name).join(", ")}.`);
     wereUp.current = new Set(services.filter(({ instances }) => instances.length > 0).map(({ name }) => name));
   }, [services]);
 }

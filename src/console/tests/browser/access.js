@@ -31,9 +31,9 @@ test("a user is created, edited beside another administrator, and deleted", asyn
   await button(page, "New user").click();
   await field(dialog, "Name").fill("root");
   await field(dialog, "operator").check();
-  await dialog.getByText("The role operator amounts to root").waitFor();
+  await dialog.getByText("The role operator is equivalent to root").waitFor();
   await button(dialog, "Create").click();
-  await dialog.getByText("A user with this name exists already").waitFor();
+  await dialog.getByText("A user with this name already exists").waitFor();
   await checkAccessibility(page);
   await field(dialog, "Name").fill(name);
   await submit(page, "Create");
@@ -47,7 +47,7 @@ test("a user is created, edited beside another administrator, and deleted", asyn
 
   await button(page, `Set the password of ${name}`).click();
   await field(dialog, "New password").fill("secret");
-  await field(dialog, "Repeat it").fill("secret");
+  await field(dialog, "Repeat password").fill("secret");
   await submit(page, "Set password");
   const headers = { authorization: basic(name, "secret") };
   await suite.api("POST", "/v1/leases", { ttl: "1h" }, { headers });
@@ -73,16 +73,16 @@ test("a role's edit keeps binary rules and what somebody else granted meanwhile"
   await field(rule(2), "Key").fill("base64:/w==");
   await button(dialog, "Add a rule").click();
   await field(rule(3), "Applies to").selectOption("locks");
-  await field(rule(3), "May").selectOption("lock");
+  await field(rule(3), "Action").selectOption("lock");
   await field(rule(3), "Name").fill("deploy*");
   await submit(page, "Create");
   assert.equal(await row(page, "built in").getByRole("button").count(), 0);
 
   await button(page, "Edit web").click();
   await suite.api("PATCH", "/v1/roles/web?ns=team", { grant: [{ actions: ["read"], start: "a", end: "c" }] });
-  await dialog.getByText("Somebody has changed this role meanwhile").waitFor();
+  await dialog.getByText("This role was changed by someone else").waitFor();
   await checkAccessibility(page);
-  await field(rule(2), "May").selectOption("read,write");
+  await field(rule(2), "Action").selectOption("read,write");
   await button(dialog, "Remove rule 1").click();
   await field(dialog, "Name").fill("site");
   await submit(page, "Save");
@@ -131,7 +131,7 @@ test("a token is created, replaced and revoked, and the list catches up after a 
   assert.ok(!(await page.content()).includes(second.slice(7)), "the secret is shown once");
 
   page.proxy.cut();
-  await page.getByText("The connection is lost").waitFor();
+  await page.getByText("Connection lost").waitFor();
   await suite.api("POST", "/v1/tokens?ns=team", { name: "laptop", user: "boss" });
   page.proxy.heal();
   await row(page, "laptop").waitFor();
@@ -146,9 +146,9 @@ test("the check says who may, and follows a change of rights", async () => {
   await field(page, "User").fill("tina");
   await field(page, "Prefix").fill("pay/");
   await button(page, "Check").click();
-  await page.getByText("No, tina may not").waitFor();
+  await page.getByText("Denied for tina").waitFor();
   await suite.api("PATCH", "/v1/roles/dev?ns=team", { grant: [{ actions: ["read"], prefix: "pay/" }] });
-  await page.getByText("Yes, tina may").waitFor();
+  await page.getByText("Allowed for tina").waitFor();
   await row(page, "dev").getByText("tina").waitFor();
   await checkAccessibility(page);
 });
@@ -159,16 +159,16 @@ test("a namespace's own user learns her rights and which one is missing, and cha
   const change = async (current, repeated) => {
     await field(page, "Current password").fill(current);
     await field(page, "New password").fill("new");
-    await field(page, "Repeat it").fill(repeated);
+    await field(page, "Repeat password").fill(repeated);
     await button(page, "Change password").click();
   };
   await change("tinapw", "other");
-  await page.getByText("The two new passwords differ").waitFor();
+  await page.getByText("The new passwords do not match").waitFor();
   await change("wrong", "new");
   await page.getByText("This is not your current password").waitFor();
   await checkAccessibility(page);
   await change("tinapw", "new");
-  await page.getByText("Your password is changed").waitFor();
+  await page.getByText("Changed your password").waitFor();
   await whoami(basic("tina", "new"), "?ns=team");
   await page.getByRole("tab", { name: "Users" }).click();
   await page.getByText("You need the role root to see and change users").waitFor();
@@ -206,7 +206,7 @@ test("authentication is turned on for the whole cluster, from within a namespace
   await checkAccessibility(page);
   await button(page, "Turn authentication on").click();
   await field(page, "Password of root").fill("rootpw");
-  await field(page, "Repeat it").fill("rootpw");
+  await field(page, "Repeat password").fill("rootpw");
   await button(page, "Turn it on").click();
   await button(page, "Log out").waitFor();
   await assert.rejects(cluster.api("GET", "/v1/users"), /unauthenticated/);

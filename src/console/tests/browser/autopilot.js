@@ -14,12 +14,12 @@ const suite = setUpConsole({
 test("Members shows who holds what, the steps, and what autopilot needs", async () => {
   const page = await suite.open("members");
   const steps = page.getByRole("list", { name: "Autopilot's steps" });
-  await steps.getByText("add group 1 on n1, n2, n3, because 0 of 1 groups exist").waitFor();
+  await steps.getByText("add Raft group 1 on n1, n2, n3, because autopilot manages too few groups").waitFor();
 
   await suite.cluster.kill(suite.cluster.members[2]);
-  const holder = page.getByRole("table", { name: "Who holds what" }).getByRole("row").filter({ hasText: "n3" });
+  const holder = page.getByRole("table", { name: "Replica placement" }).getByRole("row").filter({ hasText: "n3" });
   await holder.getByText("dead").waitFor({ timeout: 30_000 });
   await holder.locator('[data-label="Holds groups"]').getByText("1", { exact: true }).waitFor();
-  await steps.getByText(/n3 is dead, and no member can take its vote/).waitFor();
+  await steps.getByText(/n3 is dead, and no member can replace it as a voter/).waitFor();
   await checkAccessibility(page);
 });

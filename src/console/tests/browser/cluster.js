@@ -14,14 +14,14 @@ describe("one member", () => {
 
   test("a new store teaches the first step, follows changes, and catches up after a break", async () => {
     const page = await suite.open("");
-    await page.getByText("1 of 1 voter up").waitFor();
+    await page.getByText("1 of 1 voter is up").waitFor();
     await page.getByText(`tenure --endpoints ${page.proxy.origin} --ns default put app/greeting hello`).waitFor();
     const markup = "<img src=x onerror=alert(1)>";
     await suite.api("PUT", `/v1/kv/${encodeURIComponent(markup)}`, "1");
     await page.getByRole("link", { name: markup }).waitFor();
     await page.getByText("Store your first key").waitFor({ state: "detached" });
     page.proxy.cut();
-    await page.getByText("Last known: 1 of 1 voter up").waitFor();
+    await page.getByText("Last known: 1 of 1 voter is up").waitFor();
     await suite.api("PUT", "/v1/kv/meanwhile", "2");
     page.proxy.heal();
     await page.getByRole("link", { name: "meanwhile" }).waitFor();
@@ -39,7 +39,7 @@ describe("one member", () => {
     await page.getByRole("button", { name: "Get the command" }).click();
     await page.getByText(/tenure serve --name n2 .*--join-token/).waitFor();
     await page.getByRole("button", { name: "Done" }).click();
-    await page.getByText("n2 has not joined yet").waitFor();
+    await cardOf(page, "n2").getByText("n2 has not joined yet").waitFor();
     await suite.api("DELETE", "/v1/cluster/members/n2");
     await cardOf(page, "n2").waitFor({ state: "detached" });
   });
@@ -54,11 +54,11 @@ describe("one member", () => {
 
     const tina = await suite.open("members", { user: "tina", userNs: "team" });
     await cardOf(tina, "n1").waitFor();
-    await tina.getByText("show only in the namespace default").waitFor();
+    await tina.getByText("shown only to users of the namespace default").waitFor();
     await tina.getByText("need the cluster's role on-call, operator or root").waitFor();
     assert.equal(await tina.getByRole("button", { name: "Add a member" }).count(), 0);
     await go(tina, "Overview");
-    await tina.getByText("1 of 1 voter up").waitFor();
+    await tina.getByText("1 of 1 voter is up").waitFor();
     await tina.getByRole("link", { name: "app/colour" }).waitFor();
     assert.equal(await tina.locator("main .notice").count(), 0);
     await go(tina, "Metrics");
@@ -98,7 +98,7 @@ describe("three members", () => {
 
   test("Overview and Members show each member, and leadership can be moved", async () => {
     const page = await suite.open("");
-    await page.getByText("3 of 3 voters up: serving, tolerates 1 more loss").waitFor();
+    await page.getByText("Healthy: 3 of 3 voters are up").waitFor();
     await chartOf(page, "Requests").locator("canvas").waitFor();
     await page.locator(".findings").waitFor();
     await checkAccessibility(page);
@@ -111,10 +111,10 @@ describe("three members", () => {
     const { leader } = await suite.api("GET", "/v1/cluster");
     const next = leader === "n1" ? "n2" : "n1";
     await page.getByRole("button", { name: `Make leader: ${next}` }).click();
-    await page.getByRole("button", { name: "Hand over" }).click();
-    await page.getByText(`${next} is the leader now.`).waitFor();
+    await page.getByRole("button", { name: "Transfer leadership" }).click();
+    await page.getByText(`${next} is now the leader.`).waitFor();
     const changes = page.getByRole("list", { name: "Leader changes" });
-    for (const name of [next, leader]) await changes.getByText(`${name} leads`).first().waitFor();
+    for (const name of [next, leader]) await changes.getByText(`${name} is the leader`).first().waitFor();
   });
 
   test("charts share a cursor, work by keyboard, follow the theme and the window, and load only new samples", async () => {
@@ -159,18 +159,18 @@ describe("three members", () => {
     const { leader } = await suite.api("GET", "/v1/cluster");
     const victim = suite.cluster.members.findLast(({ name }) => name !== leader);
     const page = await suite.open("");
-    await page.getByText("3 of 3 voters up").waitFor();
+    await page.getByText("3 of 3 voters are up").waitFor();
     await suite.cluster.kill(victim);
-    await page.getByText("2 of 3 voters up: serving, the next loss stops it").waitFor();
+    await page.getByText("Degraded: 2 of 3 voters are up").waitFor();
     await go(page, "Metrics");
-    await page.getByText(`No current figures from ${victim.name}`).waitFor();
+    await page.getByText(`No current metrics from ${victim.name}`).waitFor();
     await go(page, "Members");
     await cardOf(page, victim.name).getByText("Unreachable", { exact: true }).waitFor();
     assert.equal(await cardOf(page, victim.name).getByText("Uptime").count(), 0);
     await page.getByRole("button", { name: "Check again" }).click();
-    await page.getByText(`It could not examine ${victim.name}`).waitFor();
+    await page.getByText(`It could not check ${victim.name}`).waitFor();
     await suite.cluster.restart(victim);
-    await page.getByText("3 of 3 voters up").waitFor();
+    await page.getByText("3 of 3 voters are up").waitFor();
     await cardOf(page, victim.name).getByText("Uptime").waitFor();
   });
 });

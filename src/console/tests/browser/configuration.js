@@ -29,7 +29,7 @@ test("an edit and a deletion take a message, which the history and the audit log
   await field(panel, "Value").and(page.locator("textarea")).fill("25");
   await messageField(panel).fill("é".repeat(513));
   await button(panel, "Save").click();
-  await see(panel.getByRole("alert"), "it has 1,026 bytes");
+  await see(panel.getByRole("alert"), "it is 1,026 bytes");
   await messageField(panel).fill(message);
   await checkAccessibility(page);
   await messageField(panel).press("Enter");
@@ -85,7 +85,7 @@ test("the history groups a revision under its message, and Undo reverses only th
   await panel.getByRole("button", { name: /^Raise <i>it<\/i> (?=.*pool)(?=.*new)(?=.*old)/ }).waitFor();
   await checkAccessibility(page);
   await button(panel, `Undo revision ${revision}`).click();
-  for (const text of ["Raise <i>it</i>", "1 to bring back", "1 to change back", "1 to delete"]) await see(dialog, text);
+  for (const text of ["Raise <i>it</i>", "1 to recreate", "1 to revert", "1 to delete"]) await see(dialog, text);
   await checkAccessibility(page);
   await messageField(dialog).fill("Too many");
   await button(dialog, "Undo 3 changes").click();

@@ -18,15 +18,15 @@ test("holders and waiters are named, and a lock is held from when it was handed 
   await claim("semaphores/builders", "builder-1", { limit: 3, permits: 2 });
   await claim("elections/scheduler", "node-1", { value: "10.0.0.1:80" });
   const page = await suite.open("coordination", { user: "root" });
-  await row(page, "ci-44").getByText("No. 3 in line").waitFor();
+  await row(page, "ci-44").getByText("Waiting (#3)").waitFor();
   await row(page, "builder-1").getByText("2 of 3 in use").waitFor();
-  assert.match(await row(page, "node-1").innerText(), /Leads.*10\.0\.0\.1:80.*of 60 min/s);
+  assert.match(await row(page, "node-1").innerText(), /Leader.*10\.0\.0\.1:80.*of 60 min/s);
   await page.getByText(`note=${markup}`).waitFor();
   await checkAccessibility(page);
   page.proxy.cut();
   for (const { lease } of [first, quitter]) await suite.api("DELETE", `/v1/locks/deploy/claims/${lease}`);
   page.proxy.heal();
-  await row(page, "ci-42").getByText("Holds").waitFor();
+  await row(page, "ci-42").getByText("Holding").waitFor();
   const { items: [, handedOver, queued] } = await suite.api("GET", "/v1/log?prefix=_tenure/locks/deploy/");
   assert.equal(Date.parse(await row(page, "ci-42").locator("time").getAttribute("datetime")), Date.parse(handedOver.at));
   assert.equal(Date.parse(await row(page, "ci-44").locator("time").getAttribute("datetime")), Date.parse(queued.at));
@@ -46,14 +46,14 @@ test("breaking ends the claim that was shown, and never a later one", async () =
   await suite.api("DELETE", `${path}/claims/${lease}`);
   const { token } = await suite.api("POST", `${path}?lease=${lease}`);
   await confirm(page, "Break");
-  await page.getByText("This claim has ended meanwhile").waitFor();
+  await page.getByText("This claim has already ended").waitFor();
   assert.equal((await suite.api("GET", path)).holder.token, token);
   await confirm(page, "Cancel");
   await row(page, "a/b%").getByText(`${token}`, { exact: true }).waitFor();
   await breakLock();
   await confirm(page, "Break");
   await row(page, "a/b%").waitFor({ state: "detached" });
-  for (const [button, submit] of [["End term: cron", "End term"], ["Break: pool", "Break"], ["Remove pool", "Remove"]]) {
+  for (const [button, submit] of [["Remove leader: cron", "Remove leader"], ["Break: pool", "Break"], ["Remove pool", "Remove"]]) {
     await page.getByRole("button", { name: button }).click();
     await confirm(page, submit);
   }
@@ -73,7 +73,7 @@ test("a lease is revoked only with the keys that were shown", async () => {
   await checkAccessibility(page);
   await suite.api("PUT", `/v1/kv/jobs/2?lease=${id}`, "b");
   await confirm(page, "Revoke");
-  await page.getByText("More keys were attached meanwhile").waitFor();
+  await page.getByText("More keys were attached to this lease").waitFor();
   await page.getByRole("link", { name: "jobs/2" }).waitFor();
   await confirm(page, "Revoke");
   await page.getByText("which deleted 2 keys").waitFor();
@@ -90,8 +90,8 @@ test("a namespace's user sees the locks that her rights cover, and which rights 
   const page = await suite.open("coordination", { user: "tina", userNs: "team" });
   await row(page, "owner of ci-build").getByText("at least").waitFor();
   await row(page, "owner of deploy").getByText("unknown").waitFor();
-  await page.getByText("--take-semaphore").waitFor();
-  assert.doesNotMatch(await page.locator("main").innerText(), /secret/);
+  await page.locator(".claims .notice", { hasText: "semaphore" }).waitFor();
+  assert.doesNotMatch(await page.locator("main").innerText(), /secret|--take-/);
   await page.getByRole("button", { name: "Break: deploy" }).click();
   await confirm(page, "Break");
   await page.getByRole("dialog").getByText("You do not have permission").waitFor();

@@ -73,7 +73,7 @@ test("a user is offered the parts that they may read, and is told which right is
   await suite.api("POST", "/v1/users", { name: "ann", password: "annpw", roles: ["docs"] });
   await put("shared/docs/a", "1");
   const { page, panel, dialog } = await open("", { user: "ann" });
-  await page.getByRole("list", { name: "What you may read" }).getByRole("link", { name: "shared/docs/" }).click();
+  await page.getByRole("list", { name: "Readable keys and folders" }).getByRole("link", { name: "shared/docs/" }).click();
   await press(panel, "Delete");
   await press(dialog, "Delete 1 key");
   await see(dialog, "You do not have permission for this");
@@ -120,7 +120,7 @@ test("a folder is compared with its past and with another folder, live", async (
   await panel.getByLabel("Compare with").selectOption("folder");
   await panel.getByLabel("Other folder", { exact: true }).fill("two");
   await see(panel, "3 only in one/");
-  await see(panel, "5 the same");
+  await see(panel, "5 identical");
   await put("two/host", "other");
   await see(panel, "1 different");
   await checkAccessibility(page);
@@ -135,15 +135,15 @@ test("a restore from the history does only what its preview has shown", async ()
   const { page, panel, dialog } = await open("undo/");
   await choose(panel, "History");
   await press(panel, `Restore to revision ${revision}`);
-  await see(dialog, "leaves out 1 key with a lease");
+  await see(dialog, "skips 1 key with a lease");
   await put("undo/late", "1");
   await see(dialog, "have changed since this preview");
   await checkAccessibility(page);
   await press(dialog, "Restore 2 keys");
   await see(dialog, "Nothing was restored");
   assert.deepEqual(await values("undo/"), { host: "bad", late: "1", leased: "x" });
-  await press(dialog, "Restore 3 keys");
-  await see(page, "Restored 3 keys");
+  await press(dialog, "Restore 2 keys and delete 1");
+  await see(page, "2 keys written, 1 deleted");
   assert.deepEqual(await values("undo/"), { gone: "1", host: "good", leased: "x" });
 });
 
@@ -158,7 +158,7 @@ test("a restore says when it is too large, and when the history does not go back
   await press(panel, "Restore");
   await dialog.getByLabel("Restore to").selectOption("time");
   await dialog.getByLabel("Date and time").fill("2001-02-03T04:05:06");
-  await see(dialog, "the oldest state that the history has");
+  await see(dialog, "the oldest state in the history");
   await see(dialog, "1 to delete");
 });
 
@@ -206,7 +206,7 @@ test("a large copy says how far it got, and can be finished", async () => {
   const { page, panel, dialog } = await open("big/");
   await press(panel, "Copy");
   await dialog.getByLabel("Copy to").fill("huge/");
-  await see(dialog, "not atomic: it takes 11 transactions");
+  await see(dialog, "not atomic: it needs 11 transactions");
   await see(dialog, "the first 1,000 of 1,201 keys");
   assert.equal(await dialog.locator("summary").count(), 50);
   await put("huge/00300", "late");

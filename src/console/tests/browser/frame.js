@@ -22,10 +22,10 @@ test("a connection that goes silent is reported, and the page catches up without
   await waitForValue(page, "small");
   page.proxy.stall();
   await api("PUT", "/v1/kv/size", "large");
-  await page.getByText("The connection is lost").waitFor();
+  await page.getByText("Connection lost").waitFor();
   page.proxy.heal();
   await waitForValue(page, "large");
-  await page.getByText("The connection is lost").waitFor({ state: "detached" });
+  await page.getByText("Connection lost").waitFor({ state: "detached" });
 });
 
 test("the chosen namespace survives a reload, and is left when it is deleted", async () => {
@@ -76,7 +76,7 @@ test("a write that a proxy redirects does not count as done", async () => {
   await waitForValue(page, "blue");
   await page.route(/\/v1\/auth\/logout/, (route) => route.fulfill({ status: 303, headers: { location: "/version" } }));
   await page.getByRole("button", { name: "Log out" }).click();
-  await page.getByText("You are still logged in. A proxy answered with a redirect").waitFor();
+  await page.getByText("You are still logged in. A proxy responded with a redirect").waitFor();
 });
 
 test("every page opens by its shortcut in a namespace, and sends no invalid request", async () => {

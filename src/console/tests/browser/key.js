@@ -40,7 +40,7 @@ test("an open key follows changes, a broken connection, its deletion and its ret
   await see("root deleted this key");
   await put("follow", "back");
   await holds("back");
-  await see("root created this key anew");
+  await see("root recreated this key");
 });
 
 test("a change leaves the draft and the caret alone, and can be merged or overruled", async () => {
@@ -53,7 +53,7 @@ test("a change leaves the draft and the caret alone, and can be merged or overru
   await page.keyboard.type("!");
   await holds("one\ntwo\nTHRE!E");
   await page.keyboard.press("Control+s");
-  await page.getByText("Choose first what to do").waitFor();
+  await page.getByText("Resolve the conflict").waitFor();
   await checkAccessibility(page);
   await button("Merge both changes").click();
   await button("Save").click();
@@ -238,7 +238,7 @@ test("a new key never overwrites one, and may have a TTL", async () => {
   await pane.getByLabel("Key", { exact: true }).fill("new/taken");
   await value.fill("x");
   await button("Create").click();
-  await see("This key exists already");
+  await see("This key already exists");
   await pane.getByRole("link", { name: "new/taken" }).waitFor();
   await checkAccessibility(page);
   await pane.getByLabel("Key", { exact: true }).fill("new/fresh");

@@ -39,7 +39,7 @@ async function expectSession(page, user, namespace) {
 test("mistakes are explained, a user who may read app/ lands there, and no script can read the session", async () => {
   const page = await suite.open("");
   await logIn(page, "ann", { password: "wrong" });
-  await alert(page, "The user or the password is wrong");
+  await alert(page, "Incorrect user name or password");
   await checkAccessibility(page);
   await logIn(page, "ann", { ns: "<b>nope</b>" });
   await alert(page, "There is no namespace <b>nope</b>");
@@ -97,7 +97,7 @@ test("a token leads into its namespace and outlives a log-out; when it ends, the
   await suite.api("DELETE", `/v1/tokens/${id}?ns=team`);
   await page.getByText("Your session has ended").waitFor();
   await logIn(page, "tina", { ns: "team" });
-  await page.getByRole("heading", { name: "May somebody do this?" }).waitFor();
+  await page.getByRole("heading", { name: "Check a permission" }).waitFor();
 });
 
 async function startSignIn(page) {

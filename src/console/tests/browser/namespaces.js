@@ -19,7 +19,7 @@ test("a namespace is created, edited beside another administrator, shown and del
   await button(page, "New namespace").click();
   await field(dialog, "Name").fill("team");
   await button(dialog, "Create").click();
-  await dialog.getByText("A namespace with this name exists already").waitFor();
+  await dialog.getByText("A namespace with this name already exists").waitFor();
   await checkAccessibility(page);
   await field(dialog, "Name").fill("shop");
   await field(dialog, "Keys").fill("5");
@@ -38,14 +38,14 @@ test("a namespace is created, edited beside another administrator, shown and del
   assert.deepEqual([max_keys, max_bytes, max_leases], [null, 64 << 20, 3]);
   await checkAccessibility(page);
 
-  await button(row(page, "shop"), "Show this one").click();
-  await row(page, "shop").getByText("shown").waitFor();
+  await button(row(page, "shop"), "Switch to shop").click();
+  await row(page, "shop").getByText("current").waitFor();
   await button(page, "Delete shop").click();
   await dialog.getByText("This deletes 1 key").waitFor();
   assert.ok(await button(dialog, "Delete namespace").isDisabled());
   await field(dialog, "Type shop to confirm").fill("shop");
   await button(dialog, "Delete namespace").click();
-  await row(page, "default").getByText("shown").waitFor();
+  await row(page, "default").getByText("current").waitFor();
   assert.equal(await row(page, "shop").count(), 0);
 });
 
@@ -55,7 +55,7 @@ test("a namespace's own user sees only that one, and it catches up after a broke
   await row(page, "team").getByText("0 of 10").waitFor();
   assert.equal(await page.locator("tbody tr").count(), 1);
   page.proxy.cut();
-  await page.getByText("The connection is lost").waitFor();
+  await page.getByText("Connection lost").waitFor();
   await suite.api("PUT", "/v1/kv/a?ns=team", "1");
   page.proxy.heal();
   await row(page, "team").getByText("1 of 10").waitFor();
@@ -72,7 +72,7 @@ test("a namespace's colour is set in its dialog, and marks the frame for every u
   const dialog = page.getByRole("dialog");
   await button(page, "New namespace").click();
   await field(dialog, "Name").fill("prod");
-  await field(dialog, "Colour").selectOption("red");
+  await field(dialog, "Color").selectOption("red");
   await button(dialog, "Create").click();
   await row(page, "prod").getByText("red", { exact: true }).waitFor();
   assert.equal(await page.locator(".top[data-color]").count(), 0);
@@ -90,8 +90,8 @@ test("a namespace's colour is set in its dialog, and marks the frame for every u
 
   await row(page, "prod").getByText("red", { exact: true }).waitFor();
   await button(page, "Edit prod").click();
-  assert.equal(await field(dialog, "Colour").inputValue(), "red");
-  await field(dialog, "Colour").selectOption("");
+  assert.equal(await field(dialog, "Color").inputValue(), "red");
+  await field(dialog, "Color").selectOption("");
   await button(dialog, "Save").click();
   await own.locator(".top[data-color]").waitFor({ state: "detached" });
 });

@@ -21,7 +21,7 @@ describe("with an audit log and a backup", () => {
     const page = await open("audit", { user: "root" });
     await page.getByRole("cell", { name: "Created a user" }).first().waitFor();
     page.proxy.cut();
-    await page.getByText("The connection is lost").waitFor();
+    await page.getByText("Connection lost").waitFor();
     await api("PUT", `/v1/kv/${encodeURIComponent("<b>bold")}`, "1");
     await assert.rejects(api("PUT", "/v1/kv/secret", "1", { headers: { authorization: `Basic ${btoa("ann:annpw")}` } }));
     page.proxy.heal();
@@ -55,7 +55,7 @@ describe("with an audit log and a backup", () => {
     await api("PUT", "/v1/kv/vault/pin", "new-pin");
     await eventually(async () => Date.parse((await api("GET", "/v1/backups")).restorable.to) > moment);
     const page = await open("backups", { user: "root", timezoneId: "Etc/GMT-2" });
-    await page.getByLabel("Moment").fill(new Date(moment + 2 * 3_600_000).toISOString().slice(0, 19).replace(/:00$/, ""));
+    await page.getByLabel("Point in time").fill(new Date(moment + 2 * 3_600_000).toISOString().slice(0, 19).replace(/:00$/, ""));
     await page.getByLabel("Only keys that begin with").fill("app/");
     await page.getByRole("button", { name: "Show what would change" }).click();
     await page.getByText(`tenure --endpoints ${page.proxy.origin} restore`).waitFor();

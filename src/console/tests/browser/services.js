@@ -87,7 +87,7 @@ test("hundreds of instances take few requests, and a compacted history is not gu
   await suite.api("PUT", "/v1/kv/other?ns=big", "1");
   await suite.api("POST", "/v1/compact?ns=big", { revision: (await suite.api("PUT", "/v1/kv/other?ns=big", "2")).revision });
   page.proxy.heal();
-  await page.getByRole("alert").getByText("the history does not tell when or why").waitFor();
+  await page.getByRole("alert").getByText("the history does not record when or why").waitFor();
 });
 
 test("a namespace's user sees the one service that she may read, and which right the others need", async () => {

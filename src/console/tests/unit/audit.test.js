@@ -22,7 +22,7 @@ test("schemas, secret marks and reads of secrets have their own sentences", () =
     [{ operation: "kvDelete", on: [mark] }, "Removed a secret mark"],
     [{ operation: "kvGet", secrets: [secret] }, "Read a secret"],
     [{ operation: "kvList", secrets: [secret, { key: "password" }] }, "Read secrets"],
-    [{ operation: "undo", dry_run: true, secrets: [secret] }, "Checked what it would do to undo a revision, and read a secret"],
+    [{ operation: "undo", dry_run: true, secrets: [secret] }, "Previewed a request to undo a revision, and read a secret"],
   ]) assert.equal(describeOperation({ result: "done", ...line }), sentence);
 });
 
@@ -30,11 +30,11 @@ test("only a change that happened reads like one", () => {
   const lines = [{}, { dry_run: true, changed: false }, { replayed: true, changed: false }, { changed: false }, { result: "refused" }];
   assert.deepEqual(lines.map((line) => describeOperation({ operation: "kvDelete", result: "done", ...line })), [
     "Deleted a key",
-    "Checked what it would do to delete a key",
+    "Previewed a request to delete a key",
     "Repeated a request to delete a key",
     "Tried to delete a key, which changed nothing",
     "Tried to delete a key",
   ]);
   const others = ["kvPut", "authLogin", "electionProclaim", "laterOperation"].map((operation) => describeOperation({ operation, result: "done" }));
-  assert.deepEqual(others, ["Wrote a key", "Logged in", "Campaigned, or proclaimed a value", "Called laterOperation"]);
+  assert.deepEqual(others, ["Wrote a key", "Logged in", "Campaigned, or updated a candidate's value", "Called laterOperation"]);
 });

@@ -5,19 +5,19 @@ import { judgeQuorum, listAlarms } from "../../pages/members/health.js";
 import { addSamples, nextAfter, rateOf, toLines } from "../../pages/metrics/samples.js";
 import { axisTop } from "../../parts/chart.js";
 
-test("the quorum sentence counts voters and says what the next loss does", () => {
+test("the quorum sentence counts voters and says how many may fail", () => {
   const judge = (up, down, { leader = "n1", learners = [] } = {}) => {
     const voters = [...Array(up).fill("follower"), ...Array(down).fill("unreachable")].map((state) => ({ role: "voter", state }));
     const members = [...voters, ...learners.map((state) => ({ role: "learner", state }))];
-    const { tone, sentence } = judgeQuorum({ members, leader, quorum: Math.floor(voters.length / 2) + 1 });
-    return `${tone} ${sentence}`;
+    const { tone, sentence, detail } = judgeQuorum({ members, leader, quorum: Math.floor(voters.length / 2) + 1 });
+    return `${tone} ${sentence}. ${detail}`;
   };
-  assert.equal(judge(1, 0), "good 1 of 1 voter up: serving, the next loss stops it");
-  assert.equal(judge(5, 0), "good 5 of 5 voters up: serving, tolerates 2 more losses");
-  assert.equal(judge(3, 0, { learners: ["unreachable"] }), "warn 3 of 3 voters up: serving, tolerates 1 more loss");
-  assert.equal(judge(2, 1), "warn 2 of 3 voters up: serving, the next loss stops it");
-  assert.equal(judge(2, 1, { leader: null }), "bad 2 of 3 voters up: a leader is being elected");
-  assert.equal(judge(1, 2, { learners: ["follower"] }), "bad 1 of 3 voters up: no quorum, writes are refused");
+  assert.equal(judge(1, 0), "good 1 of 1 voter is up. The cluster stops serving if a voter fails.");
+  assert.equal(judge(5, 0), "good 5 of 5 voters are up. The cluster can tolerate 2 voter failures.");
+  assert.equal(judge(3, 0, { learners: ["unreachable"] }), "warn 3 of 3 voters are up. The cluster can tolerate 1 voter failure. 1 learner is unreachable.");
+  assert.equal(judge(2, 1), "warn 2 of 3 voters are up. The cluster stops serving if a voter fails.");
+  assert.equal(judge(2, 1, { leader: null }), "bad 2 of 3 voters are up. A leader is being elected.");
+  assert.equal(judge(1, 2, { learners: ["follower"] }), "bad 1 of 3 voters is up. The cluster has no quorum, so writes are refused.");
 });
 
 test("an alarm is listed once, with each member that has raised it", () => {

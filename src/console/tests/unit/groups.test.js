@@ -5,14 +5,14 @@ import { describeMove, describeReplica, listHeldGroups, listMoveTargets } from "
 import { judgeCluster, judgeQuorum } from "../../pages/members/health.js";
 
 const CLUSTER = { leader: "n1", quorum: 1, members: [{ role: "voter", state: "leader" }] };
-const SERVING = "good Group 0 has 1 of 1 voter up: serving, the next loss stops it";
+const SERVING = "good 1 of 1 voter is up. Group 0 stops serving if a voter fails.";
 
 function makeGroup(id, members, { down = [], ...fields } = {}) {
   const replicas = members.map((member) => ({ member, role: "voter", state: down.includes(member) ? "unreachable" : "follower" }));
   return { id, state: "ready", leader: members[0], namespaces: 1, members, replicas, ...fields };
 }
 
-const judge = (...groups) => judgeCluster(CLUSTER, [makeGroup(0, ["n1"]), ...groups]).map(({ tone, sentence }) => `${tone} ${sentence}`);
+const judge = (...groups) => judgeCluster(CLUSTER, [makeGroup(0, ["n1"]), ...groups]).map(({ tone, sentence, detail }) => `${tone} ${sentence}. ${detail}`.trim());
 
 test("a cluster with only group 0 is judged by its quorum", () => {
   for (const groups of [undefined, [], [makeGroup(0, ["n1"])]]) assert.deepEqual(judgeCluster(CLUSTER, groups), [judgeQuorum(CLUSTER)]);
@@ -22,14 +22,14 @@ test("unhealthy groups are named, worst first", () => {
   const members = ["n2", "n3", "n4"];
   assert.deepEqual(judge(makeGroup(1, members)), [SERVING]);
   assert.deepEqual(judge(makeGroup(1, members, { down: ["n4"] }), makeGroup(2, members, { leader: null, down: ["n3", "n4"] })), [
-    "bad Group 2 has no leader and is unreachable on n3, n4",
-    "warn Group 1 is unreachable on n4",
+    "bad Group 2 has no leader. Its replicas on n3, n4 cannot be reached.",
+    "warn Group 1 cannot reach its replica on n4. It still has a leader.",
     SERVING,
   ]);
 });
 
 test("an empty group without a leader is only a warning", () => {
-  assert.equal(judge(makeGroup(1, ["n2"], { leader: null, namespaces: 0 }))[0], "warn Group 1 has no leader");
+  assert.equal(judge(makeGroup(1, ["n2"], { leader: null, namespaces: 0 }))[0], "warn Group 1 has no leader.");
 });
 
 test("a member holds the groups that have a replica on it now", () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diff, foldUnchanged, merge } from "../../core/diff.js";
-import { containsPattern, duration, hex, size } from "../../core/format.js";
+import { clock, containsPattern, duration, hex, size, time, withoutFlags } from "../../core/format.js";
 
 test("a diff tells both texts", () => {
   const texts = ["", "a", "a\nb\nc", "b\nc\nd", "x\na\nb\ny\nc", "c\nb\na", "a\n", "\n\n"];
@@ -36,6 +36,15 @@ test("changes of different lines are put together, others are not", () => {
 
 test("a search finds its text anywhere in a key", () => {
   assert.deepEqual(["color", "db*host", "c:\\"].map(containsPattern), ["*color*", "*db*host*", "*c:\\\\*"]);
+});
+
+test("charts and tables use the same 24-hour clock", () => {
+  const [past, today] = [new Date(2001, 1, 3, 23, 5, 9).getTime(), new Date().setHours(23, 5, 9)];
+  assert.deepEqual([time(past), time(today), clock(past, false)], ["2001-02-03 23:05:09", "23:05:09", "23:05"]);
+});
+
+test("a member's message is shown without its hints for the command line", () => {
+  assert.equal(withoutFlags("the lock a (root gives it with `role grant --take-lock`) or b (--lock) (x--y)"), "the lock a or b (x--y)");
 });
 
 test("figures are short", () => {

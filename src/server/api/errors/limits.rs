@@ -96,10 +96,11 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
         Rejection::LimitReached { what: TooMany::Namespaces, .. } => {
             problem.with_hint("delete a namespace that you no longer need; this limit is fixed")
         }
-        Rejection::LimitReached { what, .. } => {
+        Rejection::LimitReached { what, limit } => {
             let stats = service.namespace_table().own_stats();
             let count = if *what == TooMany::Keys { stats.keys } else { stats.leases };
-            problem.with_detail(format!("{rejection}: there are {count}, and this request adds more")).with_hint(
+            let detail = format!("this request would exceed the limit on {what} ({count} of {limit} in use)");
+            problem.with_detail(detail).with_hint(
                 format!(
                     "remove {what}, or {}; reads and deletes still work",
                     format_raise_limit_hint(service, &what.to_string())

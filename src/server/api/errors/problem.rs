@@ -139,8 +139,11 @@ impl Problem {
         self
     }
 
-    /// Adds the namespace's name if the problem is about a quota or a limit.
-    pub(crate) fn with_namespace_if_limit(mut self, namespace: &str) -> Self {
+    /// Adds the namespace's name if the problem is about a quota, a limit, or a user or role that does not exist there.
+    pub(crate) fn with_namespace_name(mut self, namespace: &str) -> Self {
+        if matches!(self.0.code, Code::UserNotFound | Code::RoleNotFound) && self.detail().ends_with("does not exist") {
+            self.0.detail = Some(format!("{} in the namespace {namespace}", self.detail()));
+        }
         if matches!(self.0.code, Code::StorageFull | Code::LimitReached) {
             self.0.detail = self.0.detail.map(|detail| format!("namespace {namespace}: {detail}"));
             self.0.extra_fields.write_string("namespace", namespace);

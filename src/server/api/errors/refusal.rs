@@ -7,7 +7,8 @@ use super::problem::Problem;
 use super::status::Code;
 use crate::api::call::Call;
 use crate::api::receive;
-use crate::model::Need;
+use crate::model::auth::rule::ON_CALL_ROLES;
+use crate::model::{Failure, Need, Rejection};
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -18,12 +19,17 @@ const RULES_SHOWN_MAX: usize = 8;
 const BODY_WAIT: Duration = Duration::from_secs(1);
 
 /// Records the failure in the audit trail, and adds a hint to a `forbidden` problem. Returns other problems unchanged.
-pub(in crate::api) async fn audit_and_explain_forbidden(call: &mut Call, problem: Problem) -> Problem {
+pub(in crate::api) async fn audit_and_explain_forbidden(call: &mut Call, mut problem: Problem) -> Problem {
     if let (Some(trail), Some(failure)) = (&call.trail, problem.cause()) {
         trail.record_access_denial(failure);
     }
     if problem.code() != Code::Forbidden {
         return problem;
+    }
+    if call.operation.is_on_call_duty
+        && matches!(problem.cause(), Some(Failure::Rejected(Rejection::PermissionDenied(Need::Operate))))
+    {
+        problem = problem.with_detail(format!("permission denied: you need {ON_CALL_ROLES}"));
     }
     if let Some(trail) = call.trail.clone()
         && let Some(kind) = call.operation.route.path.split('/').find(|part| COLLECTIONS.contains(part))

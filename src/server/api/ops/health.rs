@@ -75,7 +75,7 @@ fn respond_with_checks(call: &mut Call, query: &Query, what: &str, checks: &[Che
 
 fn format_available_checks(checks: &[Check]) -> String {
     let names: Vec<&str> = checks.iter().map(|check| check.name).collect();
-    format!("there are the checks {}", names.join(", "))
+    format!("the available checks are {}", names.join(", "))
 }
 
 /// Only vital checks can fail. The others just warn.
@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(run_probe("exclude=leader&exclude=read", &sample_checks()).0, 200);
         let (status, page) = run_probe("exclude=rade&exclude=read", &sample_checks());
         let warning =
-            "[!]exclude warning: no check is called \"rade\"; there are the checks leader, read, snapshot\nok\n";
+            "[!]exclude warning: no check is called \"rade\"; the available checks are leader, read, snapshot\nok\n";
         assert_eq!((status, page.as_str()), (200, warning));
     }
 }

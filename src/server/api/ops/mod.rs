@@ -74,7 +74,7 @@ status   curl {address}/v1/status
 doctor   curl {address}/v1/doctor
 metrics  curl {address}/metrics
 ready    curl '{address}/readyz?verbose'
-contract curl {address}/openapi.yaml
+openapi  curl {address}/openapi.yaml
 ",
         version = env!("CARGO_PKG_VERSION"),
     )

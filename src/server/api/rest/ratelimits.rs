@@ -107,8 +107,11 @@ pub(crate) async fn take_permits(call: &mut Call) -> Outcome {
     if strict && !answer.body.allowed {
         let mut refusal = Writer::default();
         write_state_fields(&mut refusal, limit, &answer.body);
-        let wait = Duration::from_millis(answer.body.retry_after_ms);
-        let detail = format!("{} of {cost} permits are left, try again in {wait:?}", answer.body.remaining);
+        let wait = humantime::format_duration(match answer.body.retry_after_ms {
+            ms @ ..1000 => Duration::from_millis(ms),
+            ms => Duration::from_secs(ms.div_ceil(1000)),
+        });
+        let detail = format!("{} of {cost} permits are left, try again in {wait}", answer.body.remaining);
         let problem = Problem::new(Code::RateLimited, detail).with_fields(&refusal);
         return Err(problem.with_retry_after(answer.body.retry_after_ms.div_ceil(1000)).with_header(answer.header));
     }

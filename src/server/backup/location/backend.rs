@@ -82,7 +82,7 @@ impl Backend {
                 self.write_and_detect_method(fallback, path, bytes).await?;
                 self.uploads_by_fallback.store(true, Ordering::Relaxed);
                 tracing::info!(
-                    "switched the checksum setting of backup writes: {}",
+                    "retrying the backup write with a different checksum setting: {}",
                     failure::describe_store_error(&error)
                 );
                 Ok(())

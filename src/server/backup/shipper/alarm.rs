@@ -1,6 +1,8 @@
 //! Collects backup failures, and decides when they raise an alarm.
 
 use crate::backup::error::BackupError;
+use crate::model::Why;
+use crate::model::group::GroupId;
 use std::time::Duration;
 
 /// How long a write may be unrestorable, or the upload of an image part may keep failing, before it raises an alarm.
@@ -28,10 +30,15 @@ fn describe_cause(error: &BackupError) -> String {
 
 impl FailureStreak {
     /// Records the result of one attempt. `None` means success. A failure is logged unless it repeats the previous one.
-    pub(super) fn record_attempt(&mut self, error: Option<&BackupError>, now: Duration) {
+    pub(super) fn record_attempt(&mut self, group: GroupId, error: Option<&BackupError>, now: Duration) {
         let (before, Some(error)) = (self.0.take(), error) else { return };
         if before.as_ref().is_none_or(|before| describe_cause(&before.error) != describe_cause(error)) {
-            tracing::warn!("the backup is failing: {error}");
+            // This is normal at startup. If it lasts, it raises the alarm like any other failure.
+            if describe_cause(error).contains(&Why::NotReady.to_string()) {
+                tracing::info!(group, "the backup is waiting until this member is ready");
+            } else {
+                tracing::warn!(group, "the backup is failing: {error}");
+            }
         }
         self.0 = Some(Failures { first: before.map_or(now, |before| before.first), last: now, error: error.clone() });
     }
@@ -79,14 +86,14 @@ impl AlarmState {
                 None if self.is_adding_image => "they need a full image, which is not finished yet".to_owned(),
                 None => timeout.to_string(),
             };
-            return Some(format!("the newest {} s are not in the backup: {why}", lag.as_secs()));
+            return Some(format!("the writes of the last {} s are not in the backup: {why}", lag.as_secs()));
         }
         if let Some(reason) = &self.foreign_history {
             return Some(reason.clone());
         }
         let image = self.image.0.as_ref().filter(|failures| now.saturating_sub(failures.first) >= IMAGE_ALARM_DELAY);
         if let Some(failures) = self.part.persistent_failures().or(image) {
-            return Some(format!("no whole image can be added: {}", failures.error));
+            return Some(format!("cannot upload a full image: {}", failures.error));
         }
         if let Some(failures) = self.key.persistent_failures() {
             return Some(format!("the key object is missing or cannot be read: {}", failures.error));

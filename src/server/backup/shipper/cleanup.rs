@@ -25,7 +25,9 @@ impl GroupShipper {
         for marker in catalog.upload_markers.iter().map(|name| work.full_object_name(name, false)) {
             match self.place.abort_upload(&marker).await {
                 Ok(()) => self.delete_objects(work, &[marker], String::clone).await,
-                Err(error) => tracing::warn!("cannot abort an unfinished upload; its parts remain: {error}"),
+                Err(error) => {
+                    tracing::warn!(group = self.group, "cannot abort an unfinished upload; its parts remain: {error}")
+                }
             }
         }
     }
@@ -53,11 +55,17 @@ impl GroupShipper {
             match self.merge_segment_run(work, seal, parts).await {
                 Ok(()) => merged.extend_from_slice(parts),
                 Err(error @ BackupError::Store { .. }) => {
-                    tracing::warn!("cannot merge the backup's small log segments; will retry: {error}");
+                    tracing::warn!(
+                        group = self.group,
+                        "cannot merge the backup's small log segments; will retry: {error}"
+                    );
                     break;
                 }
                 Err(error) if parts.iter().all(|part| part.first > image_index) => {
-                    tracing::warn!("cannot read the backup's log; requesting a new full image: {error}");
+                    tracing::warn!(
+                        group = self.group,
+                        "cannot read the backup's log; requesting a new full image: {error}"
+                    );
                     work.request_image();
                 }
                 Err(error) => tracing::debug!(%error, "cannot merge the backup's older log segments"),
@@ -96,7 +104,7 @@ impl GroupShipper {
             if let Some(Err(error)) = results.iter().find(|result| result.is_err())
                 && !work.has_logged_retention.swap(true, Ordering::Relaxed)
             {
-                tracing::info!("cannot delete old backup objects yet; will retry: {error}");
+                tracing::info!(group = self.group, "cannot delete old backup objects yet; will retry: {error}");
             }
             order.record_result(batch, results.iter().any(Result::is_ok));
         }

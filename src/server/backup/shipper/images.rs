@@ -61,7 +61,10 @@ impl GroupShipper {
         self.abort_abandoned_uploads(work, &catalog).await;
         if work.has_seen_image.swap(!catalog.images.is_empty(), Ordering::Relaxed) && catalog.images.is_empty() {
             let place = self.place.display_name();
-            tracing::warn!("all images are gone from {place}, so no earlier moment can be restored; adding a new one");
+            tracing::warn!(
+                group = self.group,
+                "{place} has lost all its images, so earlier data cannot be restored; uploading a new one"
+            );
         }
         let is_due = self.is_image_due(&catalog, shipped) || !self.check_newest_image_key(work, seal, &catalog).await?;
         let is_wanted = work.wants_image.swap(false, Ordering::Relaxed);
@@ -91,7 +94,11 @@ impl GroupShipper {
         let (reached, _) = catalog.last_restorable_entry(newest);
         if reached < shipped {
             if catalog.last_contiguous_entry(newest).0 < shipped {
-                tracing::warn!(after = reached, "part of the backup's log is missing; adding a new full image");
+                tracing::warn!(
+                    group = self.group,
+                    after = reached,
+                    "part of the backup's log is missing; uploading a new full image"
+                );
             }
             return true;
         }
@@ -162,7 +169,13 @@ impl GroupShipper {
         let text = text.map_err(|error| BackupError::store("a proof", error))?;
         let text = if image.is_sealed { seal.encrypt(text)? } else { text.into() };
         self.place.put_if_absent(&work.full_object_name(&image.proof_object_name(), image.is_sealed), text).await?;
-        tracing::info!(at = image.index, keys, load_ms, "verified the backup image by reading it back");
+        tracing::info!(
+            group = self.group,
+            at = image.index,
+            keys,
+            load_ms,
+            "verified the backup image by reading it back"
+        );
         Ok(())
     }
 
@@ -186,7 +199,7 @@ impl GroupShipper {
         });
         let observer = |error: Option<&BackupError>| self.record_attempt(&mut self.alarms.lock().part, error);
         let bytes = tokio::join!(read, self.place.upload(&name, parts, &observer)).1?;
-        tracing::info!(at = image.index, bytes, "uploaded a full image to the backup");
+        tracing::info!(group = self.group, at = image.index, bytes, "uploaded a full image to the backup");
         Ok(Image { bytes, is_sealed: seal.is_encryption_enabled(), ..image })
     }
 

@@ -310,7 +310,7 @@ impl GroupShipper {
             self.alarms.lock().weak_key = Some(weakness.clone());
         }
         if seal.replaces_lost_key {
-            let outcome = "so the passphrase does not open the earlier backups. They begin again with a new key";
+            let outcome = "so the passphrase does not open the earlier backups. New backups use a new key";
             self.report_missing_key(outcome, KEY_LOST_ALARM);
         }
         Ok(seal)
@@ -347,7 +347,7 @@ impl GroupShipper {
         if error.is_some() {
             self.metrics.backup_failures.inc();
         }
-        streak.record_attempt(error, self.clock.monotonic());
+        streak.record_attempt(self.group, error, self.clock.monotonic());
     }
 
     /// Returns the backup's images and its last segment, and whose they are. Retries until the store responds.
@@ -439,7 +439,7 @@ impl GroupShipper {
         let Some(mut entries) = self.consensus.storage().read_log(next, bytes_max).await? else {
             // The log was purged before it could be sent.
             let first = self.consensus.storage().first_log_index();
-            tracing::warn!(next, first, "the backup's log has a gap; requesting a new full image");
+            tracing::warn!(group = self.group, next, first, "the backup's log has a gap; requesting a new full image");
             work.request_image();
             return Ok(ShipOutcome { last: first.saturating_sub(1), has_more: true });
         };

@@ -8,6 +8,8 @@ use bytes::Bytes;
 use std::fmt;
 
 pub(crate) const CLAIM_KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
+/// The roles that allow an on-call duty. Its refusal carries `Need::Operate`, whose own text leaves out `on-call`.
+pub(crate) const ON_CALL_ROLES: &str = "the role root, operator or on-call";
 /// A read permission under this prefix encodes the right to take claims on the keys that follow the prefix.
 const TAKE_PREFIX: &[u8] = b"_tenure/take/";
 
@@ -121,7 +123,11 @@ impl Rule {
 
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.action_names().join(" and "))?;
+        match self.action_names() {
+            ["take"] => f.write_str("acquire")?,
+            ["lock"] => f.write_str("manage")?,
+            names => f.write_str(&names.join(" and "))?,
+        }
         match self {
             Self::Global(_) => Ok(()),
             Self::On { target, .. } => write!(f, " {target}"),
@@ -142,8 +148,8 @@ impl fmt::Display for Target {
             _ if range.single_key().is_some() => f.write_str(&start),
             None if range.start[..] <= b"\0"[..] => f.write_str("every key"),
             _ if KeyRange::prefix(range.start.clone()) == *range => write!(f, "every key that begins with {start}"),
-            Some(end) => write!(f, "the keys from {start} to before {}", format_key(end)),
-            None => write!(f, "the keys from {start} on"),
+            Some(end) => write!(f, "the keys from {start} up to but excluding {}", format_key(end)),
+            None => write!(f, "all keys from {start} onward"),
         }
     }
 }
@@ -179,7 +185,12 @@ fn describe_right(f: &mut fmt::Formatter<'_>, action: &str, keys: &KeyRange) -> 
     match Target::from_range(keys) {
         target @ Target::Keys(_) => write!(f, "the right to {action} {target}"),
         target @ Target::Claims { kind, .. } => {
-            write!(f, "a right to {target} (--take-{0} for your own claims, --{0} for everybody's)", kind.singular())
+            write!(
+                f,
+                "the right to use {target} (root gives it with `role grant --take-{0}`, or with `role grant --{0}` to \
+                 include other users' claims)",
+                kind.singular()
+            )
         }
     }
 }

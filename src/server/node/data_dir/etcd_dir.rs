@@ -16,7 +16,7 @@ pub(in crate::node) fn refuse_new_store_in_place_of_etcd(config: &Settings) -> R
     let dir = config.data_dir.display();
     match (identity::exists_in(&config.data_dir), holds_etcd_data(&config.data_dir)) {
         (true, true) => {
-            tracing::warn!("{dir} also holds data of etcd, which Tenure does not read or serve");
+            tracing::warn!("{dir} also contains etcd data, which Tenure does not read or serve");
             Ok(())
         }
         (true, false) => Ok(()),

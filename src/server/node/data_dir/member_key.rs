@@ -78,7 +78,7 @@ pub(in crate::node) async fn register_member_key(consensus: Consensus, id: Membe
             }
             if known.key_hash().is_some() && members.len() > 1 {
                 let hint = "put its peer.key back, or remove the member and add it again with an empty data directory";
-                tracing::error!("this member is registered with a different key, so its peers reject it: {hint}");
+                tracing::error!("this member is registered with a different TLS key, so its peers reject it: {hint}");
                 return;
             }
             let all_can = consensus.reader().view().feature_level() >= OWNERS_FEATURE_LEVEL;

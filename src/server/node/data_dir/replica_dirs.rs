@@ -103,7 +103,7 @@ impl ReplicaDirs {
         };
         let kept = path.with_extension(format!("lost.{}", self.clock.wall_ms() / 1_000));
         rename_durably(path, &kept)?;
-        tracing::warn!(kept = %kept.display(), "set a replica's directory aside, and will rejoin its group: {why}");
+        tracing::warn!(kept = %kept.display(), "moved a replica's directory aside and will rejoin its group: {why}");
         Ok(None)
     }
 

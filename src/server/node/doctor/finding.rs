@@ -1,6 +1,7 @@
 //! The findings of `doctor`. Each says what is wrong, where, and what to do.
 
 use serde::{Serialize, Serializer};
+use std::fmt::Display;
 
 /// The urgency of a finding, most urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -51,11 +52,18 @@ impl Finding {
     }
 }
 
+/// Formats a count with a regular noun, as in `1 voter` or `3 voters`.
+pub(super) fn format_count(count: impl Display, noun: &str) -> String {
+    let count = count.to_string();
+    let suffix = if count == "1" { "" } else { "s" };
+    format!("{count} {noun}{suffix}")
+}
+
 /// Joins names as `n1`, `n1 and n2`, or `n1, n2 and n3`.
 pub(super) fn join_with_and<S: AsRef<str>>(names: impl IntoIterator<Item = S>) -> String {
     let names: Vec<String> = names.into_iter().map(|name| name.as_ref().to_owned()).collect();
     match names.split_last() {
-        None => "nobody".to_owned(),
+        None => "no member".to_owned(),
         Some((only, [])) => only.clone(),
         Some((last, rest)) => format!("{} and {last}", rest.join(", ")),
     }

@@ -285,7 +285,7 @@ async fn found_new_cluster(
     }
     if by_key && !others.is_empty() {
         let names: Vec<&str> = others.values().map(|found| found.card.name.as_str()).collect();
-        tracing::info!(members = names.join(", "), "the new cluster's members are now identified by their keys");
+        tracing::info!(members = names.join(", "), "exchanged TLS keys with the new cluster's members");
     }
     let member = |DiscoveredMember { card, key }: DiscoveredMember| card.to_member(key.filter(|_| by_key));
     let mut members: BTreeMap<MemberId, Member> = others.into_iter().map(|(id, found)| (id, member(found))).collect();

@@ -3,20 +3,29 @@
 use crate::net::Listener;
 use crate::net::tls::{ClientAuth, format_unix_seconds};
 use crate::node::config::{Settings, TlsMode};
+use crate::raft::Consensus;
 use crate::service::Service;
 use serde_json::json;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+const CATCH_UP_WAIT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[expect(clippy::print_stderr, reason = "the one greeting of a server started by a person")]
 pub(in crate::node) fn print_banner(
     config: &Settings,
     listener: &Listener,
     service: &Service,
+    consensus: &Consensus,
     is_json: bool,
     wall_ms: u64,
 ) {
+    // Until a member has caught up with its cluster, its state may be empty or out of date.
+    let is_caught_up = consensus.state().recovered;
     let (address, status, auth) = (listener.address(), service.health().status(), service.auth().is_enabled());
     let mode = config.tls.as_ref().map(|tls| tls.mode);
-    let (is_local, is_safe) = (address.ip().is_loopback(), mode == Some(TlsMode::Require));
+    let is_local = address.ip().is_loopback();
     let tls = match mode {
         Some(TlsMode::Require) => "TLS",
         Some(TlsMode::Allow | TlsMode::Prefer) => "TLS, but plaintext, too",
@@ -55,23 +64,50 @@ pub(in crate::node) fn print_banner(
         })
         .to_string()
     } else {
+        let state = match (is_caught_up, status.learner) {
+            (false, _) => "starting".to_owned(),
+            (true, true) => format!("learner  revision {}", status.revision),
+            (true, false) => format!("{role}  revision {}", status.revision),
+        };
+        let guard = if is_caught_up { guard } else { "auth not known yet" };
+        let tls = if matches!(mode, Some(TlsMode::Allow | TlsMode::Prefer)) { "TLS optional" } else { tls };
         format!(
-            "tenure {}  node {}  {role}  revision {}   data {} (kept)   {tls}, {guard}{place}\n  REST   {rest}       API  {scheme}://{address}/openapi.yaml\n  try    curl{option} -X PUT {url}/v1/kv/hello -d world\n  open   {console} in a browser for the console",
+            "tenure {}  member {}  {state}   data {}   {tls}, {guard}{place}\n  \
+             REST   {rest}       API  {scheme}://{address}/openapi.yaml\n  \
+             try    curl{option} -X PUT {url}/v1/kv/hello -d world\n  \
+             open   {console} in a browser for the console",
             env!("CARGO_PKG_VERSION"),
             status.name,
-            status.revision,
             config.data_dir.display(),
         )
     };
     eprintln!("{greeting}");
-    let asks_who = auth || config.tls.as_ref().is_some_and(|tls| tls.files.client_auth == ClientAuth::Required);
-    let missing = match (is_safe, asks_who) {
-        (true, true) => return,
-        (true, false) => "without authentication: anyone who can connect can read and write everything",
-        (false, true) => "without TLS: passwords, tokens and values can be read in transit",
-        (false, false) => "without TLS or authentication: anyone who can connect can read and write everything",
-    };
-    if !is_local {
-        tracing::warn!(%address, "serving beyond this host {missing}");
+}
+
+/// Returns a task that warns if other hosts can connect without TLS or authentication. It first waits until this member
+/// has caught up, because only then does it know whether authentication is on.
+pub(in crate::node) fn warn_if_exposed(
+    config: &Settings,
+    address: SocketAddr,
+    service: Service,
+    consensus: Consensus,
+) -> impl Future<Output = ()> + use<> {
+    let requires_tls = config.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Require);
+    let requires_certificate = config.tls.as_ref().is_some_and(|tls| tls.files.client_auth == ClientAuth::Required);
+    async move {
+        if address.ip().is_loopback() {
+            return;
+        }
+        while !consensus.wait_recovered(CATCH_UP_WAIT).await {
+            // The wait also fails, and at once, if Raft has stopped.
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        let missing = match (requires_tls, requires_certificate || service.auth().is_enabled()) {
+            (true, true) => return,
+            (true, false) => "without authentication: anyone who can connect can read and write everything",
+            (false, true) => "without TLS: passwords, tokens and values can be read in transit",
+            (false, false) => "without TLS or authentication: anyone who can connect can read and write everything",
+        };
+        tracing::warn!(%address, "accepting connections from other hosts {missing}");
     }
 }

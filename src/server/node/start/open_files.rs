@@ -22,7 +22,7 @@ pub(in crate::node) fn raise_limit() {
     let ConnectionLimits { clients, .. } = connection_limits();
     if clients < CONNECTIONS_MAX {
         let source = if files == limit.maximum { "ulimit -Hn" } else { "sysctl kern.maxfilesperproc" };
-        tracing::warn!(files, connections = clients, "low open-file limit (`{source}`) restricts connections");
+        tracing::warn!(files, connections = clients, "a low open-file limit restricts connections: raise `{source}`");
     }
 }
 

@@ -32,7 +32,7 @@ pub(in crate::node) async fn log_cluster_events(consensus: Consensus, service: S
         if let Some(leader) = state.leader {
             silent = Duration::ZERO;
             if told.missing.take().is_some() {
-                tracing::info!("there is a quorum again");
+                tracing::info!("the cluster has a quorum again");
                 service.health().set_missing_voters(Vec::new());
             }
             let was_offered = leader == state.id && consensus.leader().take_offer();
@@ -108,7 +108,7 @@ impl LoggedState {
             }
             Some(id) if id != now => tracing::info!(leader, term, former, "new leader"),
             Some(_) => tracing::info!(leader, term, "the leader was re-elected"),
-            None => tracing::info!(leader, term, "leader is known"),
+            None => tracing::info!(leader, term, "the cluster has a leader"),
         }
     }
 

@@ -61,7 +61,7 @@ async fn handle_password_reset(mut stream: UnixStream, service: &Service) -> io:
             }
             match reset {
                 Ok(()) => {
-                    tracing::warn!(user = ROOT, "the password was reset through the local socket");
+                    tracing::warn!(user = ROOT, "the root password was reset through the local socket");
                     DONE.to_owned()
                 }
                 Err(failure) => failure.to_string().replace('\n', " "),

@@ -430,7 +430,7 @@ impl Connections {
         let Member { name, peer_url, .. } = &self.peer.member;
         match &trouble {
             PeerProblem::Unreachable => {
-                tracing::info!(peer = %name, url = %peer_url, "the peer cannot be reached: {why}")
+                tracing::warn!(peer = %name, url = %peer_url, "the peer cannot be reached: {why}")
             }
             PeerProblem::Rejected(_) => {
                 tracing::warn!(peer = %name, url = %peer_url, "the handshake with the peer was rejected: {why}")

@@ -124,7 +124,7 @@ impl Delivery {
             Ok(Err::<(), Failure>(failure)) => failure.to_string(),
             Err(error) => error.to_string(),
         };
-        tracing::warn!(member = peer.member.name, error, "failed to send a moving namespace to this member");
+        tracing::warn!(member = peer.member.name, error, "failed to send a moving namespace to a member");
         None
     }
 

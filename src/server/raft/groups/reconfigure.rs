@@ -2,7 +2,8 @@
 //! up, and remove a voter that is no longer wanted.
 //!
 //! Invariants: a step depends only on the current membership, so any leader continues where another stopped; a voter is
-//! removed only while the group has more voters than it should; a replica counts only for what it has applied. It must not know why a replica is wanted.
+//! removed only while the group has more voters than it should; a replica counts only for what it has applied. It
+//! must not know why a replica is wanted.
 
 use crate::model::group::ReplicaId;
 use crate::model::{Failure, Why};
@@ -29,7 +30,7 @@ pub(crate) enum MembershipStep {
 impl fmt::Display for MembershipStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::SetNode(id, node) => write!(f, "replica {id:016x} is on {}", node.name),
+            Self::SetNode(id, node) => write!(f, "place replica {id:016x} on {}", node.name),
             Self::Promote(id) => write!(f, "promote replica {id:016x}"),
             Self::Remove(id) => write!(f, "remove replica {id:016x}"),
         }

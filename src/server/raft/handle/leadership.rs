@@ -140,7 +140,7 @@ impl Leadership {
                     asked = Some(heir);
                 }
                 TransferOutcome::Declined => {
-                    tracing::info!(heir = name, "the voter is unreachable or declined leadership")
+                    tracing::info!(heir = name, "cannot transfer leadership: the voter is unreachable or declined")
                 }
             }
         }

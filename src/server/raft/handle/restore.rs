@@ -111,7 +111,7 @@ impl Restores {
                 Ok(()) => None,
                 Err(Failure::Rejected(rejection)) => Some(Err(rejection.into())),
                 Err(failure) => {
-                    tracing::warn!(member = name, %failure, "the backup could not be staged");
+                    tracing::warn!(member = name, %failure, "failed to send the backup to a member for a restore");
                     voters.contains(&id).then_some(Ok(name))
                 }
             }
@@ -241,7 +241,7 @@ impl Restores {
                         Ok(Ok(true)) => break,
                         Ok(Ok(false)) | Err(_) => {}
                         Ok(Err::<bool, Failure>(failure)) => {
-                            tracing::warn!(member = name, %failure, "failed to fetch a backup from this member");
+                            tracing::warn!(member = name, %failure, "failed to fetch the backup from a member");
                         }
                     }
                 }

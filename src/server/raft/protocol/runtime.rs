@@ -1,8 +1,8 @@
 //! openraft's runtime: tokio, with the ticks of all groups on one timer grid.
 //!
-//! openraft gives each Raft's tick a random phase, which would wake a member 50 times a second for each group. It skips
-//! the ticks that fall between two points of the grid. Members still differ in their phase. This module must not change
-//! anything else.
+//! openraft starts each group's tick at a random time, so each group would wake the member 50 times a second. Here, a
+//! tick waits for the next point of a grid that all groups of a member share. Different members still tick at different
+//! times. This module must not change anything else about the runtime.
 
 use super::types::Types;
 use crate::env::align_to_grid;

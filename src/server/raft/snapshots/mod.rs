@@ -157,8 +157,14 @@ impl Snapshots {
             let mut reported = Vec::new();
             loop {
                 let found = this.store.newest_loadable()?;
-                for damaged in found.damaged.into_iter().filter(|damaged| !reported.contains(&damaged.path)).collect::<Vec<_>>() {
-                    tracing::error!(path = %damaged.path.display(), fault = %damaged.fault, "snapshot damaged, skipped");
+                for damaged in
+                    found.damaged.into_iter().filter(|damaged| !reported.contains(&damaged.path)).collect::<Vec<_>>()
+                {
+                    tracing::error!(
+                        path = %damaged.path.display(),
+                        fault = %damaged.fault,
+                        "skipping a damaged snapshot"
+                    );
                     reported.push(damaged.path);
                 }
                 let store = this.new_block_store()?;

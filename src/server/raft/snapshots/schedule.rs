@@ -107,7 +107,7 @@ impl Snapshots {
         match self.run_low_priority(move || store.second_newest_verified()).await {
             Ok(found) => {
                 for damaged in &found.damaged {
-                    tracing::error!(path = %damaged.path.display(), fault = %damaged.fault, "snapshot damaged");
+                    tracing::error!(path = %damaged.path.display(), fault = %damaged.fault, "found a damaged snapshot");
                 }
                 found.snapshot.map(|older| older.meta.last.index)
             }

@@ -81,7 +81,7 @@ impl Snapshots {
     pub(crate) async fn unstage_where(&self, unwanted: impl Fn(&Digest) -> bool + Send + 'static) {
         let store = self.store().clone();
         if let Err(fault) = self.run_blocking(move || store.remove_staged(unwanted)).await {
-            tracing::warn!(%fault, "a staged backup could not be removed");
+            tracing::warn!(%fault, "could not delete a restore's temporary backup file");
         }
     }
 }

@@ -135,7 +135,9 @@ impl SnapshotHandle {
                 Ok(raw)
             };
             let raw = snapshots.run_blocking(open).await;
-            raw.inspect_err(|fault| tracing::warn!(%fault, "snapshot cannot be sent")).ok().map(|raw| (raw, snapshots))
+            raw.inspect_err(|fault| tracing::warn!(%fault, "cannot send a snapshot to another member"))
+                .ok()
+                .map(|raw| (raw, snapshots))
         };
         let next = |state: Option<(RawSnapshot, Arc<Snapshots>)>| async move {
             let (mut raw, snapshots) = state?;

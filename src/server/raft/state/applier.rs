@@ -347,9 +347,11 @@ impl Applier {
         if let Some(Err(rejection)) = applied.outcomes.first().map(|outcome| &outcome.result) {
             tracing::warn!(%rejection, "refused to restore a backup");
         } else if let Some(namespace) = only.filter(|_| matches!(batch.restore_kind(), RestoreKind::Adoption(_))) {
-            tracing::info!(namespace, "adopted the copy of a moving namespace");
+            let name = self.default_reader().view().name_of_namespace(namespace);
+            tracing::info!(namespace, name = name.as_deref(), "received a namespace from another group");
         } else if let Some(namespace) = only {
-            tracing::info!(namespace, "restored a namespace from a backup");
+            let name = self.default_reader().view().name_of_namespace(namespace);
+            tracing::info!(namespace, name = name.as_deref(), "restored a namespace from a backup");
         } else {
             self.store.store(store);
             self.tail.reset();

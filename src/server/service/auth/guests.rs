@@ -120,7 +120,8 @@ impl Accounts<'_> {
         if !self.core.is_default() {
             return Ok(());
         }
-        let problem = "only a namespace other than `default` has guests: name one".to_owned();
+        let problem =
+            "the default namespace has no guests: select another with `ns` (--ns on the command line)".to_owned();
         Err(Rejection::Invalid { field: "ns".to_owned(), problem })
     }
 

@@ -3,8 +3,9 @@
 //! Invariant: users learn only about themselves, and a namespace's root learns no names of the cluster's users but
 //! those of its guests. It must not decide any right itself.
 
-use crate::machine::{Coverage, RequiredRights, RoleCoverage};
+use crate::machine::{Coverage, NarrowRight, RequiredRights, RoleCoverage};
 use crate::model::auth::qualified_names::qualify_name;
+use crate::model::auth::rule::ON_CALL_ROLES;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{AuthRefusal, Caller, Failure, Need, ROOT, Rejection};
 use crate::service::{Answer, Auth, Context, ReadOptions};
@@ -65,13 +66,16 @@ impl Auth<'_> {
         let decided = view.require_access(&caller, demand);
         let allowed = decided.is_ok();
         let because = match decided {
-            Err(Rejection::PermissionDenied(need)) => format!("it takes {need}"),
+            Err(Rejection::PermissionDenied(Need::Operate)) if demand.narrow_right == Some(NarrowRight::OnCall) => {
+                format!("this requires {ON_CALL_ROLES}")
+            }
+            Err(Rejection::PermissionDenied(need)) => format!("this requires {need}"),
             Err(rejection) => return Err(rejection.into()),
-            Ok(()) if demand.needs.is_empty() => "nothing is asked for".to_owned(),
+            Ok(()) if demand.needs.is_empty() => "no permission is required".to_owned(),
             Ok(()) if caller.name().is_none() || !view.auth_status().0 => "authentication is off".to_owned(),
             Ok(()) => match view.find_allowing_role(&caller, demand) {
-                Some(role) => format!("by the role {role}"),
-                None => "by its roles together".to_owned(),
+                Some(role) => format!("allowed by the role {role}"),
+                None => "allowed by a combination of roles".to_owned(),
             },
         };
         Ok(Answer::new(header, Verdict { allowed, because }))

@@ -33,7 +33,7 @@ impl Autopilot<'_> {
         self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4).await?;
         context.ensure_auditable()?;
         self.propose(AutopilotCommand::Configure(patch), context.timeout).await?;
-        tracing::info!(state = patch.mode.map(AutopilotMode::name), "autopilot's settings were changed");
+        tracing::info!(state = patch.mode.map(AutopilotMode::name), "changed autopilot's settings");
         Ok(())
     }
 

@@ -49,7 +49,7 @@ impl Autopilot<'_> {
             // Otherwise a process with a copy of the member's settings would take over at the member's next restart.
             Some((old, known)) if known.peer_url != new.peer_url && !self.is_dead(old).await? => {
                 return Ok(Readmission::NotYet(format!(
-                    "{name} had the address {}, and is not dead yet",
+                    "the previous {name} at {} is not considered dead yet",
                     known.peer_url
                 )));
             }
@@ -85,7 +85,7 @@ impl Autopilot<'_> {
         let rename = Change::Update { id: old, name: Some(renamed.clone()), peer_url: None, client_url: None };
         self.core.cluster().membership().change(rename, TIMEOUT).await?;
         let (text, reason) =
-            (format!("rename {name} to {renamed}"), format!("{name} has come back with an empty disk"));
+            (format!("rename {name} to {renamed}"), format!("{name} restarted with an empty data directory"));
         self.log_and_record_step(self.build_record("replace-member", &text, &reason)).await;
         Ok(())
     }

@@ -81,7 +81,7 @@ impl Memory<'_> {
                 limit,
                 "memory is nearly used up: writes that add data are refused unless most voters have enough"
             ),
-            (true, false) => tracing::info!(used, limit, "there is enough memory again"),
+            (true, false) => tracing::info!(used, limit, "this member has enough free memory again"),
             _ => {}
         }
     }

@@ -129,7 +129,10 @@ impl ClusterSettings<'_> {
             .core
             .propose(&Context::system(PROPOSE_TIMEOUT), Command::RaiseFeatureLevel { level }, None)
             .await?;
-        tracing::info!(feature_level = level, "the feature level rises, so members of older releases cannot join");
+        tracing::info!(
+            feature_level = level,
+            "set the cluster's feature level to the highest that all members support"
+        );
         Ok(())
     }
 }

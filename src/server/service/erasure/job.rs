@@ -141,7 +141,7 @@ impl Job<'_> {
         }
         let files = Arc::clone(self.files);
         eraser_of(self.service).run_blocking(move || files.remove_lost_replica(&path)).await?;
-        tracing::info!(group, path = name, "deleted a lost replica for an erasure");
+        tracing::info!(group, path = name, "deleted a lost replica's files to erase its history");
         self.service.erasure().state.report.lock().progress.deleted_replicas.push(name);
         Ok(())
     }

@@ -49,7 +49,13 @@ impl Groups<'_> {
                 }
             }
             if clock.monotonic() >= deadline {
-                tracing::warn!(namespace, group, "a snapshot failed, because this namespace's group does not serve it");
+                let name = self.core.table_view().name_of_namespace(namespace);
+                tracing::warn!(
+                    namespace,
+                    name = name.as_deref(),
+                    group,
+                    "cannot take a snapshot: the namespace's group is unavailable"
+                );
                 return Err(Failure::not_proposed(Why::NoLeader));
             }
             tokio::time::sleep(RETRY_PAUSE).await;

@@ -55,7 +55,13 @@ impl Groups<'_> {
         while !self.core.is_leader() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        tracing::warn!(namespace = current.namespace, stage = ?current.stage, "undoing a move that takes too long");
+        let name = self.core.table_view().name_of_namespace(current.namespace);
+        tracing::warn!(
+            namespace = current.namespace,
+            name = name.as_deref(),
+            stage = ?current.stage,
+            "a namespace move timed out: undoing it"
+        );
         self.decide(&GroupCommand::UndoMove { id: current.id }).await;
     }
 
@@ -71,7 +77,13 @@ impl Groups<'_> {
                 // The target knows of a decision that this member has not applied yet.
                 Err(Failure::Rejected(Rejection::ChangeInProgress)) => return,
                 Err(failure) => {
-                    tracing::warn!(namespace = current.namespace, %failure, "failed to deliver a moving namespace");
+                    let name = self.core.table_view().name_of_namespace(current.namespace);
+                    tracing::warn!(
+                        namespace = current.namespace,
+                        name = name.as_deref(),
+                        %failure,
+                        "failed to copy a namespace to its new group"
+                    );
                 }
             }
             tokio::time::sleep(RETRY_PAUSE).await;

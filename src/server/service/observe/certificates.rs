@@ -30,9 +30,9 @@ pub(super) fn describe_expiry_problem(ends: &[CertificateEnd], now: i64) -> Opti
     let left = first.ends.saturating_sub(now);
     let (usage, subject) = (first.usage, &first.subject);
     match u64::try_from(left).ok().filter(|left| *left > 0) {
-        None => Some(format!("the {usage} certificate of {subject} has ended")),
+        None => Some(format!("the {usage} certificate of {subject} has expired")),
         Some(left) if left > ALARM_BEFORE.as_secs() => None,
-        Some(left) => Some(format!("the {usage} certificate of {subject} ends in {} h", left / 3_600)),
+        Some(left) => Some(format!("the {usage} certificate of {subject} expires in {} h", left / 3_600)),
     }
 }
 
@@ -46,7 +46,7 @@ mod tests {
         let ending = |usage, ends| CertificateEnd { usage, subject: "CN=a".to_owned(), ends };
         let told = |now| describe_expiry_problem(&[ending("client-ca", 100 * day), ending("server", 20 * day)], now);
         assert_eq!((describe_expiry_problem(&[], 0), told(0), told(6 * day - 1)), (None, None, None));
-        assert_eq!(told(6 * day).unwrap(), "the server certificate of CN=a ends in 336 h");
-        assert_eq!(told(20 * day).unwrap(), "the server certificate of CN=a has ended");
+        assert_eq!(told(6 * day).unwrap(), "the server certificate of CN=a expires in 336 h");
+        assert_eq!(told(20 * day).unwrap(), "the server certificate of CN=a has expired");
     }
 }

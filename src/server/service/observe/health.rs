@@ -111,7 +111,9 @@ impl<'a> Health<'a> {
         let (barrier, groups) = tokio::join!(self.core.read_barrier(&context), OptionFuture::from(groups));
         let barrier = barrier.map_err(|failure| failure.to_string());
         let disk = match self.core.parts().consensus.storage().stalled_for() {
-            Some(stalled) => Err(format!("a write to the log has been outstanding for {} ms", to_millis(stalled))),
+            Some(stalled) => {
+                Err(format!("a write to the log has been waiting for the disk for {} ms", to_millis(stalled)))
+            }
             None => Ok(()),
         };
         let running = if self.core.shutdown_token().is_cancelled() { Err("shutting down".to_owned()) } else { Ok(()) };
@@ -321,8 +323,10 @@ fn check_state_integrity(standing: DivergenceStatus) -> Result<(), String> {
     let why = match standing {
         DivergenceStatus::Sound => return Ok(()),
         DivergenceStatus::Undecided => "members have different states, and none has a majority: writes are refused",
-        DivergenceStatus::Outvoted => "this member's state is not the majority's: it is being rebuilt from a peer's",
-        DivergenceStatus::Rebuilt => "this member's state was rebuilt and is not confirmed yet",
+        DivergenceStatus::Outvoted => {
+            "this member's state differs from the majority's and is being rebuilt from a peer"
+        }
+        DivergenceStatus::Rebuilt => "this member's state was rebuilt and has not been verified yet",
     };
     Err(why.to_owned())
 }

@@ -113,10 +113,7 @@ async fn until_synced_copies_all_keys_and_leases() {
     let unused = from.grant_lease(300).await;
     let (code, out, err) = run_import(&source.url(), &target.url(), &["--until-synced"]).await;
     assert_eq!(code, 0, "{err}");
-    assert!(
-        out.starts_with("cut over at revision 502 of the etcd: 501 keys copied, 0 changes followed, 2 leases"),
-        "{out}"
-    );
+    assert!(out.starts_with("cut over at etcd revision 502: copied 501 keys, 2 leases and 0 later changes"), "{out}");
     assert_eq!(read_all_keys(&to).await, read_all_keys(&from).await);
     for (id, ttl) in [(lease, 600), (unused, 300)] {
         let left = to.lease().lease_time_to_live(etcd::LeaseTimeToLiveRequest { id, keys: true }).await.unwrap();
@@ -149,7 +146,7 @@ async fn source_changes_are_replicated_until_cutover() {
     .await;
     from.put("last", "words").await;
     let out = import.cut_over().await;
-    assert!(out.contains("changes followed"), "{out}");
+    assert!(out.contains("later change"), "{out}");
     assert_eq!(read_all_keys(&to).await, read_all_keys(&from).await);
 }
 
@@ -219,7 +216,7 @@ async fn import_into_non_empty_target_requires_replace() {
     put_sample_keys(&from).await;
     to.put("mine", "1").await;
     let (code, _, err) = run_import(&source.url(), &target.url(), &["--until-synced"]).await;
-    assert!(code == 4 && err.contains("this cluster already has 1 keys") && err.contains("--replace"), "{code} {err}");
+    assert!(code == 4 && err.contains("this cluster already has 1 key") && err.contains("--replace"), "{code} {err}");
     assert_eq!(read_all_keys(&to).await.len(), 1);
     let (code, _, err) = run_import(&source.url(), &target.url(), &["--until-synced", "--replace"]).await;
     assert_eq!(code, 0, "{err}");

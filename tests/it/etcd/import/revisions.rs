@@ -16,7 +16,8 @@ async fn open_watch_after(store: &EtcdClient, seen: i64) -> WatchStream {
 async fn watch_from_a_source_revision_resumes_or_is_told_to_relist() {
     for has_history in [false, true] {
         let (source, from, target, to) = start_source_and_target().await;
-        eventually("feature level 4", TIMEOUT, async || target.log().concat().contains("feature level rises")).await;
+        eventually("feature level 4", TIMEOUT, async || target.log().concat().contains("cluster's feature level"))
+            .await;
         if has_history {
             to.put("own", "mine").await;
         }

@@ -80,13 +80,15 @@ async fn examine_member(session: &Session, place: &MemberEndpoint, cluster_id: &
         Ok((status, _)) if status.cluster_id != cluster_id => {
             return Ok(MemberFacts { other_cluster: Some(status.cluster_id), ..member });
         }
-        Ok((status, _)) if status.id != member.info.id => format!("the member at its address is {}", status.name),
+        Ok((status, _)) if status.id != member.info.id => {
+            format!("another member, {}, is running at its address", status.name)
+        }
         Ok((_, clock)) => match fetch_member_report(session, endpoint, clock).await {
             Ok(own) => return Ok(MemberFacts { report: Some(own), ..member }),
             Err(error) => describe_unless_denied(error)?,
         },
         Err(error) if error.kind() == Kind::Denied && member.info.state == "unreachable" => {
-            "the store at its address refuses your credentials, and may belong to another cluster".to_owned()
+            "the server at its address rejected your credentials, and may belong to another cluster".to_owned()
         }
         Err(error) => describe_unless_denied(error)?,
     };

@@ -160,11 +160,11 @@ fn advertised_endpoint(session: &Session, member: &Known, silent: &[SilentEndpoi
         return Err(why.clone());
     }
     if url.is_empty() {
-        return Err("it does not say where clients find it".to_owned());
+        return Err("it does not advertise a client URL".to_owned());
     }
     let is_secret = !session.client.credentials().is_anonymous();
     if is_secret && url.starts_with("http://") && session.client.endpoints().iter().any(|named| named.tls().is_some()) {
-        return Err("it is said to speak no TLS, and would be shown who asks".to_owned());
+        return Err("its client URL does not use TLS, so your credentials were not sent to it".to_owned());
     }
     // The client already has its TLS configuration from the named endpoints.
     let endpoint = Endpoint::parse_all([url].into_iter(), &ClientFiles::default());

@@ -46,29 +46,42 @@ async fn examine_cluster(session: &Session) -> Result<ClusterFacts, CliError> {
 fn print_findings(session: &mut Session, examined: &ClusterFacts, findings: &[Finding]) -> Result<(), CliError> {
     for finding in findings {
         let (label, style) = match finding.level {
-            Level::Now => ("NOW ", Style::new().bright_red().bold()),
-            Level::Soon => ("SOON", Style::new().yellow().bold()),
-            Level::Note => ("NOTE", Style::new().cyan()),
+            Level::Now => ("CRITICAL", Style::new().bright_red().bold()),
+            Level::Soon => ("WARNING ", Style::new().yellow().bold()),
+            Level::Note => ("INFO    ", Style::new().cyan()),
         };
         let label = session.out.colourize(label, style);
         session.out.print_raw_line(format!("{label}  {}", escape_multiline(&finding.problem)))?;
-        session.out.print_lines(qualify_cluster_commands(&format!("      {}", finding.advice)))?;
+        session.out.print_lines(qualify_cluster_commands(&format!("          {}", finding.advice)))?;
         if !finding.command.is_empty() {
-            session.out.print_lines(qualify_cluster_commands(&format!("      $ {}", finding.command)))?;
+            session.out.print_lines(qualify_cluster_commands(&format!("          $ {}", finding.command)))?;
         }
     }
-    let looked = examined.member_reports().count();
-    let (all, revision) = (examined.members.len(), examined.view.revision);
-    let who = match (looked, all) {
-        (0, _) => "no member".to_owned(),
-        (1, 1) => "one member".to_owned(),
-        _ => format!("{looked} of {all} members"),
+    let problems = findings.iter().filter(|finding| finding.level != Level::Note).count();
+    session.out.print_line(format_summary(examined.member_reports().count(), examined.members.len(), problems))
+}
+
+fn format_summary(checked: usize, members: usize, problems: usize) -> String {
+    let scope = match (checked, members) {
+        (0, _) => "could not check any member".to_owned(),
+        (1, 1) => "checked 1 member".to_owned(),
+        _ => format!("checked {checked} of {members} members"),
     };
-    let needs = findings.iter().filter(|finding| finding.level != Level::Note).count();
-    let verdict = match needs {
-        0 => "nothing needs doing".to_owned(),
-        1 => "one thing needs doing".to_owned(),
-        needs => format!("{needs} things need doing"),
-    };
-    session.out.print_line(format!("looked at {who}, at revision {revision}: {verdict}"))
+    match problems {
+        0 => format!("{scope}: no problems found"),
+        1 => format!("{scope}: 1 problem"),
+        _ => format!("{scope}: {problems} problems"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::format_summary;
+
+    #[test]
+    fn summary_counts_members_and_problems() {
+        assert_eq!(format_summary(1, 1, 0), "checked 1 member: no problems found");
+        assert_eq!(format_summary(2, 3, 1), "checked 2 of 3 members: 1 problem");
+        assert_eq!(format_summary(0, 0, 2), "could not check any member: 2 problems");
+    }
 }

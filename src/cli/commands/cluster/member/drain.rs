@@ -6,7 +6,7 @@ use super::replace::MEMBERS;
 use crate::args::MemberDrain;
 use crate::client::{Method, Request, quote};
 use crate::commands::access::tokens::fetch_or_null;
-use crate::commands::cluster::autopilot::{AUTOPILOT, describe_next_steps};
+use crate::commands::cluster::autopilot::{AUTOPILOT, describe_wait};
 use crate::commands::listing::{array_items, format_cell};
 use crate::env::host_time;
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
@@ -43,9 +43,11 @@ pub(super) async fn drain_members(session: &mut Session, args: &MemberDrain) -> 
     }
     marked.iter().try_for_each(|member| {
         session.out.print_line(match args {
-            MemberDrain { cancel: true, .. } => format!("{member} is not being drained now"),
-            MemberDrain { remove: true, .. } => format!("{member} is drained, and will be removed when you stop it"),
-            _ => format!("{member} is drained: you can stop or remove it"),
+            MemberDrain { cancel: true, .. } => format!("{member} is no longer being drained"),
+            MemberDrain { remove: true, .. } => {
+                format!("drained {member}. It will be removed from the cluster when you stop it")
+            }
+            _ => format!("drained {member}: it is now a learner, and you can stop or remove it"),
         })
     })
 }
@@ -60,7 +62,8 @@ fn explain_refusal(error: CliError, draining: &[&str]) -> CliError {
     }
     let hint = match &error {
         CliError::Client(refusal) if refusal.has_code("cannot-drain") => {
-            "`tenure autopilot status` shows whether autopilot is on, and which members remain; --force allows fewer than three"
+            "`tenure autopilot status` shows whether autopilot is on, and which members remain; --force allows \
+             fewer than three members"
         }
         _ => return error,
     };
@@ -93,7 +96,11 @@ async fn wait_until_drained(
             return Err(CliError::Failed { message, hint: Some(hint.to_owned()), code: OUTCOME_UNKNOWN });
         }
         let lines = match status["state"].as_str() {
-            Some("on") => describe_next_steps(&status),
+            Some("on") => {
+                let next =
+                    status.get("next").map(|step| format!("waiting for autopilot to {}", format_cell(&step["text"])));
+                next.into_iter().chain(array_items(&status["waiting"]).iter().map(describe_wait)).collect()
+            }
             _ => vec![format!("waiting: autopilot is {}", format_cell(&status["state"]))],
         };
         lines.iter().filter(|line| !printed.contains(*line)).for_each(|line| print_note(line));

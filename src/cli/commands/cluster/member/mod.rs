@@ -7,7 +7,7 @@ mod replace;
 use crate::args::{LeaderCommand, MemberAdd, MemberCommand};
 use crate::client::{Method, Request, format_api_duration, quote};
 use crate::commands::access::tokens::fetch_or_null;
-use crate::commands::listing::{fetch_and_print_list, format_cell};
+use crate::commands::listing::{fetch_or_print_items, format_cell};
 use crate::exit::CliError;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
@@ -32,11 +32,15 @@ pub(crate) async fn run_member_command(session: &mut Session, command: &MemberCo
                 .with("peer_url", &peer_url)
                 .with_optional_param("client_url", client_url.as_ref());
             let Some(added) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
-            session.out.print_line(format!("added {name} as a learner; on its host run"))?;
+            session.out.print_line(format!("added {name} as a learner. On its host, run:"))?;
             session.out.print_line(format!("  {}", format_cell(&added["join"])))?;
+            session.out.flush()?;
             print_note(SYSTEMD_HINT);
             if fetch_or_null(session, &Request::new(Method::Get, "/v1/status")).await["autopilot"] != "on" {
-                print_note(&format!("once it has caught up: tenure member promote {}", quote(name.as_bytes())));
+                print_note(&format!(
+                    "once it has caught up, make it a voter: tenure member promote {}",
+                    quote(name.as_bytes())
+                ));
             }
             Ok(())
         }
@@ -46,7 +50,7 @@ pub(crate) async fn run_member_command(session: &mut Session, command: &MemberCo
                 .with_optional_param("max_lag", promote.max_lag)
                 .with_wait(promote.wait + MEMBER_CHANGE_TIMEOUT);
             if session.fetch_or_print_json::<Value>(&request).await?.is_some() {
-                session.out.print_line(format!("{} votes", promote.member))?;
+                session.out.print_line(format!("promoted {} to voter", promote.member))?;
             }
             Ok(())
         }
@@ -76,7 +80,7 @@ pub(crate) async fn show_or_move_leader(
     if let Some(LeaderCommand::Move { to }) = command {
         let request = Request::new(Method::Post, "/v1/cluster/leader").with_optional_param("to", to.as_ref());
         let Some(moved) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
-        return session.out.print_line(format!("{} leads", format_cell(&moved["leader"])));
+        return session.out.print_line(format!("{} is now the leader", format_cell(&moved["leader"])));
     }
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/cluster");
@@ -85,7 +89,7 @@ pub(crate) async fn show_or_move_leader(
     let leader = cluster["leader"].as_str();
     match (mode, leader) {
         (Mode::Human, Some(leader)) => session.out.print_line(leader),
-        (Mode::Human, None) => Err(CliError::other("no leader is known")),
+        (Mode::Human, None) => Err(CliError::other("the member that responded does not know of a leader")),
         _ => session.out.print_json(&serde_json::json!({ "leader": leader, "term": cluster["term"] })),
     }
 }
@@ -93,7 +97,12 @@ pub(crate) async fn show_or_move_leader(
 async fn list_members(session: &mut Session) -> Result<(), CliError> {
     let names = ["name", "id", "role", "state", "lag_entries", "peer_url", "client_url"];
     let row = |member: &Value| names.map(|name| format_cell(&member[name])).to_vec();
-    fetch_and_print_list(session, MEMBERS, "members", &["NAME", "ID", "ROLE", "STATE", "LAG", "PEER", "CLIENT"], row)
-        .await?;
+    let request = Request::new(Method::Get, MEMBERS);
+    let Some(members) = fetch_or_print_items(session, &request, "members").await? else { return Ok(()) };
+    let mut rows: Vec<Vec<String>> = members.iter().map(row).collect();
+    if session.out.is_terminal() {
+        rows.sort();
+    }
+    session.out.print_table(&["NAME", "ID", "ROLE", "STATE", "LAG", "PEER", "CLIENT"], rows)?;
     super::groups::note_other_groups(session).await
 }

@@ -21,7 +21,7 @@ pub(super) async fn remove_member(session: &mut Session, args: &MemberRemove) ->
     }
     let request = Request::for_named_resource(Method::Delete, MEMBERS, member, "").flag("force", *force);
     if session.fetch_or_print_json::<Value>(&request).await?.is_some() {
-        session.out.print_line(format!("{member} is no member any more"))?;
+        session.out.print_line(format!("removed member {member} from the cluster"))?;
     }
     Ok(())
 }
@@ -43,7 +43,8 @@ async fn warn_about_lost_groups(session: &Session, member: &str) -> bool {
         // An operator may not have the right to list them.
         let names = if names.is_empty() { group["namespaces"].to_string() } else { names.join(", ") };
         print_note(&format!(
-            "warning: without {member}, group {} has no majority. Its namespaces ({names}) are lost until you restore them",
+            "warning: without {member}, group {} loses its quorum. Its namespaces ({names}) are lost until you restore \
+             them",
             group["id"]
         ));
     }

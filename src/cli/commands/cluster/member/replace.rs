@@ -16,8 +16,8 @@ use serde_json::Value;
 use std::time::Duration;
 
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
-pub(super) const SYSTEMD_HINT: &str = "with systemd, set TENURE_JOIN and TENURE_JOIN_TOKEN in /etc/default/tenure to \
-    the last two values, add any backup settings to its configuration, and start the service instead";
+pub(super) const SYSTEMD_HINT: &str = "with systemd, put these options in /etc/default/tenure instead (--join as \
+    TENURE_JOIN, --join-token as TENURE_JOIN_TOKEN, and so on), and then start the service";
 /// The default wait is long because someone has to go to the host and type the command.
 const DEFAULT_WAIT: Duration = Duration::from_secs(600);
 const WAIT_WITH_NAME: Duration = Duration::from_secs(60);
@@ -38,41 +38,48 @@ pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) 
     if session.print_if_curl(&with_wait(&request, wait))? {
         return Ok(());
     }
-    let answer =
-        match session.client.send(&request.clone().flag("prepare", true).with_wait(MEMBER_CHANGE_TIMEOUT)).await {
-            Ok(answer) => {
-                let new: Value = answer.json()?;
-                // With three arguments, scripts expect one line on standard output.
-                print_start_command(session, &new, is_in_place && mode == Mode::Human)?;
-                print_note(&format!("waiting up to {} for it to catch up", humantime::format_duration(wait)));
-                wait_for_swap(session, &new, wait).await.map_err(|error| explain_replace_failure(error, &new))?
+    let answer = match session
+        .client
+        .send(&request.clone().flag("prepare", true).with_wait(MEMBER_CHANGE_TIMEOUT))
+        .await
+    {
+        Ok(answer) => {
+            let new: Value = answer.json()?;
+            // With three arguments, scripts expect one line on standard output.
+            print_start_command(session, &new, is_in_place && mode == Mode::Human)?;
+            print_note(&format!("waiting up to {} for the new member to catch up", humantime::format_duration(wait)));
+            wait_for_swap(session, &new, wait).await.map_err(|error| explain_replace_failure(error, &new))?
+        }
+        // Members before 0.3.0 do everything in one request.
+        Err(error)
+            if error
+                .problem()
+                .and_then(|problem| problem.more.get("parameter"))
+                .is_some_and(|name| name == "prepare") =>
+        {
+            if is_in_place {
+                return Err(CliError::other(
+                    "the cluster's version is too old to replace a member in place: use `tenure member remove`, \
+                     then `tenure member add`",
+                ));
             }
-            // Members before 0.3.0 do everything in one request.
-            Err(error)
-                if error
-                    .problem()
-                    .and_then(|problem| problem.more.get("parameter"))
-                    .is_some_and(|name| name == "prepare") =>
-            {
-                if is_in_place {
-                    return Err(CliError::other(
-                        "that member is too old for this: use `tenure member remove`, then `tenure member add`",
-                    ));
-                }
-                session.send(&with_wait(&request, wait)).await?
-            }
-            Err(error) => return Err(error.into()),
-        };
+            session.send(&with_wait(&request, wait)).await?
+        }
+        Err(error) => return Err(error.into()),
+    };
     let new: Value = answer.json()?;
     let name = format_cell(&new["name"]);
     wait_for_replicas(session, &name, wait).await?;
     if mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
     }
-    let verb = if new["role"] == "voter" { "votes" } else { "is" };
-    session
-        .out
-        .print_line(format!("{name} {verb} in the place of {}", if is_in_place { "the old member" } else { &args.old }))
+    let role = if new["role"] == "voter" { "voter" } else { "learner" };
+    let old = &args.old;
+    session.out.print_line(if is_in_place {
+        format!("replaced member {name}; the new member is a {role}")
+    } else {
+        format!("replaced member {old} with {name}, which is a {role}")
+    })
 }
 
 /// Waits until the member's groups have all their replicas, so that the next member can be stopped safely.
@@ -114,7 +121,9 @@ fn print_start_command(session: &mut Session, new: &Value, is_for_stdout: bool) 
         print_note(&format!("the new {name} has already joined"));
         return Ok(());
     };
-    for line in [format!("on the host of the new {name}, with an empty data directory, run"), format!("  {command}")] {
+    for line in
+        [format!("start the new {name} with an empty data directory. On its host, run:"), format!("  {command}")]
+    {
         if is_for_stdout {
             session.out.print_line(line)?;
         } else {

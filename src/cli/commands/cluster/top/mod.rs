@@ -11,7 +11,7 @@ use crate::commands::listing::array_items;
 use crate::exit::{self, CliError};
 use crate::output::Mode;
 use crate::session::Session;
-use futures_util::future::{join, join_all};
+use futures_util::future::join_all;
 use rustix::termios::tcgetwinsize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -85,7 +85,9 @@ async fn collect_report(session: &Session, args: &Top) -> Result<Report, CliErro
     });
     let mut seen = Vec::new();
     let mut missing: BTreeMap<String, String> = silent.into_iter().map(|silent| (silent.url, silent.reason)).collect();
-    let (answers, groups) = join(join_all(asked), fetch_groups(session, args.lasts + RESPONSE_MARGIN)).await;
+    let answers = join_all(asked).await;
+    // This request comes after the measurement, which would otherwise count it.
+    let groups = fetch_groups(session, RESPONSE_MARGIN).await;
     for (place, answer) in places.iter().zip(answers) {
         match answer? {
             Ok(answer) => seen.push(answer),

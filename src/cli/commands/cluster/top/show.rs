@@ -3,6 +3,7 @@
 use super::sum::{Count, Report, Size, Thing, Watch};
 use crate::commands::cluster::groups::format_move;
 use crate::exit::CliError;
+use crate::output::units::format_duration_ms;
 use crate::output::{Printer, escape_bytes};
 use indicatif::{HumanBytes, HumanCount};
 use serde_json::Value;
@@ -13,14 +14,14 @@ pub(super) const FRAME_LINES: usize = 15;
 pub(super) const LIST_COUNT: usize = 6;
 
 pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> Result<(), CliError> {
-    let rate = |count: u64| (count * 1_000).checked_div(report.for_ms).unwrap_or(0);
-    let (members, all) = (report.members.join(", "), HumanCount(rate(report.requests)));
-    let seconds = std::time::Duration::from_millis(report.for_ms).as_secs_f64();
-    out.print_line(format!("{members}: {all} requests a second, counted for {seconds:.1} s"))?;
+    let (members, rate) = (report.members.join(", "), format_rate(report.requests, 0, report.for_ms));
+    let period = format_duration_ms(report.for_ms);
+    out.print_line(format!("{members}: {rate} requests per second, measured over {period}"))?;
     for (name, why) in &report.missing {
-        out.print_line(format!("without {}: {}", escape_bytes(name.as_bytes()), escape_bytes(why.as_bytes())))?;
+        out.print_line(format!("{} is not included: {}", escape_bytes(name.as_bytes()), escape_bytes(why.as_bytes())))?;
     }
     print_groups(out, &report.groups)?;
+    let rate_heading = if out.is_terminal() { "REQUESTS/S" } else { "PER SECOND" };
     let operations = report.operations.iter().take(rows).map(|operation| {
         let [median, p99] = [operation.median_us, operation.p99_us].map(format_micros);
         let failed = if operation.failed == 0 { "-".to_owned() } else { HumanCount(operation.failed).to_string() };
@@ -32,7 +33,7 @@ pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> R
             format!("{} {}", operation.api, operation.operation),
         ]
     });
-    print_list(out, &["PER SECOND", "FAILED", "MEDIAN", "P99", "OPERATION"], operations.collect())?;
+    print_list(out, &[rate_heading, "FAILED", "MEDIAN", "P99", "OPERATION"], operations.collect())?;
     for (name, counts) in [("KEY", &report.keys), ("PREFIX", &report.prefixes), ("CLIENT", &report.clients)] {
         let row = |count: &Count| {
             let Count { thing, requests, excess, writes } = count;
@@ -41,33 +42,36 @@ pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> R
         };
         // Skip counts that are at least half uncertain: if many items are equally frequent, none stands out.
         let counts = counts.iter().filter(|count| count.lower_bound() > count.excess);
-        print_list(out, &["PER SECOND", "WRITES", name], counts.take(rows).map(row).collect())?;
+        print_list(out, &[rate_heading, "WRITES", name], counts.take(rows).map(row).collect())?;
     }
     let watch = |watch: &Watch| {
         let Watch { member, behind, reader, on, .. } = watch;
         vec![HumanCount(*behind).to_string(), member.clone(), format_key_or_client(reader), format_watch_ranges(on)]
     };
-    print_list(out, &["BEHIND", "AT", "CLIENT", "SLOW WATCH"], report.watches.iter().take(rows).map(watch).collect())?;
+    let (member_heading, size_heading) = if out.is_terminal() { ("MEMBER", "SIZE") } else { ("AT", "BYTES") };
+    print_list(
+        out,
+        &["BEHIND", member_heading, "CLIENT", "SLOW WATCH"],
+        report.watches.iter().take(rows).map(watch).collect(),
+    )?;
     let Some(sizes) = &report.sizes else {
-        return out.print_lines("\nthe sizes of prefixes are still being summed up");
+        return out.print_lines("\nprefix sizes are still being calculated");
     };
     let size = |Size { thing, keys, bytes }: &Size| {
         vec![HumanBytes(*bytes).to_string(), HumanCount(*keys).to_string(), format_key_or_client(thing)]
     };
-    print_list(out, &["BYTES", "KEYS", "LARGEST PREFIX"], sizes.iter().take(rows).map(size).collect())
+    let prefix_heading = if out.is_terminal() { "PREFIX (LARGEST FIRST)" } else { "LARGEST PREFIX" };
+    print_list(out, &[size_heading, "KEYS", prefix_heading], sizes.iter().take(rows).map(size).collect())
 }
 
 fn print_groups(out: &mut Printer, groups: &[Value]) -> Result<(), CliError> {
     if groups.is_empty() {
         return Ok(());
     }
-    let describe = |group: &Value| match group["leader"].as_str() {
-        Some(leader) => format!("{} is led by {}", group["id"], escape_bytes(leader.as_bytes())),
-        None => format!("{} has no leader", group["id"]),
-    };
+    let describe = |group: &Value| format!("{} (group {})", group["leader"].as_str().unwrap_or("none"), group["id"]);
     let leaders = groups.iter().map(describe).collect::<Vec<_>>().join(", ");
     let moving = groups.iter().find_map(|group| group.get("move")).map(|current| format!("; {}", format_move(current)));
-    out.print_line(format!("groups: {leaders}{}", moving.unwrap_or_default()))
+    out.print_line(format!("leaders: {leaders}{}", moving.unwrap_or_default()))
 }
 
 /// Prints a list, unless it is empty.

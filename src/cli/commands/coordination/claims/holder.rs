@@ -4,15 +4,19 @@
 //! just before it, so it has exited before another client can hold the claim. Its `guard` enforces this even if this
 //! process cannot. Writes that arrive after the whole host was paused must be rejected by fencing.
 
+use super::mistaken_name::MistakenName;
 use crate::args::HoldArgs;
 use crate::client::Client;
 use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND, WRAPPER_FAILED, status_to_exit_code};
 use crate::guard::{CommandEnd, GuardedCommand, map_to_wrapper_failure};
+use crate::output::units::format_duration_ms;
 use crate::output::{Mode, Printer};
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
+use std::convert::Infallible;
 use std::ffi::OsString;
+use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
 
@@ -21,6 +25,8 @@ const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(3);
 const GRACE: Duration = Duration::from_secs(5);
 /// Time reserved for killing the command before another client may hold the claim.
 const KILL_MARGIN: Duration = Duration::from_millis(100);
+/// A claim that is free is acquired sooner than this, so the warning about its name appears only once.
+const WARNING_DELAY: Duration = Duration::from_millis(500);
 
 /// The options that only some kinds of claim have. With `should_reacquire`, a lost claim is acquired again.
 #[derive(Debug)]
@@ -90,31 +96,51 @@ pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args
     let plan = HoldPlan::from_args(asking, args)?;
     session.mode.require_one_of(Mode::WITH_VALUE)?;
     // With a command to run, the name is meant as a name.
-    if plan.claim.name == "list" && plan.command_line.is_empty() {
-        print_listing_hint(plan.claim.kind);
-    }
+    let mistake = MistakenName::detect(plan.claim.kind, &plan.claim.name).filter(|_| plan.command_line.is_empty());
+    let warning = match &mistake {
+        Some(mistake) if std::io::stderr().is_terminal() && !session.is_curl_mode() => {
+            Some(mistake.format_warning(&session.out))
+        }
+        Some(mistake) => {
+            mistake.print_hint();
+            None
+        }
+        None => None,
+    };
     if session.print_if_curl(&plan.claim.to_post_request())? {
         return Ok(());
     }
-    let outcome = acquire_and_hold(session, &plan).await;
+    let outcome = acquire_and_hold(session, &plan, warning.as_deref()).await;
+    // A refusal comes before the warning, as for `sem list`, which has no --limit.
+    if let Some(mistake) = mistake.filter(|_| warning.is_some())
+        && let Err(error @ CliError::Client(_)) = outcome
+    {
+        return Err(error.with_hint(mistake.format_suggestion()));
+    }
     if plan.command_line.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
 }
 
-fn print_listing_hint(kind: ClaimKind) {
-    let (command, noun) = match kind {
-        ClaimKind::Lock => ("lock", "lock"),
-        ClaimKind::Semaphore => ("sem", "semaphore"),
-        ClaimKind::Election => ("elect", "election"),
-    };
-    print_note(&format!("hint: this claims the {noun} named \"list\"; `tenure {command} ls` lists {noun}s"));
+/// Prints a warning that may have colour codes.
+fn print_warning(warning: Option<&str>) {
+    if let Some(warning) = warning {
+        writeln!(std::io::stderr(), "{warning}").ok();
+    }
 }
 
-async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), CliError> {
+async fn print_warning_while_waiting(warning: Option<&str>) -> Infallible {
+    tokio::time::sleep(WARNING_DELAY).await;
+    print_warning(warning);
+    std::future::pending().await
+}
+
+/// `warning` is printed last, both while waiting for the claim and while holding it.
+async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan, warning: Option<&str>) -> Result<(), CliError> {
     let mut signals = Signals::listen()?;
     loop {
-        let mut held = acquire(&session.client, plan, &mut signals).await?;
+        let mut held = acquire(&session.client, plan, warning, &mut signals).await?;
         let ended = if plan.command_line.is_empty() {
             print_acquired(&mut session.out, session.mode, plan, &held)?;
+            print_warning(warning);
             hold_without_command(&mut held, &mut signals).await
         } else {
             run_command_while_held(plan, &mut held, &mut signals).await
@@ -152,16 +178,33 @@ fn print_acquired(out: &mut Printer, mode: Mode, plan: &HoldPlan, claim: &Claim)
     match mode {
         Mode::Json | Mode::Ndjson => out.print_json_line(&document)?,
         Mode::Value => out.print_line(claim.token().to_string())?,
+        _ if out.is_terminal() => {
+            let (verb, next) = match plan.claim.kind {
+                ClaimKind::Lock | ClaimKind::Semaphore => ("acquired", "release it"),
+                ClaimKind::Election => ("became the leader of", "resign"),
+            };
+            let (token, lease) = (claim.token(), claim.lease());
+            out.print_line(format!(
+                "{verb} {} (fencing token {token}, lease {lease}). Press Ctrl-C to {next}.",
+                plan.claim
+            ))?;
+        }
         _ => out.print_line(format!("{} is held, token {}, lease {}", plan.claim, claim.token(), claim.lease()))?,
     }
     out.flush()
 }
 
 /// Joins the queue and waits until the claim is held.
-async fn acquire(client: &Client, plan: &HoldPlan, signals: &mut Signals) -> Result<Claim, CliError> {
+async fn acquire(
+    client: &Client,
+    plan: &HoldPlan,
+    warning: Option<&str>,
+    signals: &mut Signals,
+) -> Result<Claim, CliError> {
     let mut claim = Claim::new(client.clone(), plan.claim.clone())?;
     let acquired = tokio::select! {
         acquired = Box::pin(claim.acquire(None)) => acquired,
+        never = print_warning_while_waiting(warning) => match never {},
         signal = signals.next() => {
             release_within(&claim, WITHDRAW_TIMEOUT).await;
             return Err(CliError::SilentExit(signal_exit_code(signal)));
@@ -171,7 +214,8 @@ async fn acquire(client: &Client, plan: &HoldPlan, signals: &mut Signals) -> Res
         Ok(()) => Ok(claim),
         Err(AcquireError::TimedOut) => {
             release_within(&claim, WITHDRAW_TIMEOUT).await;
-            let message = format!("{} was not acquired within {:?}", plan.claim, plan.claim.wait.unwrap_or_default());
+            let wait_ms = u64::try_from(plan.claim.wait.unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
+            let message = format!("{} was not acquired within {}", plan.claim, format_duration_ms(wait_ms));
             Err(CliError::new(plan.conflict_exit_code, message))
         }
         Err(AcquireError::Failed(error)) if error.has_code("lock-held") || error.has_code("leader-exists") => {

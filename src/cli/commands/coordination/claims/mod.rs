@@ -1,17 +1,28 @@
 //! `lock`, `sem` and `elect`: showing and releasing claims, and holding one (`holder`) with or without a command.
 
 mod holder;
+mod mistaken_name;
 
 use crate::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
 use crate::client::{Body, Lines, Method, Request};
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{CliError, NOT_FOUND};
-use crate::output::Mode;
+use crate::output::units::format_duration_ms;
+use crate::output::{Mode, escape_bytes};
 use crate::session::Session;
 use holder::ClaimOptions;
 use serde::Deserialize;
 use serde_json::Value;
 use tenure_client::internal::claim::ClaimKind;
+use tenure_client::internal::lease::LEASES;
+
+/// Each lookup takes a request.
+const LEASE_LOOKUPS_MAX: usize = 20;
+
+/// Returns text such as `lock 'deploy'`.
+fn format_claim_name(kind: ClaimKind, name: &str) -> String {
+    format!("{} '{}'", kind.singular(), escape_bytes(name.as_bytes()))
+}
 
 fn request_for_claim(method: Method, kind: ClaimKind, claim: &ClaimLeased) -> Request {
     kind.request(method, &claim.name, &format!("/claims/{}", claim.lease))
@@ -42,7 +53,8 @@ pub(crate) async fn run_election(session: &mut Session, args: Elect) -> Result<(
         Some(ElectCommand::Proclaim(say)) => {
             let body = Body::Inline(say.value.into_bytes().into());
             let request = request_for_claim(Method::Put, kind, &say.claim).body(body);
-            return send_and_print_status(session, request, "published").await;
+            let done = format!("published the new value in {}", format_claim_name(kind, &say.claim.name));
+            return send_and_print_status(session, request, &done).await;
         }
         None => {}
     }
@@ -63,13 +75,16 @@ async fn run_claim_subcommand(session: &mut Session, kind: ClaimKind, command: &
         ClaimCommand::Status(named) => show_queue(session, kind, &named.name).await,
         ClaimCommand::Release(claim) => release(session, kind, claim).await,
         ClaimCommand::Break(named) => {
-            send_and_print_status(session, kind.request(Method::Delete, &named.name, ""), "taken away").await
+            let done = format!("force-released {}", format_claim_name(kind, &named.name));
+            send_and_print_status(session, kind.request(Method::Delete, &named.name, ""), &done).await
         }
     }
 }
 
 async fn release(session: &mut Session, kind: ClaimKind, claim: &ClaimLeased) -> Result<(), CliError> {
-    send_and_print_status(session, request_for_claim(Method::Delete, kind, claim), "given up").await
+    let verb = if matches!(kind, ClaimKind::Election) { "resigned from" } else { "released your claim on" };
+    let done = format!("{verb} {}", format_claim_name(kind, &claim.name));
+    send_and_print_status(session, request_for_claim(Method::Delete, kind, claim), &done).await
 }
 
 async fn send_and_print_status(session: &mut Session, request: Request, done: &str) -> Result<(), CliError> {
@@ -118,8 +133,7 @@ struct Page {
     next: Option<String>,
 }
 
-fn claim_table_row(state: &str, claim: &Claim) -> Vec<String> {
-    let left = claim.remaining_ms.map(|ms| format!("{} s", ms / 1000)).unwrap_or_default();
+fn claim_table_row(state: &str, claim: &Claim, left: String) -> Vec<String> {
     let what = claim.value.clone().or_else(|| claim.permits.map(|permits| permits.to_string())).unwrap_or_default();
     let owner = claim.owner.clone().unwrap_or_default();
     vec![state.to_owned(), owner, claim.token.to_string(), left, claim.lease.clone(), what]
@@ -156,7 +170,49 @@ async fn list_claims(session: &mut Session, kind: ClaimKind, args: &ClaimLs) -> 
             None => break,
         }
     }
-    if mode == Mode::Human { session.out.print_table(&["NAME", "HELD BY", "WAITING"], rows) } else { Ok(()) }
+    let is_terminal = session.out.is_terminal();
+    let holder = if is_terminal && matches!(kind, ClaimKind::Election) { "LEADER" } else { "HELD BY" };
+    match mode {
+        Mode::Human if rows.is_empty() && is_terminal => {
+            session.out.print_line(format!("no active {} found", kind.plural()))
+        }
+        Mode::Human => session.out.print_table(&["NAME", holder, "WAITING"], rows),
+        _ => Ok(()),
+    }
+}
+
+/// Asks for the time that a lease has left. A member that is not the leader omits it from a queue.
+async fn fetch_remaining_ms(session: &mut Session, lease: &str) -> Option<u64> {
+    let answer = session.send(&Request::new(Method::Get, format!("{LEASES}/{lease}"))).await.ok()?;
+    answer.json::<Value>().ok()?["remaining_ms"].as_u64()
+}
+
+async fn print_queue_on_terminal(session: &mut Session, kind: ClaimKind, queue: &Queue) -> Result<(), CliError> {
+    let (held, when_empty, last_column) = match kind {
+        ClaimKind::Lock => ("held", "is free", None),
+        ClaimKind::Semaphore => ("held", "has no holders", Some("PERMITS")),
+        ClaimKind::Election => ("leader", "has no leader and no candidates", Some("VALUE")),
+    };
+    let mut header = vec!["STATE", "OWNER", "FENCING TOKEN", "EXPIRES IN", "LEASE"];
+    header.extend(last_column);
+    let mut claims: Vec<(&str, &Claim)> = queue.all_holders().map(|claim| (held, claim)).collect();
+    claims.extend(queue.all_waiters().map(|claim| ("waiting", claim)));
+    let (mut rows, mut lookups_left) = (Vec::new(), LEASE_LOOKUPS_MAX);
+    for (state, claim) in claims {
+        let mut remaining_ms = claim.remaining_ms;
+        if remaining_ms.is_none() && lookups_left > 0 {
+            remaining_ms = fetch_remaining_ms(session, &claim.lease).await;
+            // After one refusal or timeout, the other lookups would probably fail too.
+            lookups_left = if remaining_ms.is_some() { lookups_left - 1 } else { 0 };
+        }
+        let mut row = claim_table_row(state, claim, remaining_ms.map_or_else(|| "-".to_owned(), format_duration_ms));
+        row.truncate(header.len());
+        rows.push(row);
+    }
+    if rows.is_empty() {
+        return session.out.print_line(format!("{} {when_empty}", format_claim_name(kind, &queue.name)));
+    }
+    session.out.print_table(&header, rows)
 }
 
 async fn show_queue(session: &mut Session, kind: ClaimKind, name: &str) -> Result<(), CliError> {
@@ -165,8 +221,13 @@ async fn show_queue(session: &mut Session, kind: ClaimKind, name: &str) -> Resul
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     if mode == Mode::Human {
         let queue: Queue = answer.json()?;
-        let rows = queue.all_holders().map(|claim| claim_table_row("held", claim));
-        let rows = rows.chain(queue.all_waiters().map(|claim| claim_table_row("waiting", claim))).collect();
+        if session.out.is_terminal() {
+            return Box::pin(print_queue_on_terminal(session, kind, &queue)).await;
+        }
+        let left = |claim: &Claim| claim.remaining_ms.map(|ms| format!("{} s", ms / 1000)).unwrap_or_default();
+        let rows = queue.all_holders().map(|claim| claim_table_row("held", claim, left(claim)));
+        let rows =
+            rows.chain(queue.all_waiters().map(|claim| claim_table_row("waiting", claim, left(claim)))).collect();
         return session.out.print_table(&["STATE", "OWNER", "TOKEN", "LEFT", "LEASE", ""], rows);
     }
     print_response(session, mode, &answer, |queue: Queue| {
@@ -206,6 +267,9 @@ async fn observe_election(session: &mut Session, name: &str) -> Result<(), CliEr
             _ if kind == "bookmark" => continue,
             Mode::Json | Mode::Ndjson => session.out.print_json_line(&said)?,
             Mode::Value => session.out.print_value_line(said["value"].as_str().unwrap_or_default())?,
+            _ if kind == "vacant" && session.out.is_terminal() => {
+                session.out.print_line(format!("election '{name}' has no leader"))?;
+            }
             _ if kind == "vacant" => session.out.print_line("vacant")?,
             _ => {
                 let value = said["value"].as_str().unwrap_or_default();

@@ -4,8 +4,9 @@ mod run;
 
 use crate::args::{LeaseCommand, LeaseGet, LeaseGrant, LeaseHold, LeaseId, LeaseLs, LeaseRevoke, Ttl};
 use crate::client::{Method, Request, format_api_duration};
-use crate::commands::keys::write::{Summary, print_dry_run, print_response};
+use crate::commands::keys::write::{Summary, format_key_count, print_dry_run, print_response};
 use crate::exit::{self, CliError};
+use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, with_idempotency_key};
 use serde::Deserialize;
@@ -35,6 +36,10 @@ fn format_millis(ms: u64) -> String {
     format_api_duration(Duration::from_millis(ms))
 }
 
+fn format_time_cell(ms: u64, is_terminal: bool) -> String {
+    if is_terminal { format_duration_ms(ms) } else { format_millis(ms) }
+}
+
 pub(crate) async fn run_ttl_command(session: &mut Session, args: &Ttl) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let on_key = |method| Request::for_key(method, "/v1/ttl/", &args.key.0);
@@ -49,13 +54,16 @@ pub(crate) async fn run_ttl_command(session: &mut Session, args: &Ttl) -> Result
     if is_tried {
         return print_dry_run(session, mode, &answer);
     }
+    let key = escape_bytes(&args.key.0);
     // As in Redis, scripts get -1 for a key without a TTL.
     print_response(session, mode, &answer, |ttl: KeyTtl| match (ttl.ttl_ms, ttl.remaining_ms) {
         (Some(ttl_ms), Some(left_ms)) => {
             let lease = ttl.lease.map(|lease| format!(", lease {lease}")).unwrap_or_default();
+            let (left, total) = (format_duration_ms(left_ms), format_duration_ms(ttl_ms));
             Summary::new(format!("{} left of {}{lease}", format_millis(left_ms), format_millis(ttl_ms)), left_ms)
+                .on_terminal(format!("{key} expires in {left} (TTL {total}{lease})"))
         }
-        _ => Summary::new("no TTL: it stays", -1),
+        _ => Summary::new(format!("{key} has no TTL and does not expire"), -1),
     })
 }
 
@@ -111,27 +119,41 @@ async fn list_leases(session: &mut Session, args: &LeaseLs) -> Result<(), CliErr
     if mode == Mode::Value {
         return leases.iter().try_for_each(|lease| session.out.print_line(&lease.id));
     }
+    let is_terminal = session.out.is_terminal();
+    if leases.is_empty() && is_terminal {
+        return session.out.print_line("no leases found");
+    }
     let row = |lease: &Lease| {
         let name = lease.name.as_ref().map_or("-".to_owned(), |name| escape_bytes(name.as_bytes()));
-        vec![lease.id.clone(), format_millis(lease.ttl_ms), format_millis(lease.remaining_ms), name]
+        let [ttl, left] = [lease.ttl_ms, lease.remaining_ms].map(|ms| format_time_cell(ms, is_terminal));
+        vec![lease.id.clone(), ttl, left, name]
     };
-    session.out.print_table(&["ID", "TTL", "LEFT", "NAME"], leases.iter().map(row).collect())
+    session.out.print_table(
+        &["ID", "TTL", if is_terminal { "EXPIRES IN" } else { "LEFT" }, "NAME"],
+        leases.iter().map(row).collect(),
+    )
 }
 
 async fn show_lease(session: &mut Session, args: &LeaseGet) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = Request::new(Method::Get, lease_path(&args.lease.id, "")?).flag("keys", args.keys);
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    let is_terminal = session.out.is_terminal();
     print_response(session, mode, &answer, |lease: Lease| {
-        let mut text = format!("{} left of {}", format_millis(lease.remaining_ms), format_millis(lease.ttl_ms));
+        let [ttl, left] = [lease.ttl_ms, lease.remaining_ms].map(|ms| format_time_cell(ms, is_terminal));
+        let (mut text, colon) = if is_terminal {
+            (format!("lease {} expires in {left} (TTL {ttl})", lease.id), ":")
+        } else {
+            (format!("{left} left of {ttl}"), "")
+        };
         if let Some(name) = &lease.name {
-            text += &format!("\nname {}", escape_bytes(name.as_bytes()));
+            text += &format!("\nname{colon} {}", escape_bytes(name.as_bytes()));
         }
         if let Some(metadata) = &lease.metadata {
-            text += &format!("\nmetadata {}", escape_bytes(metadata.to_string().as_bytes()));
+            text += &format!("\nmetadata{colon} {}", escape_bytes(metadata.to_string().as_bytes()));
         }
         for key in lease.keys.iter().flatten() {
-            text += &format!("\nkey {}", escape_bytes(&key.key_bytes()));
+            text += &format!("\nkey{colon} {}", escape_bytes(&key.key_bytes()));
         }
         Summary::new(text, lease.remaining_ms)
     })
@@ -142,7 +164,11 @@ async fn keep_alive(session: &mut Session, args: &LeaseId) -> Result<(), CliErro
     let request = Request::new(Method::Post, lease_path(&args.id, "/keepalive")?);
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     print_response(session, mode, &answer, |kept: Kept| {
-        Summary::new(format!("{} left", format_millis(kept.ttl_ms)), kept.ttl_ms)
+        Summary::new(format!("{} left", format_millis(kept.ttl_ms)), kept.ttl_ms).on_terminal(format!(
+            "renewed lease {} for {}",
+            args.id,
+            format_duration_ms(kept.ttl_ms)
+        ))
     })
 }
 
@@ -161,8 +187,15 @@ async fn revoke(session: &mut Session, args: &LeaseRevoke) -> Result<(), CliErro
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = args.fence.add_to_request(Request::new(Method::Delete, lease_path(&args.lease.id, "")?));
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    let id = &args.lease.id;
     print_response(session, mode, &answer, |done: Revoked| {
         Summary::new(format!("revoked, deleted {}, revision {}", done.deleted, done.revision), done.deleted)
+            .on_terminal(match done.deleted {
+                0 => format!("revoked lease {id}"),
+                count => {
+                    format!("revoked lease {id} and deleted {}, revision {}", format_key_count(count), done.revision)
+                }
+            })
     })
 }
 
@@ -182,6 +215,9 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
         let held: Line = serde_json::from_slice(&line).map_err(|error| CliError::other(format!("hold: {error}")))?;
         match (mode, held.ttl_ms) {
             (Mode::Ndjson, _) => session.out.print_raw_json_line(&line)?,
+            (_, Some(ttl_ms)) if session.out.is_terminal() => {
+                session.out.print_line(format!("holding lease {id}, renewed for {}", format_duration_ms(ttl_ms)))?
+            }
             (_, Some(ttl_ms)) => {
                 session.out.print_line(format!("{} {id}, {} left", held.r#type, format_millis(ttl_ms)))?
             }

@@ -2,14 +2,18 @@
 
 mod namespaces;
 
-use super::versions::{print_diff as line_diff, print_message, print_table_with_messages};
+use super::versions::{name_change, print_diff as line_diff, print_message, print_table_with_messages};
 use crate::args::{Below, Diff, Log, Revert, Undelete};
 use crate::client::{Method, Request, TextOrBase64};
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
-use crate::commands::keys::write::{Summary, ask_confirmation, can_prompt, print_response};
-use crate::commands::listing::{format_count, is_unknown_parameter};
+use crate::commands::keys::write::{
+    Summary, ask_confirmation, can_prompt, describe_writes, format_key_count, print_response,
+};
+use crate::commands::listing::is_unknown_parameter;
 use crate::commands::masking::{MASK, print_masked_diff};
+use crate::env::{Clock as _, SystemClock};
 use crate::exit::{self, CliError};
+use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
 use crate::parse_time::RevisionOrTime;
 use crate::session::{Session, print_note, with_idempotency_key};
@@ -24,6 +28,23 @@ const PAGE_MAX: u64 = 1000;
 struct Point {
     revision: i64,
     at: Option<String>,
+}
+
+impl Point {
+    /// Returns text such as `revision 2 (24m 3s ago)`. Omits the age if it is unknown or the clocks disagree.
+    fn describe_with_age(&self) -> String {
+        let at = self.at.as_ref().and_then(|at| at.parse::<jiff::Timestamp>().ok());
+        let at_ms = at.and_then(|at| u64::try_from(at.as_millisecond()).ok());
+        match at_ms.and_then(|at_ms| SystemClock::new().wall_ms().checked_sub(at_ms)) {
+            Some(age_ms) => format!("revision {} ({} ago)", self.revision, format_duration_ms(age_ms)),
+            None => format!("revision {}", self.revision),
+        }
+    }
+
+    fn describe_with_time(&self) -> String {
+        let at = self.at.as_ref().map(|at| format!(" ({at})")).unwrap_or_default();
+        format!("revision {}{at}", self.revision)
+    }
 }
 
 impl std::fmt::Display for Point {
@@ -96,11 +117,11 @@ impl Done {
             format!("wrote {written} and deleted {}, revision {revision}", format_key_count(deleted)),
             revision,
         )
+        .on_terminal(match describe_writes(("wrote", written), ("deleted", deleted)) {
+            Some(writes) => format!("{writes}, revision {revision}"),
+            None => format!("no keys were changed, revision {revision}"),
+        })
     }
-}
-
-fn format_key_count(count: u64) -> String {
-    format_count(count, "key", "keys")
 }
 
 fn decode_text_or_base64(text: Option<&String>, base64: Option<&String>) -> Vec<u8> {
@@ -114,17 +135,6 @@ impl Item {
 
     fn escaped_key(&self) -> String {
         escape_bytes(&decode_text_or_base64(self.key.as_ref(), self.key_base64.as_ref()))
-    }
-
-    /// Describes the change in a word or two.
-    fn describe_change(&self) -> String {
-        match (self.r#type.as_str(), self.version, self.reason.as_deref()) {
-            ("put", 1, _) => "created".to_owned(),
-            ("put", ..) => "changed".to_owned(),
-            (_, _, Some("expired")) => "expired".to_owned(),
-            (_, _, Some("lease_revoked")) => "lease ended".to_owned(),
-            _ => "deleted".to_owned(),
-        }
     }
 }
 
@@ -183,7 +193,10 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
         items.extend(page.items);
         let left = args.limit.saturating_sub(u64::try_from(items.len()).unwrap_or(u64::MAX));
         if left == 0 && page.next.is_some() && args.since.is_some() {
-            print_note(&format!("showing only the newest {} changes; raise -n to see more", args.limit));
+            print_note(&format!(
+                "older changes are not shown because the limit is {}; raise -n to see more",
+                args.limit
+            ));
         }
         let Some(next) = page.next.filter(|_| left > 0) else { break };
         request = request.with("cursor", next).with("limit", left.min(PAGE_MAX).to_string());
@@ -196,7 +209,8 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
                 let item = Item::from_json(item)?;
                 let value = escape_bytes(&decode_text_or_base64(item.value.as_ref(), item.value_base64.as_ref()));
                 let value = if item.secret { MASK.to_owned() } else { value };
-                let (what, key) = (item.describe_change(), item.escaped_key());
+                let what = name_change(&item.r#type, item.version, item.reason.as_deref()).to_owned();
+                let key = item.escaped_key();
                 let (at, by) = (item.at.unwrap_or_default(), item.by.unwrap_or_default());
                 Ok((vec![item.revision.to_string(), at, by, what, key, value], item.message))
             };
@@ -232,7 +246,7 @@ async fn compare_revisions(session: &mut Session, mode: Mode, args: &Diff) -> Re
         if ends.is_none() {
             ends = page.from.zip(page.to);
             if let (Mode::Human, Some((from, to))) = (mode, &ends) {
-                print_note(&format!("from {from} to {to}"));
+                print_note(&format!("comparing {} with {}", from.describe_with_time(), to.describe_with_time()));
             }
         }
         count += page.items.len();
@@ -260,7 +274,18 @@ fn print_key_diff(session: &mut Session, item: &Value, keys_only: bool) -> Resul
     let item = Item::from_json(item)?;
     let at = item.at.as_ref().map_or(String::new(), |at| format!("  {at}"));
     let by = item.by.as_ref().map_or(String::new(), |by| format!("  by {by}"));
-    let head = format!("{:<8} {}  revision {}{at}{by}", item.change, item.escaped_key(), item.revision);
+    // A terminal gets the words of `log`. A pipe gets those of the API, which scripts parse.
+    let change = match item.change.as_str() {
+        "added" if session.out.is_terminal() => "created",
+        "removed" if session.out.is_terminal() => "deleted",
+        change => change,
+    };
+    let (key, revision) = (item.escaped_key(), item.revision);
+    let head = if session.out.is_terminal() {
+        format!("{change:<8} {key}  (last changed at revision {revision}{})", format!("{at}{by}").replace("  ", ", "))
+    } else {
+        format!("{change:<8} {key}  revision {revision}{at}{by}")
+    };
     let head = session.out.colourize(&head, Style::new().yellow());
     session.out.print_raw_line(head)?;
     if keys_only {
@@ -295,19 +320,25 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     }
     let planned: Planned = answer.json()?;
     if mode == Mode::Human {
+        if session.out.is_terminal() && !planned.items.is_empty() {
+            session.out.print_line(format!("changes needed to revert to revision {}:", planned.to.revision))?;
+        }
         planned.items.iter().try_for_each(|item| print_key_diff(session, item, false))?;
         session.out.flush()?;
     }
     let Planned { unchanged_since, to, written: writes, deleted, left_alone, .. } = planned;
     if left_alone > 0 {
         print_note(&format!(
-            "skipped because they are attached to leases: {} (add --leased to include them)",
+            "skipped {} with a TTL or a lease; add --leased to include such keys",
             format_key_count(left_alone)
         ));
     }
-    if writes + deleted == 0 {
-        print_note(&format!("nothing to revert: no differences from {to}"));
+    let Some(changes) = describe_writes(("write", writes), ("delete", deleted)) else {
+        print_note(&format!("nothing to revert: no differences from {}", to.describe_with_time()));
         return Ok(());
+    };
+    if args.dry_run && session.out.is_terminal() {
+        return session.out.print_line(format!("would {changes} to revert to {}", to.describe_with_age()));
     }
     if args.dry_run {
         return session
@@ -316,7 +347,7 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     }
     if !args.yes
         && can_prompt()
-        && !ask_confirmation(&format!("write {writes} and delete {} to revert to {to}?", format_key_count(deleted)))?
+        && !ask_confirmation(&format!("Revert to {}? This will {changes}.", to.describe_with_age()))?
     {
         print_note("nothing was changed");
         return Err(CliError::SilentExit(exit::OTHER));
@@ -371,6 +402,6 @@ async fn undelete_key(session: &mut Session, args: &Undelete) -> Result<(), CliE
     let request = request.with("to", (deleted - 1).to_string()).with("unchanged_since", deleted.to_string());
     let answer = session.send(&args.fence.add_to_request(request)).await?;
     print_response(session, mode, &answer, |done: Done| {
-        Summary::new(format!("{key} is back, revision {}", done.revision), done.revision)
+        Summary::new(format!("restored {key}, revision {}", done.revision), done.revision)
     })
 }

@@ -102,7 +102,8 @@ impl Pair {
         }))
     }
 
-    fn format_heading(&self, from: &str, to: &str) -> String {
+    /// On a terminal, a key that only one side has is not called added or removed, because it may never have been.
+    fn format_heading(&self, from: &str, to: &str, is_terminal: bool) -> String {
         let content_type = |entry: &Entry| escape_bytes(entry.content_type.as_deref().unwrap_or("none").as_bytes());
         let detail = match (&self.before, &self.after) {
             (None, _) => format!("  only in {to}"),
@@ -113,7 +114,11 @@ impl Pair {
             _ => String::new(),
         };
         let key = escape_bytes(&self.either_entry().map(Entry::key_bytes).unwrap_or_default());
-        format!("{:<8} {key}{detail}", self.change().unwrap_or_default())
+        match (is_terminal, detail.is_empty()) {
+            (true, true) => format!("{key}  different values"),
+            (true, false) => format!("{key}{detail}"),
+            (false, _) => format!("{:<8} {key}{detail}", self.change().unwrap_or_default()),
+        }
     }
 }
 
@@ -157,7 +162,10 @@ pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, othe
     refill_both(session, &mut from, &mut to).await?;
     let has_keys = !from.entries.is_empty() || !to.entries.is_empty();
     if mode == Mode::Human {
-        print_note(&format!("from {}, revision {} to {}, revision {}", from.name, from.revision, to.name, to.revision));
+        print_note(&format!(
+            "comparing {} (revision {}) with {} (revision {})",
+            from.name, from.revision, to.name, to.revision
+        ));
     }
     let (mut items, mut differs) = (Vec::new(), false);
     while let Some(pair) = Pair::take_next(&mut from.entries, &mut to.entries) {
@@ -172,7 +180,10 @@ pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, othe
             match mode {
                 Mode::Json => items.push(item),
                 Mode::Ndjson => session.out.print_json_line(&item)?,
-                _ => print_pair(session, &pair, &pair.format_heading(&from.name, &to.name), args.keys, is_secret)?,
+                _ => {
+                    let heading = pair.format_heading(&from.name, &to.name, session.out.is_terminal());
+                    print_pair(session, &pair, &heading, args.keys, is_secret)?;
+                }
             }
         }
         refill_both(session, &mut from, &mut to).await?;
@@ -233,8 +244,12 @@ mod tests {
         let pairs: Vec<Pair> = pairs.filter(|pair| pair.change().is_some()).collect();
         let [removed, typed, added] = &pairs[..] else { panic!("{} keys differ", pairs.len()) };
         assert_eq!(removed.to_json(true), json!({ "key": "a", "change": "removed", "before": { "size": 1 } }));
-        assert_eq!(removed.format_heading("dev", "prod"), "removed  a  only in dev");
-        assert_eq!(typed.format_heading("dev", "prod"), "changed  typed  content type none in dev, text/plain in prod");
+        assert_eq!(removed.format_heading("dev", "prod", false), "removed  a  only in dev");
+        assert_eq!(
+            typed.format_heading("dev", "prod", false),
+            "changed  typed  content type none in dev, text/plain in prod"
+        );
+        assert_eq!(removed.format_heading("dev", "prod", true), "a  only in dev");
         assert_eq!(added.to_json(false), json!({ "key_base64": "/w==", "change": "added", "after": { "value": "" } }));
     }
 }

@@ -99,7 +99,7 @@ impl Source<'_> {
                 match cache.load() {
                     Ok(environment) => {
                         print_note(&format!(
-                            "run: {}; starting with the variables in {}",
+                            "run: {}; starting with the cached variables in {}",
                             error.message(),
                             cache.path.display()
                         ));
@@ -132,7 +132,7 @@ impl Source<'_> {
             environment.require_keys_in_every_prefix()?;
         }
         if let Some(Err(error)) = self.cache.as_ref().map(|cache| cache.save(&environment)) {
-            print_note(&format!("run: the cache cannot be written: {}", error.message()));
+            print_note(&format!("run: cannot write the cache: {}", error.message()));
         }
         Ok(environment)
     }

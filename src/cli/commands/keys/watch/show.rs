@@ -1,7 +1,7 @@
 //! Prints each change as a line on standard output as soon as it arrives.
 
 use super::checkpoint::Checkpoint;
-use crate::client::{ReconnectingWatch, WatchEvent, WatchUpdate};
+use crate::client::{Error, ReconnectingWatch, WatchEvent, WatchUpdate};
 use crate::exit::CliError;
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::print_note;
@@ -36,10 +36,15 @@ pub(super) async fn print_events(
 pub(super) async fn next_change(follow: &mut ReconnectingWatch<'_>) -> Result<WatchUpdate, CliError> {
     let followed = follow.next().await?;
     if let Some(error) = follow.take_disconnect_error() {
-        print_note(&format!("watch: {error}; reconnected"));
+        print_note(&match &error {
+            Error::NoAnswer { endpoint, .. } => format!("watch: lost the connection to {endpoint} and reconnected"),
+            _ => format!("watch: reconnected after an interruption ({error})"),
+        });
     }
     if let WatchUpdate::Reset(revision) = &followed {
-        print_note(&format!("watch: the missed changes were compacted; the state at revision {revision} follows"));
+        print_note(&format!(
+            "watch: the missed changes were compacted; continuing with the keys as of revision {revision}"
+        ));
     }
     Ok(followed)
 }

@@ -65,6 +65,7 @@ fn print_instances(out: &mut Printer, mode: Mode, roster: &InstanceList) -> Resu
         Mode::Json => out.print_json(&roster.to_json_document()),
         Mode::Ndjson => instances.try_for_each(|instance| out.print_json_line(instance)),
         Mode::Value => instances.filter_map(|instance| instance.address.as_ref()).try_for_each(|at| out.print_line(at)),
+        _ if roster.instances.is_empty() && out.is_terminal() => out.print_line("no registered instances found"),
         _ => out.print_table(
             &["NAME", "ADDRESS", "NODE", "META"],
             instances.map(|instance| instance_table_row(instance).to_vec()).collect(),
@@ -125,6 +126,11 @@ fn print_instance_diff(
             continue;
         }
         let style = if what == "gone" { Style::new().red() } else { Style::new().green() };
+        let what = match what {
+            "here" if out.is_terminal() => "added",
+            "gone" if out.is_terminal() => "removed",
+            what => what,
+        };
         let what = out.colourize(&format!("{what:<7}"), style);
         out.print_raw_line(format!("{what} {}", instance_table_row(instance).join("  ").trim_end()))?;
     }

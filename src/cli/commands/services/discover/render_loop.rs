@@ -4,6 +4,7 @@
 //! reported.
 
 use crate::args::Discover;
+use crate::commands::listing::format_count;
 use crate::commands::templates;
 use crate::commands::templates::target::{notify_program, replace_file};
 use crate::env::host_time;
@@ -93,7 +94,8 @@ impl RenderedFile<'_> {
             let count = roster.addressable_instances(name).count();
             if count < self.args.at_least {
                 return Err(CliError::other(format!(
-                    "{name} has {count} instances, but needs at least {}",
+                    "{name} has {}, but needs at least {}",
+                    format_count(count as u64, "instance", "instances"),
                     self.args.at_least
                 )));
             }

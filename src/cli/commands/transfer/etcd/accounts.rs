@@ -8,6 +8,7 @@
 use super::clusters::Clusters;
 use crate::client::etcd::pb::authpb::Permission;
 use crate::client::etcd::{Etcd, EtcdError, Login};
+use crate::commands::listing::format_count;
 use crate::env::Entropy as _;
 use crate::env::SystemEntropy;
 use crate::exit::CliError;
@@ -65,8 +66,10 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
-    fn describe(self, name: &str) -> String {
+    fn describe(self, name: &str, is_terminal: bool) -> String {
         match self {
+            Self::Kept if is_terminal => "already exists with the same permissions".to_owned(),
+            Self::Differs if is_terminal => "already exists with different permissions; not changed".to_owned(),
             Self::Copied => "copied".to_owned(),
             Self::NeedsPassword => format!("needs a password: etcdctl user passwd {name}"),
             Self::Kept => "was here already, the same".to_owned(),
@@ -92,15 +95,19 @@ impl AccountCopier {
     /// Prints a table of all users and roles, and how many users need a password.
     pub(super) fn print_report(self, out: &mut Printer) -> Result<(), CliError> {
         let unset = self.report.count_needing_password();
-        let rows = self.report.into_table_rows();
+        let rows = self.report.into_table_rows(out.is_terminal());
         if rows.is_empty() {
             return Ok(());
         }
-        out.print_table(&["WHAT", "NAME", "HAS", "OUTCOME"], rows)?;
+        let header =
+            if out.is_terminal() { ["KIND", "NAME", "ACCESS", "RESULT"] } else { ["WHAT", "NAME", "HAS", "OUTCOME"] };
+        out.print_table(&header, rows)?;
+        out.flush()?;
         if unset > 0 {
             print_note(&format!(
-                "{unset} users have an unknown password: set new passwords, and set root's before you turn \
-                 authentication on"
+                "{} a new password, because etcd does not reveal passwords. Make sure that root has one before you \
+                 enable authentication.",
+                format_count(unset as u64, "user needs", "users need")
             ));
         }
         Ok(())
@@ -112,14 +119,15 @@ impl Told {
         self.users.iter().filter(|user| user.outcome == Outcome::NeedsPassword).count()
     }
 
-    fn into_table_rows(self) -> Vec<Vec<String>> {
+    fn into_table_rows(self, is_terminal: bool) -> Vec<Vec<String>> {
         let users = self.users.into_iter().map(|user| {
-            let outcome = user.outcome.describe(&user.name);
+            let outcome = user.outcome.describe(&user.name, is_terminal);
             vec!["user".to_owned(), user.name, user.roles.join(","), outcome]
         });
         let roles = self.roles.into_iter().map(|role| {
-            let outcome = role.outcome.describe(&role.name);
-            vec!["role".to_owned(), role.name, format!("{} permissions", role.permissions), outcome]
+            let outcome = role.outcome.describe(&role.name, is_terminal);
+            let noun = if is_terminal && role.permissions == 1 { "permission" } else { "permissions" };
+            vec!["role".to_owned(), role.name, format!("{} {noun}", role.permissions), outcome]
         });
         users.chain(roles).collect()
     }

@@ -5,6 +5,7 @@ use super::copy::{EtcdImport, TXN_BYTES_MAX, TXN_WRITES_MAX};
 use crate::client::etcd::pb::mvccpb::Event;
 use crate::client::etcd::pb::mvccpb::event::EventType;
 use crate::client::etcd::{Change, Changes, Etcd, EtcdError, Write};
+use crate::commands::listing::format_count;
 use crate::env::Clock;
 use crate::session::print_note;
 use crate::signals::Signals;
@@ -68,8 +69,8 @@ impl EtcdImport {
                 if !state.synced {
                     state.synced = true;
                     print_note(&format!(
-                        "synced at etcd revision {}; following its changes. To cut over, stop its writers, then \
-                         press Ctrl-C or send SIGTERM",
+                        "synced at etcd revision {}; now copying new changes. To cut over, stop all writes to etcd, \
+                         then press Ctrl-C or send SIGTERM.",
                         state.applied
                     ));
                 }
@@ -89,10 +90,11 @@ impl EtcdImport {
                 told_at = now;
                 let there = self.fetch_source_revision().await?;
                 let (applied, count) = (state.applied, self.changes_applied);
-                print_note(&format!("following: at etcd revision {applied} of {there}, {count} changes so far"));
+                let count = format_count(count, "change", "changes");
+                print_note(&format!("copied {count} so far, up to etcd revision {applied} of {there}"));
                 if told.record_and_detect_stall(applied, there) {
                     print_note(&format!(
-                        "no response from etcd for {} s: restarting the watch",
+                        "no response from etcd for {}s; restarting the watch",
                         REPORT_INTERVAL.as_secs()
                     ));
                     changes = self.watch_source_after(applied).await?;

@@ -14,6 +14,8 @@ mod source;
 
 use crate::args::Import;
 use crate::client::etcd::Login;
+use crate::commands::keys::write::format_key_count;
+use crate::commands::listing::format_count;
 use crate::env::SystemClock;
 use crate::exit::{self, CliError};
 use crate::output::Mode;
@@ -47,7 +49,7 @@ pub(crate) async fn import(session: &mut Session, urls: &[String], args: &Import
     let (already, _) = target.etcd.count_keys().await.map_err(|error| target.convert_error(error))?;
     if already > 0 && !args.replace {
         return Err(CliError::Failed {
-            message: format!("this cluster already has {already} keys"),
+            message: format!("this cluster already has {}", format_key_count(already)),
             hint: Some(
                 "import into an empty cluster, or add --replace, which deletes the keys that etcd does not have"
                     .to_owned(),
@@ -55,7 +57,7 @@ pub(crate) async fn import(session: &mut Session, urls: &[String], args: &Import
             code: exit::CONDITION_FAILED,
         });
     }
-    print_note(&format!("etcd {} has {there} keys at revision {revision}", source.about.version));
+    print_note(&format!("etcd {} has {} at revision {revision}", source.about.version, format_key_count(there)));
     let mut signals = Signals::listen_for_stop()?;
     let mut run = EtcdImport {
         leases: LeaseMirror::default(),
@@ -68,11 +70,11 @@ pub(crate) async fn import(session: &mut Session, urls: &[String], args: &Import
     };
     let ended = run.run_passes(&mut signals).await?;
     let text = format!(
-        "cut over at revision {} of the etcd: {} keys copied, {} changes followed, {} leases; revision {} here",
+        "cut over at etcd revision {}: copied {}, {} and {}. This cluster is at revision {}.",
         ended.source_revision,
-        run.keys_copied,
-        run.changes_applied,
-        run.leases.len(),
+        format_key_count(run.keys_copied),
+        format_count(run.leases.len() as u64, "lease", "leases"),
+        format_count(run.changes_applied, "later change", "later changes"),
         ended.revision
     );
     if mode == Mode::Human {

@@ -4,6 +4,8 @@
 
 use crate::args::{Import, OnConflict};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
+use crate::commands::keys::write::format_key_count;
+use crate::commands::listing::format_count;
 use crate::exit::{CONDITION_FAILED, CliError, DENIED};
 use crate::output::{Mode, escape_bytes};
 use crate::session::Session;
@@ -117,9 +119,14 @@ pub(super) async fn print_changes(
         });
         return if mode == Mode::Json { session.out.print_json(&report) } else { session.out.print_json_line(&report) };
     }
-    session
-        .out
-        .print_line(format!("would create {created}, change {changed}, skip {skipped}; {unchanged} unchanged"))?;
+    let summary = if session.out.is_terminal() {
+        let [created, changed, skipped] = [created as u64, changed as u64, skipped].map(format_key_count);
+        let unchanged = format_count(unchanged, "key is", "keys are");
+        format!("would create {created}, change {changed} and skip {skipped}; {unchanged} already up to date")
+    } else {
+        format!("would create {created}, change {changed}, skip {skipped}; {unchanged} unchanged")
+    };
+    session.out.print_line(summary)?;
     for change in &changes {
         let details = match change.differences[..] {
             [] | ["value"] => String::new(),

@@ -5,6 +5,8 @@ mod dry_run;
 use super::export::{NDJSON, ProgressReader, open_with_length};
 use crate::args::{Import, OnConflict};
 use crate::client::{Body, Error, Method, Request, Upload};
+use crate::commands::keys::write::format_key_count;
+use crate::commands::listing::format_count;
 use crate::exit::CliError;
 use crate::formats::{self, FILE_BYTES_MAX, Form, Layout, Pair};
 use crate::output::{Mode, escape_bytes};
@@ -95,8 +97,8 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
         .upload(&request, upload)
         .await
         .map_err(|error| explain_partial_import(error, &pairs, args.dry_run))?;
-    if args.format.from.is_none() {
-        print_note(&format!("{shown} was read as {}", form_name(form)));
+    if named.is_none() {
+        print_note(&format!("detected the format of {shown}: {}", form_name(form)));
     }
     if args.dry_run {
         return Box::pin(dry_run::print_changes(session, mode, args, &ndjson)).await;
@@ -105,6 +107,14 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
         return session.out.print_raw_json(&answer.body);
     }
     let result: Value = answer.json()?;
+    if session.out.is_terminal() {
+        let [imported, skipped] = ["imported", "skipped"].map(|name| result[name].as_u64().unwrap_or(0));
+        let mut text = format!("imported {}", format_key_count(imported));
+        if skipped > 0 {
+            text += &format!(" and skipped {}", format_count(skipped, "existing key", "existing keys"));
+        }
+        return session.out.print_line(format!("{text}, revision {}", result["revision"]));
+    }
     session.out.print_line(format!(
         "imported {}, skipped {}, revision {}",
         result["imported"], result["skipped"], result["revision"]
@@ -169,7 +179,11 @@ async fn prepare_upload(
         Layout { separator: &args.format.separator, profiles: &args.format.profile, documents: args.documents };
     let converted = formats::convert(&text, form, layout).map_err(|why| {
         let error = CliError::other(format!("{shown}, read as {}: {why}", form_name(form)));
-        if args.format.from.is_some() { error } else { error.with_hint("--from names another format".to_owned()) }
+        if args.format.from.is_some() {
+            error
+        } else {
+            error.with_hint("to read it as another format, use --from".to_owned())
+        }
     })?;
     // The member would refuse this only after it has stored the entries before it.
     if let Some(pair) = converted.pairs.iter().find(|pair| pair.key.is_empty()) {
@@ -199,7 +213,7 @@ fn explain_partial_import(error: Error, pairs: &[Pair], is_dry_run: bool) -> Cli
         }
     }
     let stored = count("imported").filter(|_| !is_dry_run);
-    hints.extend(stored.map(|count| format!("{count} entries were imported before the error and remain stored")));
+    hints.extend(stored.map(|count| format!("the import stored {} before the error", format_key_count(count))));
     hints.extend(crate::output::hints::hint_for_problem(&problem));
-    if hints.is_empty() { error } else { error.with_hint(hints.join(". ")) }
+    if hints.is_empty() { error } else { error.with_hint(hints.join("; ")) }
 }

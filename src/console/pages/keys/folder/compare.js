@@ -22,7 +22,7 @@ const MODES = [
   { value: "folder", title: "Another folder" },
   { value: "namespace", title: "Another namespace" },
 ];
-const FOLDER_LABELS = { added: "Only there", changed: "Different", removed: "Only here" };
+const FOLDER_LABELS = { added: "Only in the other folder", changed: "Different", removed: "Only in this folder" };
 /** Comparing folders reads both of them, so it is repeated less often than other lists. */
 const FOLDERS_EVERY_MS = 120_000;
 
@@ -47,7 +47,7 @@ export function Compare({ prefix, onRestore }) {
     ${mode === "past" && point !== undefined && html`<${PastDifferences} prefix=${prefix} point=${point} onRestore=${onRestore} />`}
     ${mode === "folder" && (other
       ? html`<${FolderDifferences} prefix=${prefix} other=${other} />`
-      : html`<${Empty} icon="git-compare" title="Name the other folder"><p>Keys are matched by their names within the two folders.</p><//>`)}
+      : html`<${Empty} icon="git-compare" title="Enter the other folder"><p>Keys are matched by their names within the two folders.</p><//>`)}
     ${mode === "namespace" && (source
       ? html`<${NamespaceDifferences} prefix=${prefix} source=${source} />`
       : html`<${Empty} icon="git-compare" title="Choose the source namespace">
@@ -66,7 +66,7 @@ export async function loadDifferences(prefix, span, signal) {
 /** @param {{ changes: import("../../../parts/change-list.js").Change[], more: boolean }} props */
 export const Differences = ({ changes, more }) => html`
   <${ChangeList} changes=${changes} />
-  ${more && html`<p class="dim small">More keys differ than these first ${count(changes.length)}. Open a subfolder to see its part.</p>`}
+  ${more && html`<p class="dim small">Only the first ${count(changes.length)} differences are shown. Open a subfolder to see more.</p>`}
 `;
 
 /** @param {{ prefix: string, point: string | number, onRestore: (revision: number) => void }} props */
@@ -96,7 +96,7 @@ function FolderDifferences({ prefix, other }) {
       { number: different, text: "different", tone: "warn" },
       { number: onlySource, text: `only in ${prefix}`, tone: "bad" },
       { number: onlyTarget, text: `only in ${other}`, tone: "good" },
-      { number: same, text: "the same" },
+      { number: same, text: "identical" },
     ];
     return html`
       <${Preview} counts=${counts} total=${different + onlySource + onlyTarget} changes=${changes} labels=${FOLDER_LABELS} />

@@ -58,14 +58,14 @@ export function Contents({ prefix, listing: { items, count: total } }) {
 /** @param {{ prefix: string }} props */
 const NoKeys = ({ prefix }) => html`<${Empty} icon="key-round" title=${prefix ? `No key begins with ${prefix}` : "Store your first key"}>
   <p>${prefix
-    ? "If it had keys before, you can bring them back from the history."
+    ? "If it had keys before, you can restore them from the history."
     : "A slash in a name makes a folder. The key appears here as soon as you write it."}</p>
   <${Command} text=${tenureCommand(`put ${shellQuote(`${prefix || "app/"}greeting`)} hello`)} />
   <${Button} kind="primary" icon="plus" href=${newKeyLink(prefix)}>Create a key<//>
 <//>`;
 
 /** @param {{ prefixes: string[], keys: string[] }} props */
-export const ReadableParts = ({ prefixes, keys }) => html`<ul class="plain folder-parts" aria-label="What you may read">
+export const ReadableParts = ({ prefixes, keys }) => html`<ul class="plain folder-parts" aria-label="Readable keys and folders">
   ${prefixes.map((prefix) => html`<li><a class="mono" href=${folderLink(prefix)}><${Icon} name="folder" />${prefix}</a></li>`)}
   ${keys.map((key) => html`<li><a class="mono" href=${keyLink(nameOf({ key }))}><${Icon} name="file" />${key}</a></li>`)}
 </ul>`;

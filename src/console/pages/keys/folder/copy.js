@@ -50,7 +50,7 @@ export function CopyDialog({ prefix, onClose }) {
     setProgress(null);
   };
 
-  const hint = text && !isValid ? `Choose a folder that is neither inside ${prefix} nor above it.` : "Keys that exist only there stay as they are.";
+  const hint = text && !isValid ? `Choose a folder that is neither inside ${prefix} nor above it.` : "Keys that exist only in the target folder are not changed.";
   return html`<${FormDialog} wide title=${`Copy ${prefix}`} kind=${plan?.overwritten ? "danger" : "primary"}
     submit=${total ? `Copy ${plural(total, "key")}` : "Copy"} disabled=${total === 0} onSubmit=${copy} onClose=${onClose}>
     <${Field} label="Copy to" value=${text} onChange=${retarget} readonly=${isRunning} hint=${hint}
@@ -62,18 +62,18 @@ export function CopyDialog({ prefix, onClose }) {
     <${MessageField} value=${message} onChange=${setMessage} readonly=${isRunning} />
     ${isRunning && html`<div>
       <${Meter} label="Keys copied" value=${progress.written} max=${progress.total} />
-      <p class="dim small">Copied ${count(progress.written)} of ${plural(progress.total, "key")}. If you cancel, those stay.</p>
+      <p class="dim small">Copied ${count(progress.written)} of ${plural(progress.total, "key")}. If you cancel, the copied keys are kept.</p>
     </div>`}
     ${progress?.hasFailed && progress.written > 0 && html`<${Notice} tone="warn"
       title=${`The copy stopped after ${count(progress.written)} of ${plural(progress.total, "key")}`}>
-      <p>Those keys stay. Copy again to write the rest.</p>
+      <p>The copied keys are kept. Copy again to write the rest.</p>
     <//>`}
   <//>`;
 }
 
 /** @param {{ plan: CopyPlan }} props */
 function CopyPreview({ plan: { target, revision, created, overwritten, unchanged, leased, secrets, steps, changes } }) {
-  if (steps === 0) return html`<p>There is nothing to copy${unchanged > 0 && html`: <code>${target}</code> has the same values already`}.</p>`;
+  if (steps === 0) return html`<p>There is nothing to copy${unchanged > 0 && html`: <code>${target}</code> already has the same values`}.</p>`;
   const counts = [
     { number: created, text: "to create", tone: "good" },
     { number: overwritten, text: "to overwrite", tone: "warn" },
@@ -86,10 +86,10 @@ function CopyPreview({ plan: { target, revision, created, overwritten, unchanged
       <p>A copy is masked only if its own name is marked as secret.</p>
     <//>`}
     ${steps === 1
-      ? html`<p class="dim">These keys are written all at once. If somebody changes one of them first, nothing is written.</p>`
-      : html`<${Notice} tone="warn" title=${`This copy is not atomic: it takes ${count(steps)} transactions`}>
+      ? html`<p class="dim">These keys are written all at once. If someone changes one of them first, nothing is written.</p>`
+      : html`<${Notice} tone="warn" title=${`This copy is not atomic: it needs ${count(steps)} transactions`}>
         <p>It writes the values of revision ${revision} in key order, and others can see it half done. It stops if you close this dialog,
-          ${" "}or at a key that somebody has changed since the preview. What it has written by then stays.</p>
+          ${" "}or at a key that has changed since the preview. Keys that were already copied are kept.</p>
       <//>`}
   `;
 }

@@ -34,7 +34,7 @@ export function DeleteDialog({ prefix, onClose }) {
   };
   return html`<${FormDialog} wide title=${`Delete ${prefix}`} kind="danger" submit=${plan?.count ? `Delete ${plural(plan.count, "key")}` : "Delete"}
     disabled=${!plan?.count} onSubmit=${remove} onClose=${onClose}>
-    <p>This deletes every key that begins with <code>${prefix}</code>, all at once. If somebody adds or changes one first, nothing is deleted.</p>
+    <p>This deletes every key that begins with <code>${prefix}</code>, all at once. If someone adds or changes one first, nothing is deleted.</p>
     <${Loaded} state=${preview}>${(/** @type {NonNullable<typeof plan>} */ { revision, count, changes }) => html`
       <${OutdatedNotice} prefix=${prefix} revision=${revision} onRenew=${preview.reload} />
       ${count === 0

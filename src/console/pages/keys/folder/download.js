@@ -24,7 +24,7 @@ const fileName = (prefix, revision) => `${prefix.match(/[\p{L}\p{N}_]+/gu)?.join
 async function readExport(prefix, revision, signal) {
   const response = await call("GET", "/v1/kv", { ...exportOptions(prefix, revision), signal, timeoutMs: 0, secrets: "plain" });
   const file = await response.blob().catch((cause) => {
-    throw new Error("The download broke off, so no file was saved. Try again.", { cause });
+    throw new Error("The download was interrupted, so no file was saved. Try again.", { cause });
   });
   // A listing that fails midway ends with the problem instead of an entry.
   const lastLine = (await file.slice(-PROBLEM_BYTES_MAX).text()).trimEnd().split("\n").pop() ?? "";

@@ -33,7 +33,7 @@ export function MomentFields({ label, value, onChange, hasNow }) {
   const { kind, text } = value;
   const options = hasNow ? [{ value: "now", title: "Now" }, ...KINDS] : KINDS;
   const typed = { value: text, onChange: (/** @type {string} */ text) => onChange({ kind, text }) };
-  const hint = toPoint(value) === undefined && "Enter a whole number from 1 on.";
+  const hint = toPoint(value) === undefined && "Enter a whole number of 1 or more.";
   return html`
     <${Field} label=${label} options=${options} value=${kind} onChange=${(/** @type {string} */ kind) => onChange({ kind, text: "" })} />
     ${kind === "time" && html`<${TimeField} label="Date and time" ...${typed} />`}
@@ -53,4 +53,4 @@ export async function markIfOldest(past, prefix, signal) {
 
 /** @param {PastRevision} past */
 export const describeRevision = ({ revision, at, isOldest }) =>
-  `revision ${revision}${at ? ` (${time(at)})` : ""}${isOldest ? ", the oldest state that the history has" : ""}`;
+  `revision ${revision}${at ? ` (${time(at)})` : ""}${isOldest ? ", the oldest state in the history" : ""}`;

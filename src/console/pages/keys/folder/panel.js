@@ -33,7 +33,7 @@ export function FolderPanel({ prefix }) {
   return html`
     <${Breadcrumbs} path=${prefix} />
     ${isPartial
-      ? html`<${Card} flush icon="folder-open" title=${prefix || "Your keys"} about="Your roles let you read these parts.">
+      ? html`<${Card} flush icon="folder-open" title=${prefix || "Your keys"} about="Your roles let you read these keys and folders.">
         <${ReadableParts} prefixes=${prefixes} keys=${keys} />
       <//>`
       : html`<${Folder} key=${prefix} prefix=${prefix} />`}

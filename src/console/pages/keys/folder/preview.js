@@ -58,7 +58,7 @@ export function OutdatedNotice({ prefix, revision, onRenew }) {
 export const Preview = ({ counts, total, changes, labels }) => html`
   <div class="row">${counts.map(({ number, text, tone }) => number > 0 && html`<${Badge} tone=${tone}>${count(number)} ${text}<//>`)}</div>
   ${changes.length > 0 && html`<div class="folder-preview"><${ChangeList} changes=${changes} labels=${labels} /></div>`}
-  ${total > changes.length && html`<p class="dim small">The list has the first ${count(changes.length)} of ${count(total)} keys.</p>`}
+  ${total > changes.length && html`<p class="dim small">Showing the first ${count(changes.length)} of ${count(total)} keys.</p>`}
 `;
 
 /** Returns what the user has typed as a folder's prefix. @param {string} text */

@@ -108,7 +108,7 @@ const PlanView = ({ prefix, source, preview }) => html`<${Loaded} state=${previe
     <${PlanPreview} source=${source} plan=${plan} />
   `
   : html`<${Empty} icon="git-compare" title=${`${source} has no keys to promote${prefix && ` in ${prefix}`}`}>
-    <p>Keys with a lease or a TTL do not count.</p>
+    <p>Keys with a lease or a TTL are skipped.</p>
   <//>`}<//>`;
 
 /** @param {{ source: string, plan: Plan }} props */
@@ -129,7 +129,7 @@ function PlanPreview({ source, plan }) {
       ? html`<p>There is nothing to promote from ${source}.</p>`
       : html`<p>
         Promoting from <strong>${source}</strong> makes these changes in <strong>${shownNamespace()}</strong>, all at once.
-        ${watchers > 0 && ` ${plural(watchers, "watcher")} will be notified, counting open consoles.`}
+        ${watchers > 0 && ` ${plural(watchers, "watcher")} will be notified, including open consoles.`}
       </p>`}
     <${Preview} counts=${counts} total=${countChanges(plan)} changes=${changes} labels=${LABELS} />
     ${exposed > 0 && html`<${Notice} tone="warn" title=${`${plural(exposed, "key is", "keys are")} secret in ${source}, but not in ${shownNamespace()}`}>

@@ -2,7 +2,7 @@
 import { useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
 import { ApiError, ask, jsonBody, problemOf } from "../../../core/api.js";
-import { plural } from "../../../core/format.js";
+import { count, plural } from "../../../core/format.js";
 import { useDebounced } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
 import { FormDialog } from "../../../parts/controls.js";
@@ -19,7 +19,7 @@ import { toChange } from "./values.js";
  * @typedef {Awaited<ReturnType<typeof planRestore>>} RestorePlan
  */
 
-const LABELS = { added: "Bring back", changed: "Change back", removed: "Delete" };
+const LABELS = { added: "Recreate", changed: "Revert", removed: "Delete" };
 
 /** @param {string} prefix @param {object} fields @param {{ signal?: AbortSignal, message?: string }} options */
 const revert = (prefix, fields, { signal, message = "" }) =>
@@ -35,13 +35,19 @@ async function planRestore(prefix, to, signal) {
     // Too many keys have no problem code of their own.
     if (problem?.detail?.startsWith("the revert would ")) {
       const detail = problem.detail.replace("the revert", "this restore");
-      throw new ApiError({ ...problem, code: "too-large", title: "This is too much for one restore", detail, hint: "Restore one subfolder at a time." });
+      throw new ApiError({ ...problem, code: "too-large", title: "This restore is too large", detail, hint: "Restore one subfolder at a time." });
     }
     throw error;
   });
   const missing = items.filter(({ before }) => !before).length;
   const changes = items.slice(0, LISTED_MAX).map((item) => toChange(item, { before: plan.unchanged_since, after: plan.to.revision }));
   return { ...plan, to: await markIfOldest(plan.to, prefix, signal), missing, changes };
+}
+
+/** Labels the button. A restore deletes the keys that were created later. @param {number} written @param {number} deleted */
+function describeAction(written, deleted) {
+  if (written === 0) return deleted === 0 ? "Restore" : `Delete ${plural(deleted, "key")}`;
+  return `Restore ${plural(written, "key")}${deleted > 0 ? ` and delete ${count(deleted)}` : ""}`;
 }
 
 /** @param {{ prefix: string, moment?: import("./moment.js").Moment, onClose: () => void }} props */
@@ -52,15 +58,15 @@ export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) 
   const isSettled = useDebounced(point) === point && point !== undefined;
   const preview = usePreview(async (signal) => (isSettled ? planRestore(prefix, point, signal) : undefined), [prefix, point, isSettled]);
   const plan = preview.data;
-  const total = plan ? plan.written + plan.deleted : 0;
+  const { written = 0, deleted = 0 } = plan ?? {};
   const restore = async () => {
     // An age such as "1h" would mean a later revision by now.
     const to = plan?.to.revision;
     await renewOnConflict(revert(prefix, { to, unchanged_since: plan?.unchanged_since }, { message }), preview.reload, "restored");
-    toast(`Restored ${plural(total, "key")} to revision ${to}.`);
+    toast(`Restored ${prefix || "all keys"} to revision ${to}: ${plural(written, "key")} written, ${count(deleted)} deleted.`);
   };
-  return html`<${FormDialog} wide title=${`Restore ${prefix || "all keys"}`} kind="danger" submit=${total ? `Restore ${plural(total, "key")}` : "Restore"}
-    disabled=${total === 0} onSubmit=${restore} onClose=${onClose}>
+  return html`<${FormDialog} wide title=${`Restore ${prefix || "all keys"}`} kind="danger" submit=${describeAction(written, deleted)}
+    disabled=${written + deleted === 0} onSubmit=${restore} onClose=${onClose}>
     <div class="row folder-fields"><${MomentFields} label="Restore to" value=${moment} onChange=${setMoment} /></div>
     ${point !== undefined && html`<${Loaded} state=${preview}>${(/** @type {RestorePlan} */ plan) => html`
       <${OutdatedNotice} prefix=${prefix} revision=${plan.unchanged_since} onRenew=${preview.reload} />
@@ -73,15 +79,15 @@ export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) 
 /** @param {{ plan: RestorePlan }} props */
 function RestorePreview({ plan: { to, written, deleted, missing, left_alone, changes } }) {
   const counts = [
-    { number: missing, text: "to bring back", tone: "good" },
-    { number: written - missing, text: "to change back", tone: "warn" },
+    { number: missing, text: "to recreate", tone: "good" },
+    { number: written - missing, text: "to revert", tone: "warn" },
     { number: deleted, text: "to delete", tone: "bad" },
   ];
   return html`
     ${changes.length === 0
       ? html`<p>There is nothing to restore to ${describeRevision(to)}.</p>`
-      : html`<p>These keys go back to ${describeRevision(to)}. They change all at once, and you can undo it.</p>
+      : html`<p>These changes return the keys to ${describeRevision(to)}. They are applied all at once, and you can undo them.</p>
         <${Preview} counts=${counts} total=${written + deleted} changes=${changes} labels=${LABELS} />`}
-    ${left_alone > 0 && html`<${Notice}><p>The restore leaves out ${plural(left_alone, "key")} with a lease or a TTL.</p><//>`}
+    ${left_alone > 0 && html`<${Notice}><p>The restore skips ${plural(left_alone, "key")} with a lease or a TTL.</p><//>`}
   `;
 }

@@ -18,7 +18,7 @@ import { toChange } from "./values.js";
  * @typedef {{ plan?: DryRun, conflict?: string }} Outcome `conflict` says why the revision cannot be undone.
  */
 
-const LABELS = { added: "Bring back", changed: "Change back", removed: "Delete" };
+const LABELS = { added: "Recreate", changed: "Revert", removed: "Delete" };
 
 /** @param {string} prefix @param {number} revision */
 const undoRequest = (prefix, revision) => jsonBody({ revision, prefix: prefix || undefined });
@@ -64,8 +64,8 @@ function UndoPreview({ prefix, plan: { undoes, written, deleted, left_alone, ite
   const missing = items.filter(({ before }) => !before).length;
   const changes = items.slice(0, LISTED_MAX).map((item) => toChange(item, { before: undoes.revision, after: undoes.revision - 1 }));
   const counts = [
-    { number: missing, text: "to bring back", tone: "good" },
-    { number: written - missing, text: "to change back", tone: "warn" },
+    { number: missing, text: "to recreate", tone: "good" },
+    { number: written - missing, text: "to revert", tone: "warn" },
     { number: deleted, text: "to delete", tone: "bad" },
   ];
   return html`
@@ -74,6 +74,6 @@ function UndoPreview({ prefix, plan: { undoes, written, deleted, left_alone, ite
       ? html`<p>There is nothing to undo.</p>`
       : html`<p>This reverses what the revision changed${prefix && html` in <code>${prefix}</code>`}, all at once. Other keys stay as they are.</p>
         <${Preview} counts=${counts} total=${written + deleted} changes=${changes} labels=${LABELS} />`}
-    ${left_alone > 0 && html`<${Notice}><p>The undo leaves out ${plural(left_alone, "key")} with a lease or a TTL.</p><//>`}
+    ${left_alone > 0 && html`<${Notice}><p>The undo skips ${plural(left_alone, "key")} with a lease or a TTL.</p><//>`}
   `;
 }

@@ -15,7 +15,7 @@ import { comparableText } from "./text.js";
 export function Changes({ title, before, after }) {
   const values = [before?.value, before?.value_base64, after?.value, after?.value_base64];
   const [beforeText, afterText] = useMemo(() => [before, after].map(comparableText), values);
-  const sameText = before && after ? (before.value === after.value ? "No difference." : "Only the line ends differ.") : undefined;
+  const sameText = before && after ? (before.value === after.value ? "No difference." : "Only the line endings differ.") : undefined;
   return html`<${Diff} title=${title} before=${beforeText} after=${afterText} sameText=${sameText} />`;
 }
 
@@ -33,11 +33,11 @@ export function StoredChanges({ name, ...props }) {
 
 /** Says in one sentence what somebody else did to the key. @param {Version | undefined} version */
 function describeChange(version) {
-  const who = version?.by ?? "Somebody else";
+  const who = version?.by ?? "Someone else";
   if (version?.reason === "expired") return "This key has expired";
   if (version?.reason === "lease_revoked") return "This key was deleted because its lease was revoked";
   if (version?.type === "delete") return `${who} deleted this key`;
-  return `${who} ${version?.version === 1 ? "created this key anew" : "changed this key"}`;
+  return `${who} ${version?.version === 1 ? "recreated this key" : "changed this key"}`;
 }
 
 /** @param {{ version: Version | undefined }} props */

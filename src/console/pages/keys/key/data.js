@@ -21,7 +21,7 @@ import { bytesOf } from "./text.js";
  */
 
 const UNWATCHED_EVERY_MS = 3000;
-const OUTDATED = { "precondition-failed": "Somebody else changed this key just before you. Nothing was overwritten." };
+const OUTDATED = { "precondition-failed": "Someone else changed this key just before you. Nothing was overwritten." };
 
 /** The options of `useLoaded` that follow one key. @param {string} name */
 export function following(name) {

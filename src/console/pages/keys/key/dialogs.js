@@ -38,7 +38,7 @@ export function DeleteDialog({ name, snapshot, writer, onClose }) {
   return html`<${FormDialog} title="Delete this key?" wide kind="danger" submit="Delete key" disabled=${isOutdated} onSubmit=${remove} onClose=${onClose}>
     <p>This deletes <strong class="mono">${name}</strong> at revision ${count(shown.mod_revision)}. You can restore it from its history until that is compacted.</p>
     ${notice}
-    <${StoredChanges} name=${name} title="What you delete" before=${shown} after=${null} />
+    <${StoredChanges} name=${name} title="Value to delete" before=${shown} after=${null} />
     <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }
@@ -62,7 +62,7 @@ export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
       ${shown && shown.content_type !== content_type && ` Its type changes from ${shown.content_type ?? "none"} to ${content_type ?? "none"}.`}
     </p>
     ${notice}
-    <${StoredChanges} name=${name} title="What changes" before=${shown} after=${version} />
+    <${StoredChanges} name=${name} title="Changes to the value" before=${shown} after=${version} />
     <${MessageField} value=${message} onChange=${setMessage} />
   <//>`;
 }

@@ -81,7 +81,7 @@ export function NewKeyPanel({ prefix }) {
           <${Field} label="TTL (optional)" hint=${`The key then expires. ${TTL_HINT}`} value=${ttl} onChange=${change("ttl")} />
         </div>
         <${MessageField} value=${message} onChange=${change("message")} />
-        ${taken !== "" && taken === name && html`<${Notice} tone="bad" title="This key exists already">
+        ${taken !== "" && taken === name && html`<${Notice} tone="bad" title="This key already exists">
           <p>Nothing was overwritten. Choose another name, or open <a href=${keyLink(taken)}>${taken}</a>.</p>
         <//>`}
       <//>

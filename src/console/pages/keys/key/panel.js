@@ -80,8 +80,8 @@ const KeyFacts = ({ name, entry, latest, canWrite }) => html`<${Facts} items=${{
 /** @param {{ name: string, latest?: Version, isOwn: boolean, canWrite: boolean, onHistory: () => void }} props */
 const Missing = ({ name, latest, isOwn, canWrite, onHistory }) => html`
   ${latest && !isOwn && html`<${Notice} tone="warn" title=${html`<${ChangeSentence} version=${latest} />`} />`}
-  <${Empty} icon="key-round" title=${latest ? "This key does not exist any more" : "This key does not exist"}>
-    <p>${latest ? "Its history still has the values that it held." : "It appears here as soon as somebody creates it."}</p>
+  <${Empty} icon="key-round" title=${latest ? "This key no longer exists" : "This key does not exist"}>
+    <p>${latest ? "Its earlier values are still in the history." : "It appears here as soon as it is created."}</p>
     <div class="row">
       ${latest && html`<${Button} icon="rotate-ccw-clock" onClick=${onHistory}>Show its history<//>`}
       ${canWrite && html`<${Button} icon="plus" href=${newKeyLink(name)}>Create it<//>`}

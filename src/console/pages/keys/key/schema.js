@@ -68,7 +68,7 @@ export function SchemaCheck({ schemas, request: { path, options }, refusal }) {
 
 /** @param {{ isValid?: boolean, error?: Error }} props */
 function Verdict({ isValid, error }) {
-  if (hasCode(error, "schema-violation")) return html`<${Badge} tone="bad" icon="x">Breaks the schema<//><${Violations} error=${error} />`;
+  if (hasCode(error, "schema-violation")) return html`<${Badge} tone="bad" icon="x">Violates the schema<//><${Violations} error=${error} />`;
   if (error) return html`<${Badge} tone="warn">Not checked<//><span class="dim small">${error.message}</span>`;
   return isValid ? html`<${Badge} tone="good" icon="check">Matches the schema<//>` : html`<${Badge}>Checking…<//>`;
 }

@@ -25,7 +25,7 @@ export function SecretValueTab(props) {
     </div>
     <${Problem} error=${state.error} />
     ${!revealed && (draft || news) && html`<${Notice} tone=${draft ? "warn" : "accent"} title=${news}>
-      ${draft && html`<p>Your draft is still here. Reveal the value to go on with it.</p>`}
+      ${draft && html`<p>Your draft is still here. Reveal the value to continue editing.</p>`}
     <//>`}
     ${revealed
       ? html`<${ValueTab} ...${props} source=${revealed} snapshot=${{ ...snapshot, entry: snapshot.entry && revealed }} />`

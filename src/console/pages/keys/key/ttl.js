@@ -3,7 +3,7 @@ import { useMemo, useState } from "../../../vendor/hooks.js";
 import { toast } from "../../../core/announce.js";
 import { ask, get, problemOf, rephrase } from "../../../core/api.js";
 import { keyAddress, parseName } from "../../../core/entries.js";
-import { duration } from "../../../core/format.js";
+import { dateTime, duration } from "../../../core/format.js";
 import { useLoaded, useNow } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
 import { Button, Field, FormDialog, useAction } from "../../../parts/controls.js";
@@ -16,7 +16,7 @@ import { following, ifMissing } from "./data.js";
 const EVERY_MS = 2000;
 const DAY_MS = 86_400_000;
 const REFUSALS = {
-  "key-not-found": "This key does not exist any more.",
+  "key-not-found": "This key no longer exists.",
   "shared-lease": "This key's TTL comes from a lease that a client holds. To give the key its own, choose Remove TTL first.",
 };
 
@@ -50,7 +50,7 @@ function TimeLeft({ ttl }) {
   const left = Math.max(0, end - useNow());
   const days = Math.floor(left / DAY_MS);
   const clock = new Date(left).toISOString().slice(11, 19);
-  return html`<span class="numeric" title=${`Expires at ${new Date(end).toLocaleString()}`}>${days > 0 && `${days} d `}${clock} left</span>`;
+  return html`<span class="numeric" title=${`Expires at ${dateTime(end)}`}>${days > 0 && `${days} d `}${clock} left</span>`;
 }
 
 /** @param {{ name: string, current: Ttl, onChanged: () => void, onClose: () => void }} props */
@@ -71,8 +71,8 @@ function TtlDialog({ name, current, onChanged, onClose }) {
     <p>
       <strong class="mono">${name}</strong>${" "}
       ${current.ttl_ms === null
-        ? "stays until somebody deletes it. With a TTL, it is deleted when that time has passed."
-        : html`is attached to the lease <code>${current.lease}</code>, with a TTL of ${duration(current.ttl_ms)}. Without it, the key stays until somebody deletes it.`}
+        ? "does not expire. If you set a TTL, the key is deleted after that time."
+        : html`is attached to the lease <code>${current.lease}</code>, with a TTL of ${duration(current.ttl_ms)}. If you remove the TTL, the key no longer expires.`}
     </p>
     <${Field} label="Delete the key after" hint=${TTL_HINT} value=${ttl} onChange=${setTtl} />
     <${Problem} error=${removal.error} />

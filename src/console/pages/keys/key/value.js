@@ -63,7 +63,7 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
   };
   const write = () => {
     if (!draft || !canWrite) return;
-    if (hasConflict) return toast("Not saved. Choose first what to do with the other change.");
+    if (hasConflict) return toast("Not saved. Resolve the conflict with the other change first.");
     run(async () => {
       const messageError = findMessageError(message);
       if (messageError) throw new Error(messageError);
@@ -99,7 +99,7 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
   `;
   return html`<div class="stack" ref=${root}>
     ${hasConflict && html`<${Conflict} draft=${draft} entry=${entry} latest=${latest} onResolve=${resolve} />`}
-    ${!entry && html`<${Notice} tone="warn" title=${latest ? html`<${ChangeSentence} version=${latest} />` : "This key does not exist any more"}>
+    ${!entry && html`<${Notice} tone="warn" title=${latest ? html`<${ChangeSentence} version=${latest} />` : "This key no longer exists"}>
       <p>Your draft is still here. Saving it creates the key again, without a TTL.</p>
     <//>`}
     <${FieldHelp} schemas=${schemas} />
@@ -117,8 +117,8 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
       <span class="key-hint dim small wide-only"><kbd>${navigator.platform.startsWith("Mac") ? "Cmd" : "Ctrl"}</kbd> <kbd>S</kbd> saves</span>
     </div>`}
     ${draft && html`<div class="key-columns">
-      <${Changes} title="What you change" before=${hasConflict ? draft.base : entry} after=${content} />
-      ${hasConflict && html`<${Changes} title=${`What they changed, up to revision ${count(entry.mod_revision)}`} before=${draft.base} after=${entry} />`}
+      <${Changes} title="Your changes" before=${hasConflict ? draft.base : entry} after=${content} />
+      ${hasConflict && html`<${Changes} title=${`Their changes, up to revision ${count(entry.mod_revision)}`} before=${draft.base} after=${entry} />`}
     </div>`}
     ${malformed && html`<${MalformedDialog} malformed=${malformed} onSave=${write} onClose=${() => setMalformed(undefined)} />`}
   </div>`;

@@ -36,7 +36,7 @@ export function Browser({ target }) {
       <${SearchField} label=${inValues ? "Search values" : "Search names"} value=${typed} onChange=${setTyped} onKeyDown=${enterList} />
       <${SegmentedControl} label="Search in" options=${SEARCH_IN} value=${searchIn} onChange=${setSearchIn} />
       <div class="browser-scope">
-        <${Field} label="Prefix" placeholder=${readableParts("").prefixes.includes("") ? "All keys" : "All that you may read"}
+        <${Field} label="Prefix" placeholder=${readableParts("").prefixes.includes("") ? "All keys" : "All readable keys"}
           value=${typedScope} onChange=${setTypedScope} onKeyDown=${enterList} />
         <${Button} kind="quiet" icon="chevrons-down-up" label="Close all folders" disabled=${isSearching} onClick=${() => model.closeAll()} />
         <span class="one-pane-only">

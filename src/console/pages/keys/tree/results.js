@@ -58,7 +58,7 @@ function summarize({ matches, scanned, total, isPartial }, isSearching) {
 const NoMatch = ({ text, inValues, scope }) => html`<${Empty} icon="search" title=${`No ${inValues ? "value" : "key"} contains ${text}`}>
   ${scope && html`<p>Only keys that begin with <code>${scope}</code> were searched.</p>`}
   ${inValues && html`<p>Secret values are not searched.</p>`}
-  ${!inValues && html`<p>Upper and lower case matter. <code>*</code> stands for any text, and <code>?</code> for one character.</p>`}
+  ${!inValues && html`<p>The search is case-sensitive. <code>*</code> matches any text, and <code>?</code> matches one character.</p>`}
 <//>`;
 
 /** `text` is marked in the name. @param {{ match: import("./search.js").Match, text: string, selected?: string }} props */

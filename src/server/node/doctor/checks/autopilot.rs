@@ -1,22 +1,63 @@
 //! Checks whether autopilot is doing its work. It must not know how autopilot decides.
 
+use crate::model::quote;
 use crate::node::doctor::facts::{ClusterFacts, MemberReport};
-use crate::node::doctor::finding::{Finding, Level};
+use crate::node::doctor::finding::{Finding, Level, join_with_and};
 
 pub(super) fn is_autopilot(examined: &ClusterFacts, state: &str) -> bool {
     examined.member_reports().any(|(_, own)| own.status.autopilot.as_deref() == Some(state))
 }
 
+/// Returns `NAME` for `NAME-lost-1a2b`, autopilot's name for the old identity of a member that lost its disk.
+pub(super) fn parse_lost_name(name: &str) -> Option<&str> {
+    let (original, id) = name.rsplit_once("-lost-")?;
+    (id.len() == 4 && id.bytes().all(|digit| digit.is_ascii_hexdigit())).then_some(original)
+}
+
+/// Joins the names of the members that an operator can start. Returns `None` if all of them are old identities.
+pub(super) fn name_startable<S: AsRef<str>>(names: &[S]) -> Option<String> {
+    let names: Vec<&str> = names.iter().map(S::as_ref).filter(|name: &&str| parse_lost_name(name).is_none()).collect();
+    (!names.is_empty()).then(|| join_with_and(names))
+}
+
+/// Adds the next step for the old identity of a member that lost its disk.
+pub(super) fn advise_on_lost_identity(
+    examined: &ClusterFacts,
+    finding: Finding,
+    name: &str,
+    has_leader: bool,
+) -> Finding {
+    if !has_leader {
+        finding.with_advice("the old member cannot be started again. Remove it once the cluster has a leader")
+    } else if is_autopilot(examined, "on") {
+        finding
+            .with_advice(
+                "keep the other members running. Autopilot will remove the old member. To check its progress, run:",
+            )
+            .with_command("tenure autopilot plan")
+    } else if is_autopilot(examined, "paused") {
+        finding
+            .with_advice("resume autopilot, which will remove the old member")
+            .with_command("tenure autopilot resume")
+    } else {
+        finding
+            .with_advice("remove the old member yourself, because autopilot is off")
+            .with_command(format!("tenure member remove {}", quote(name.as_bytes())))
+    }
+}
+
 pub(super) fn check_autopilot(examined: &ClusterFacts) -> Vec<Finding> {
     if is_autopilot(examined, "paused") {
         let finding =
-            Finding::new(Level::Note, "autopilot-paused", "autopilot is paused, so it replaces no failed member");
-        return vec![finding.with_advice("resume it after the maintenance").with_command("tenure autopilot resume")];
+            Finding::new(Level::Note, "autopilot-paused", "autopilot is paused, so it will not replace failed members");
+        return vec![
+            finding.with_advice("resume it when your maintenance is finished").with_command("tenure autopilot resume"),
+        ];
     }
     let blockers = examined.member_reports().flat_map(|(_, own)| &own.status.autopilot_blockers);
     let report = |blocker| {
-        Finding::new(Level::Soon, "autopilot-blocked", format!("autopilot needs you: {blocker}"))
-            .with_advice("it continues by itself once you have resolved this")
+        Finding::new(Level::Soon, "autopilot-blocked", format!("autopilot is blocked: {blocker}"))
+            .with_advice("resolve this, and autopilot will continue automatically")
             .with_command("tenure autopilot plan")
     };
     blockers.map(report).chain(check_credentials(examined)).collect()
@@ -30,8 +71,44 @@ fn check_credentials(examined: &ClusterFacts) -> Option<Finding> {
     };
     let lacking: Vec<&str> =
         examined.member_reports().filter(|(_, own)| is_lacking(own)).map(|(name, _)| name).collect();
-    let problem = "without a cluster secret, autopilot cannot let a member back in after it has lost its disk";
+    let problem = "no cluster secret is set, so a member that loses its disk cannot rejoin automatically";
     let finding = Finding::new(Level::Note, "autopilot-no-secret", problem);
     (!lacking.is_empty())
-        .then(|| finding.with_members(lacking).with_advice("start all members with --cluster-secret-file"))
+        .then(|| finding.with_members(lacking).with_advice("restart all members with --cluster-secret-file"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::run_checks;
+    use super::super::tests::{healthy_cluster, make_unreachable, report_mut};
+    use super::{name_startable, parse_lost_name};
+
+    #[test]
+    fn old_identities_are_recognized_by_their_names() {
+        assert_eq!(parse_lost_name("n2-lost-00af"), Some("n2"));
+        assert_eq!(parse_lost_name("n2-lost-city"), None);
+        assert_eq!(name_startable(&["n2-lost-00af", "n3"]).as_deref(), Some("n3"));
+        assert_eq!(name_startable(&["n2-lost-00af"]), None);
+    }
+
+    #[test]
+    fn starting_an_old_identity_is_never_advised() {
+        let mut examined = healthy_cluster(3);
+        make_unreachable(&mut examined, 2);
+        examined.members[1].info.name = "n2-lost-00af".to_owned();
+        for (state, command) in [
+            (None, "tenure member remove n2-lost-00af"),
+            (Some("paused"), "tenure autopilot resume"),
+            (Some("on"), "tenure autopilot plan"),
+        ] {
+            report_mut(&mut examined, 1).status.autopilot = state.map(str::to_owned);
+            let finding = run_checks(&examined).remove(0);
+            assert_eq!((finding.check, finding.command.as_str()), ("unreachable", command));
+            assert!(finding.advice.contains("old member") && !finding.advice.contains("start"), "{finding:?}");
+        }
+        make_unreachable(&mut examined, 3);
+        let findings = run_checks(&examined);
+        assert!(findings[0].advice.starts_with("start n3. "), "{findings:#?}");
+        assert!(findings[1].advice.starts_with("the old member cannot be started"), "{findings:#?}");
+    }
 }

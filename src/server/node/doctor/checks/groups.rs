@@ -1,7 +1,7 @@
 //! Checks the Raft groups other than 0.
 
 use super::LAG_ENTRIES_MAX;
-use super::autopilot::is_autopilot;
+use super::autopilot::{is_autopilot, name_startable};
 use crate::node::doctor::facts::{ClusterFacts, GroupFacts};
 use crate::node::doctor::finding::{Finding, Level, join_with_and};
 
@@ -9,7 +9,11 @@ pub(super) fn check_groups(examined: &ClusterFacts) -> Vec<Finding> {
     if examined.has_unknown_groups() {
         let finding =
             Finding::new(Level::Soon, "not-examined", "the groups could not be listed, so their state is unknown");
-        return vec![finding.with_advice("try again").with_command("tenure group ls")];
+        return vec![
+            finding
+                .with_advice("list the groups to see the error, or run doctor again")
+                .with_command("tenure group ls"),
+        ];
     }
     let others = examined.groups.iter().filter(|group| group.id != 0);
     let findings = others.filter_map(|group| check_group(examined, group).or_else(|| check_lag(examined, group)));
@@ -26,42 +30,78 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
     let down: Vec<&String> = group.members.iter().chain(leaving).filter(|member| !is_up(member)).collect();
     let level = if *namespaces > 0 { Level::Now } else { Level::Soon };
     let finding = if state == "lost" {
-        let finding = Finding::new(level, "group-lost", format!("group {id} has lost its majority for good"));
+        let finding = Finding::new(
+            level,
+            "group-lost",
+            format!("Raft group {id} has permanently lost a majority of its members"),
+        );
         if *namespaces == 0 {
-            return Some(finding.with_advice("it has no namespaces").with_command(format!("tenure group remove {id}")));
+            return Some(
+                finding
+                    .with_advice("remove the group. It has no namespaces, so no data is lost")
+                    .with_command(format!("tenure group remove {id}")),
+            );
         }
         finding
-            .with_advice("restore its namespaces from the backup, or from a survivor with `tenure recover --group`")
+            .with_advice(
+                "its namespaces are unavailable. Restore them from a backup, or recover them from a surviving member \
+                 with `tenure recover --group`",
+            )
             .with_command(format!("tenure restore --from BACKUPS --lost-group {id} --confirm tenure"))
     } else if leader.is_none() && state != "forming" {
-        let advice = match &down[..] {
-            [] => "look at the network between its members' peer ports, and at their logs".to_owned(),
-            down if !can_change_members => format!("bring back {}", join_with_and(down)),
-            down => format!(
-                "bring back {}. If they are lost for good, do not replace them: see \"Lost group\" in docs/on-call.md",
-                join_with_and(down)
+        let advice = match name_startable(&down) {
+            None if down.is_empty() => "check its members' logs and the network between their peer ports".to_owned(),
+            None => "its missing members have lost their disks: follow \"Lost group\" in the manual (docs/on-call.md)"
+                .to_owned(),
+            Some(names) if !can_change_members => format!("start {names}"),
+            Some(names) => format!(
+                "start {names}. If that is impossible, do not replace any member: follow \"Lost group\" in \
+                 the manual (docs/on-call.md)"
             ),
         };
-        let effect = if *namespaces > 0 { "its namespaces are unavailable" } else { "it holds no namespaces" };
-        let problem = format!("group {id} has no leader: {effect}");
+        let effect = if *namespaces > 0 {
+            ", so its namespaces are unavailable"
+        } else {
+            ". It has no namespaces, so no clients are affected"
+        };
+        let problem = format!("Raft group {id} has no leader{effect}");
         Finding::new(level, "group-no-leader", problem).with_advice(advice)
     } else if !down.is_empty() {
         let is_at_risk = state != "forming" && voters().filter(is_up).count() <= group.members.len() / 2 + 1;
-        let risk = if is_at_risk { "; if another one fails, the group is unavailable" } else { "" };
-        let problem = format!("group {id} has no running replica on {}{risk}", join_with_and(&down));
-        let advice = match is_autopilot(examined, "on") {
-            true => "start those members, or see with `tenure autopilot plan` when they are replaced",
-            false => "start those members, or choose others with `tenure group set`",
+        let risk = if is_at_risk { ". If another replica fails, the group will be unavailable" } else { "" };
+        let problem = format!("Raft group {id} has no running replica on {}{risk}", join_with_and(&down));
+        let advice = match (name_startable(&down), is_autopilot(examined, "on")) {
+            (Some(names), true) => {
+                format!("start {names}, or run `tenure autopilot plan` to see when autopilot will move the replicas")
+            }
+            (Some(names), false) => {
+                format!("start {names}, or move the group to other members with `tenure group set`")
+            }
+            (None, true) => "a disk was lost. Run `tenure autopilot plan` to see when autopilot will replace its \
+                             replicas"
+                .to_owned(),
+            (None, false) => "a disk was lost. Move the group to other members with `tenure group set`".to_owned(),
         };
         Finding::new(if is_at_risk { level } else { Level::Soon }, "group-replica-down", problem).with_advice(advice)
     } else if state != "ready" {
-        Finding::new(Level::Note, "group-changing", format!("group {id} is {state}"))
-            .with_advice("it continues by itself")
+        let activity = match state.as_str() {
+            "forming" => "being created",
+            "changing" => "changing its members",
+            other => other,
+        };
+        Finding::new(Level::Note, "group-changing", format!("Raft group {id} is {activity}"))
+            .with_advice("no action is needed. You can follow the progress in the list of groups")
             .with_command("tenure group ls")
     } else if group.members.len() == 1 && *namespaces > 0 {
-        Finding::new(Level::Note, "single", format!("group {id} has one member, and no other copy of its namespaces"))
-            .with_advice("with three members, it keeps serving when one fails")
-            .with_command(format!("tenure group set {id} --on NAME,NAME,NAME"))
+        Finding::new(
+            Level::Note,
+            "single",
+            format!(
+                "Raft group {id} has only one replica, so its namespaces are unavailable whenever that member is down"
+            ),
+        )
+        .with_advice("run the group on three members so that it survives the loss of one")
+        .with_command(format!("tenure group set {id} --on NAME,NAME,NAME"))
     } else {
         return None;
     };
@@ -75,8 +115,9 @@ fn check_lag(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
     let newest = replicas().map(|(_, own)| own.metrics_before.whole_value(&index)).max()?;
     let (oldest, name) = replicas().map(|(name, own)| (own.metrics_after.whole_value(&index), name)).min()?;
     let lag = newest.checked_sub(oldest).filter(|lag| *lag > LAG_ENTRIES_MAX)?;
-    let finding = Finding::new(Level::Soon, "lag", format!("{name} is {lag} log entries behind in group {}", group.id));
-    Some(finding.with_members([name]).with_advice("if that lasts, its disk or network is slower than the others'"))
+    let finding =
+        Finding::new(Level::Soon, "lag", format!("{name} is {lag} log entries behind in Raft group {}", group.id));
+    Some(finding.with_members([name]).with_advice("if it does not catch up, check whether its disk or network is slow"))
 }
 
 /// Returns " in group 0" if the cluster has other groups, or may have.
@@ -100,19 +141,26 @@ pub(super) fn name_groups_on(examined: &ClusterFacts, member: &String) -> Option
 pub(super) fn describe_outage(examined: &ClusterFacts) -> String {
     match name_groups(examined, |group| group.leader.is_some() && group.namespaces > 0) {
         Some(groups) => format!(
-            "the namespaces of group 0 are unavailable, and the cluster's users cannot log in. The namespaces of \
-             {groups} still serve"
+            "the namespaces in group 0 are unavailable and cluster users cannot log in. The namespaces in {groups} \
+             are still available"
         ),
-        None if examined.has_unknown_groups() => "nothing can be written in group 0".to_owned(),
-        None => "nothing can be written".to_owned(),
+        None if examined.has_unknown_groups() => "writes in group 0 fail".to_owned(),
+        None => "all writes fail".to_owned(),
     }
 }
 
 fn find_move(examined: &ClusterFacts) -> Option<Finding> {
     let current = examined.groups.iter().find_map(|group| group.current_move.as_ref())?;
-    let problem = format!("a namespace is moving from group {} to group {}", current.from, current.to);
+    let problem = format!("a namespace is being moved from Raft group {} to Raft group {}", current.from, current.to);
     let finding = Finding::new(Level::Note, "namespace-moving", problem);
-    Some(finding.with_advice("the cluster finishes or undoes the move by itself").with_command("tenure group ls"))
+    Some(
+        finding
+            .with_advice(
+                "no action is needed: the cluster will complete the move or roll it back. To see the namespace and \
+                 the progress, run:",
+            )
+            .with_command("tenure group ls"),
+    )
 }
 
 #[cfg(test)]

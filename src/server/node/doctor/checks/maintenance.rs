@@ -4,7 +4,7 @@ use crate::env::parse_timestamp;
 use crate::model::quote;
 use crate::node::config::{KEYS, parse};
 use crate::node::doctor::facts::{Certificate, ClusterFacts, MemberReport};
-use crate::node::doctor::finding::{Finding, Level, join_with_and};
+use crate::node::doctor::finding::{Finding, Level, format_count, join_with_and};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -49,12 +49,13 @@ fn to_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn format_rough_duration(ms: u64) -> String {
+pub(super) fn format_rough_duration(ms: u64) -> String {
     let (days, hours) = (ms / to_millis(DAY), ms / 3_600_000);
     match (days, hours) {
         (2.., _) => format!("{days} days"),
         (_, 2..) => format!("{hours} hours"),
-        _ => format!("{} minutes", ms / 60_000),
+        _ if ms >= 120_000 => format!("{} minutes", ms / 60_000),
+        _ => format_count(ms / 1_000, "second"),
     }
 }
 
@@ -62,8 +63,9 @@ pub(super) fn check_certificates(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (name, own) in examined.member_reports() {
         if let Some(why) = &own.status.certificate_failure {
-            let problem = format!("{name} goes on with its former certificates: {why}");
-            let advice = "correct the files; they are taken within a second";
+            let problem =
+                format!("{name} could not load its new certificate files and is still using the old ones: {why}");
+            let advice = "fix the files. The member reloads them within a second, without a restart";
             findings
                 .push(Finding::new(Level::Soon, "certificate-files", problem).with_members([name]).with_advice(advice));
         }
@@ -77,7 +79,7 @@ pub(super) fn check_certificates(examined: &ClusterFacts) -> Vec<Finding> {
 /// Reports members and endpoints that could not be examined because of a certificate problem.
 pub(super) fn check_tls_handshakes(examined: &ClusterFacts) -> Vec<Finding> {
     let finding = |target: &str, why: &str| {
-        let problem = format!("TLS to {target} fails: {why}");
+        let problem = format!("the TLS connection to {target} failed: {why}");
         Some(Finding::new(Level::Now, "certificate", problem).with_advice(advice_for_tls_failure(why)?))
     };
     let members = examined.members.iter().filter_map(|member| {
@@ -91,8 +93,8 @@ pub(super) fn advice_for_tls_failure(failure: &str) -> Option<&'static str> {
     const REMEDIES: &[(&str, &str)] = &[
         (
             "the certificate expired",
-            "renew the member's certificate (`tenure cert issue --server NAME --san HOST`) and replace its tls-cert and \
-             tls-key files; it reads them within a second, without a restart",
+            "renew the member's certificate (`tenure cert issue --server NAME --san HOST`) and replace its --tls-cert \
+             and --tls-key files. The member reloads them within a second, without a restart",
         ),
         (
             "shown to it has expired",
@@ -100,7 +102,7 @@ pub(super) fn advice_for_tls_failure(failure: &str) -> Option<&'static str> {
         ),
         (
             "does not trust the authority",
-            "use a client certificate from a CA in the member's tls-client-ca, or add your CA to that file",
+            "use a client certificate issued by a CA in the member's --tls-client-ca file, or add your CA to that file",
         ),
         ("is not trusted here", "pass the CA that issued the member's certificate with --ca"),
     ];
@@ -114,13 +116,14 @@ fn check_certificate_expiry(
 ) -> Option<Finding> {
     let left = parse_timestamp(not_after)?.saturating_sub(now);
     let (level, when) = match Duration::from_millis(left) {
-        Duration::ZERO => (Level::Now, "has ended".to_owned()),
-        soon if soon < CERTIFICATE_SOON => (Level::Soon, format!("ends in {}", format_rough_duration(left))),
-        later if later < CERTIFICATE_NOTE => (Level::Note, format!("ends in {}", format_rough_duration(left))),
+        Duration::ZERO => (Level::Now, "has expired, so TLS connections that rely on it fail".to_owned()),
+        soon if soon < CERTIFICATE_SOON => (Level::Soon, format!("expires in {}", format_rough_duration(left))),
+        later if later < CERTIFICATE_NOTE => (Level::Note, format!("expires in {}", format_rough_duration(left))),
         _ => return None,
     };
     let problem = format!("the {usage} certificate of {name} ({subject}) {when}");
-    let advice = "renew it and replace its files; the member reads them within a second, without a restart";
+    let advice =
+        "renew the certificate and replace its files. The member reloads them within a second, without a restart";
     Some(Finding::new(level, "certificate", problem).with_members([name]).with_advice(advice))
 }
 
@@ -144,24 +147,31 @@ pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
     }
     let mut findings = Vec::new();
     if !open.is_empty() {
-        let problem =
-            format!("whoever reaches {} may read and change everything: authentication is off", join_with_and(&open));
-        let advice = "turn it on, or let only clients with a certificate in (tls-client-ca)";
+        let problem = format!(
+            "authentication is off, so anyone who can reach {} can read and change all data",
+            join_with_and(&open)
+        );
+        let advice = "enable authentication, or require client certificates with --tls-client-ca";
         let finding = Finding::new(Level::Soon, "authentication", problem).with_members(open).with_advice(advice);
         findings.push(finding.with_command("tenure auth enable"));
     }
     if !examined.operators.is_empty() {
-        let problem =
-            format!("the role operator amounts to root, and is given to {}", join_with_and(&examined.operators));
-        let advice =
-            "an operator can add a member and take over there; give the role on-call to those who need not add members";
+        let subject = match examined.operators.len() {
+            1 => format!("user {} has", join_with_and(&examined.operators)),
+            _ => format!("users {} have", join_with_and(&examined.operators)),
+        };
+        let problem = format!("{subject} the role `operator`, which can be used to gain full control of the cluster");
+        let advice = "that role allows adding a member, which receives all data. For users who do not need to add members, \
+                      replace that role with `on-call`. To see a user's current roles, run:";
         findings.push(
             Finding::new(Level::Note, "operators", problem).with_advice(advice).with_command("tenure user show NAME"),
         );
     }
     if !plain.is_empty() {
-        let problem = format!("clients send passwords and tokens to {} in the clear", join_with_and(&plain));
-        let advice = "give these members a certificate; with `--tls-mode allow` clients can move over one by one";
+        let problem =
+            format!("TLS is off on {}, so clients send passwords and tokens unencrypted", join_with_and(&plain));
+        let advice = "set --tls-cert and --tls-key on each member. With `--tls-mode allow`, clients can switch to TLS \
+                      one at a time";
         let finding = Finding::new(Level::Soon, "tls", problem).with_members(plain).with_advice(advice);
         findings.push(finding.with_command("tenure cert issue --server NAME --san HOST"));
     }
@@ -175,10 +185,11 @@ pub(super) fn check_secret_files(examined: &ClusterFacts) -> Vec<Finding> {
         for setting in own.metrics_after.list_labels("tenure_secret_file_exposed").flat_map(|(_, values)| values) {
             let options = own.setting(setting);
             let file = options.split(',').find_map(|option| option.strip_prefix("priv-key=")).unwrap_or(options);
-            let problem = format!("every user on the host of {name} can read the secret in {file} ({setting})");
-            let finding = Finding::new(Level::Soon, "secret-file", problem)
-                .with_members([name])
-                .with_advice("take that access away on its host, and replace the secret if somebody may have read it");
+            let problem =
+                format!("the secret file {file} (--{setting}) on {name} is readable by every user of that host");
+            let finding = Finding::new(Level::Soon, "secret-file", problem).with_members([name]).with_advice(
+                "restrict the file's permissions on that host. If someone else may have read the secret, replace it",
+            );
             findings.push(finding.with_command(format!("chmod o-r {}", quote(file.as_bytes()))));
         }
     }
@@ -201,18 +212,19 @@ pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
     let leads = examined.member_reports().filter_map(|(name, own)| Some((lead(own).ok()?, name)));
     let leads: Vec<_> = leads.filter(|(lead, _)| *lead > LOG_TIME_LEAD_MAX).collect();
     let Some((lead_ms, _)) = leads.iter().max().map(|(lead, name)| (to_millis(*lead), name)) else { return Vec::new() };
+    let members: Vec<&str> = leads.iter().map(|(_, name)| *name).collect();
+    let lead = format_rough_duration(lead_ms);
     let problem = format!(
-        "the cluster's own time is {} ahead of these members' clocks, so `--at` in a restore, a read or a revert selects an \
-         earlier moment than you mean",
-        format_rough_duration(lead_ms)
+        "writes are being timestamped {lead} ahead of the system clock on {}. Reading by time (`--at TIME`) therefore \
+         returns the data as it was {lead} before TIME",
+        join_with_and(&members)
     );
     // Log time runs at least 90 % as fast as the leader's clock.
     let advice = format!(
-        "check the clocks. If they are right now, one was ahead earlier, and the difference disappears in about {}. Until \
-         then, take times from `tenure log`",
+        "a member's clock is probably wrong, or was earlier, so check NTP on every member. The timestamps then return \
+         to normal over about {}. Until then, use a timestamp from `tenure log` as the value of `--at`",
         format_rough_duration(lead_ms.saturating_mul(10))
     );
-    let members = leads.into_iter().map(|(_, name)| name);
     vec![Finding::new(Level::Soon, "log-time", problem).with_members(members).with_advice(advice)]
 }
 
@@ -237,15 +249,19 @@ pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
 }
 
 fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
-    let why = if own.backup_warning.is_empty() { "its log says why" } else { &own.backup_warning };
+    let why = if own.backup_warning.is_empty() { "see the member's log for the cause" } else { &own.backup_warning };
     let (problem, advice) = if why.contains("this member leads with") {
         let advice = format!("restart {name} with the cluster's backup settings. To change those, restart all members");
-        (format!("the backup lacks the newest writes: {why}"), advice)
+        (format!("the latest writes are not being backed up by {name}: {why}"), advice)
     } else if why.contains("the key object") || why.contains("age-keygen") {
-        (format!("the backup's key needs attention: {why}"), "see \"Encrypt\" in docs/backups.md".to_owned())
+        (
+            format!("there is a problem with the backup encryption key: {why}"),
+            "see \"Encrypt\" in docs/backups.md".to_owned(),
+        )
     } else {
-        let advice = format!("see that {name} reaches {} and may write there", own.setting("backup-to"));
-        (format!("the backup does not go on: {why}"), advice)
+        let advice =
+            format!("check that {name} can reach {} and has permission to write to it", own.setting("backup-to"));
+        (format!("the continuous backup is failing: {why}"), advice)
     };
     Finding::new(Level::Soon, "backup-behind", problem).with_members([name]).with_advice(advice)
 }
@@ -258,16 +274,20 @@ fn check_backup_image_age(leader: &MemberReport, taken: f64, of_group: &str) -> 
         if uptime < to_millis(IMAGE_TIME_ALLOWED) {
             return None;
         }
-        "no whole image of the store is in the backup yet".to_owned()
+        "the backup has no full image yet, so it cannot be restored".to_owned()
     } else {
         let taken = Duration::try_from_secs_f64(taken).ok()?;
         let age = now.saturating_sub(to_millis(taken));
         if age < to_millis(every * 2 + IMAGE_TIME_ALLOWED) {
             return None;
         }
-        format!("the newest whole image{of_group} in the backup is {} old", format_rough_duration(age))
+        format!(
+            "a full backup{of_group} is overdue: the latest one is {} old. A restore must replay all changes since \
+             then, so it will take longer than usual",
+            format_rough_duration(age)
+        )
     };
-    let advice = "the leader's log says why no newer one could be taken and read back";
+    let advice = "check the leader's log for backup errors. To see the state of the backups, run:";
     let finding = Finding::new(Level::Soon, "backup-image", problem).with_advice(advice);
     Some(finding.with_command(format!(
         "tenure backup status --from {}",
@@ -285,12 +305,17 @@ fn check_missing_backups(examined: &ClusterFacts) -> Option<Finding> {
         return None;
     }
     let oldest = examined.member_reports().map(|(_, own)| own.status.uptime_ms).max().unwrap_or(0);
-    let advice = "start all members with --backup-to, and any moment of the last week can be restored; or take one by hand, \
-                  regularly";
+    let advice = "set --backup-to on all members for continuous backups, or schedule `tenure snapshot save`";
     let (level, problem) = if oldest < to_millis(BACKUP_GRACE_PERIOD) {
-        (Level::Note, "there are no backups yet: what is lost on all members is lost".to_owned())
+        (Level::Note, "no backups are configured".to_owned())
     } else {
-        (Level::Soon, format!("nobody has taken a backup in the last {}", format_rough_duration(oldest)))
+        (
+            Level::Soon,
+            format!(
+                "no backups are configured, and no snapshot has been saved in the last {}",
+                format_rough_duration(oldest)
+            ),
+        )
     };
     Some(
         Finding::new(level, "backup-none", problem)
@@ -323,11 +348,13 @@ pub(super) fn check_settings_match(examined: &ClusterFacts) -> Vec<Finding> {
         let shown = |value: &str| if value.is_empty() { "not set".to_owned() } else { value.to_owned() };
         let each: Vec<String> =
             values.iter().map(|(value, names)| format!("{} on {}", shown(value), join_with_and(names))).collect();
-        let problem = format!("{} differs: {}", key.name, each.join(", "));
+        let problem = format!("the setting --{} differs between members: {}", key.name, each.join(", "));
         let advice = if key.live {
-            "what counts depends on who leads: set the same on all members, and send them SIGHUP"
+            "only the current leader's value applies. Set the same value in each member's configuration file, and then \
+             send SIGHUP to reload it. To see a member's current value, run:"
         } else {
-            "what counts depends on who is asked or leads: set the same on all members, and restart them one by one"
+            "the value that applies depends on which member handles a request or is the leader. Set the same value on \
+             all members, and restart them one at a time"
         };
         let finding = Finding::new(Level::Soon, "settings", problem).with_advice(advice);
         findings.push(finding.with_command("tenure config show --endpoints URL"));
@@ -347,14 +374,18 @@ pub(super) fn check_panics_and_audit_loss(examined: &ClusterFacts) -> Vec<Findin
     for (name, own) in examined.member_reports() {
         let panics = own.metrics_after.value("tenure_http_panics_total");
         if panics > 0.0 {
-            let problem = format!("{panics} requests have failed inside {name} since its start");
-            let advice = "that is a bug: please report it with the lines around `a handler panicked` in its log";
+            let requests = format_count(panics, "request");
+            let problem = format!("{requests} failed with an internal error on {name} since it started");
+            let advice =
+                "this is a bug in Tenure. Please report it, and include the log lines around `a handler panicked`";
             findings.push(Finding::new(Level::Soon, "panics", problem).with_members([name]).with_advice(advice));
         }
         let lost = own.metrics_after.value("tenure_audit_lost_total");
         if lost > 0.0 {
-            let problem = format!("{lost} lines of the audit log of {name} could not be written since its start");
-            let advice = "make room where it is written; `--audit-strict` refuses changes that cannot be told";
+            let lines = format_count(lost, "line");
+            let problem = format!("{name} has failed to write {lines} to its audit log since it started");
+            let advice =
+                "free up space on the audit log's disk. To refuse changes that cannot be logged, set --audit-strict";
             findings.push(Finding::new(Level::Soon, "audit", problem).with_members([name]).with_advice(advice));
         }
     }

@@ -7,6 +7,7 @@ mod maintenance;
 mod resources;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use super::facts::ClusterFacts;
 use super::finding::Finding;
@@ -47,7 +48,7 @@ const CHECKS: &[Check] = &[
     connectivity::check_leader_changes,
     maintenance::check_settings_match,
     connectivity::check_versions,
-    connectivity::check_voters_and_learners,
+    voters::check_voters_and_learners,
     maintenance::check_panics_and_audit_loss,
 ];
 

@@ -1,10 +1,10 @@
 //! Checks for scarce resources: quota, disk space, memory, disk latency, open files, and watchers that do not keep up.
 
+use super::maintenance::format_rough_duration;
 use crate::node::config::parse;
 use crate::node::doctor::facts::{ClusterFacts, MemberReport};
-use crate::node::doctor::finding::{Finding, Level};
+use crate::node::doctor::finding::{Finding, Level, format_count};
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 /// Quota usage that triggers a finding.
 const QUOTA_PERCENT: u64 = 80;
@@ -42,12 +42,16 @@ fn check_quota(own: &MemberReport, has_full_disk: bool) -> Option<Finding> {
     if !is_full && share < QUOTA_PERCENT {
         return None;
     }
-    let (level, outcome) =
-        if is_full { (Level::Now, "growth is refused") } else { (Level::Soon, "when it is full, growth is refused") };
+    let (level, outcome) = if is_full {
+        (Level::Now, "Writes that add data are refused")
+    } else {
+        (Level::Soon, "At 100%, writes that add data will be refused")
+    };
     let problem =
-        format!("the store has {} of its quota of {} ({share} %): {outcome}", format_size(used), format_size(quota));
-    let advice = "`tenure top` shows which prefixes are large; delete what is not needed, forget history, or raise \
-                  quota-bytes on all members (SIGHUP applies it)";
+        format!("the store uses {} of its {} quota ({share}%). {outcome}", format_size(used), format_size(quota));
+    let advice = "delete keys that you no longer need (`tenure top` shows the largest prefixes) and compact the \
+                  history. Alternatively, raise quota-bytes in each member's configuration file, and send SIGHUP to \
+                  reload it";
     Some(Finding::new(level, "quota", problem).with_advice(advice).with_command("tenure compact --keep 1h"))
 }
 
@@ -60,20 +64,22 @@ pub(super) fn check_namespace_limits(examined: &ClusterFacts) -> Vec<Finding> {
             let [used, limit, is_reached] = ["usage", "limit", "limit_reached"]
                 .map(|name| page.whole_value(&format!("tenure_namespace_{name}{labels}")));
             let (level, outcome) = match is_reached {
-                0 => (Level::Soon, "at the limit, writes that need more are refused"),
-                _ => (Level::Now, "writes that need more are refused"),
+                0 => (Level::Soon, "Writes that exceed the limit will be refused"),
+                _ => (Level::Now, "Writes that exceed the limit are being refused"),
             };
             let (amount, advice) = match what {
                 "bytes" => (
-                    format!("{} of its {}", format_size(used), format_size(limit)),
-                    "delete keys and compact its history",
+                    format!("{} of its {} quota", format_size(used), format_size(limit)),
+                    "delete keys and compact the history".to_owned(),
                 ),
-                _ => (format!("{used} of its {limit} {what}"), "remove some"),
+                _ => {
+                    (format!("{used} of its {limit} allowed {what}"), format!("remove {what} that they no longer need"))
+                }
             };
-            let problem = format!("the namespace {namespace} has {amount} ({} %): {outcome}", percent(used, limit));
+            let problem = format!("namespace {namespace} uses {amount} ({}%). {outcome}", percent(used, limit));
             let finding = Finding::new(level, "namespace-limit", problem)
                 .with_advice(format!("ask its users to {advice}, or raise the limit"))
-                .with_command(format!("tenure namespace set {namespace} --max-{what} N"));
+                .with_command(format!("tenure ns set {namespace} --max-{what} N"));
             // Only a member that has applied a refused write knows of it, so the most urgent report counts.
             let known = findings.entry(labels).or_insert_with(|| finding.clone());
             if level < known.level {
@@ -99,22 +105,23 @@ fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {
         return None;
     }
     let (level, outcome) = if own.has_alarm("storage-full") && free < reserve.saturating_mul(2) {
-        (Level::Now, "growth is refused until there is room")
+        (Level::Now, "Writes that add data are refused until space is freed")
     } else if free < reserve || own.has_alarm("disk-low") {
         (
             Level::Now,
-            "writes go on where a majority of the voters has room, but this member ends if it uses up its reserve",
+            "The member will exit if the disk fills up. Writes are refused if a majority of the voters fall below the \
+             minimum",
         )
     } else {
-        (Level::Soon, "it is close to its reserve")
+        (Level::Soon, "Writes that add data may be refused if free space falls below the minimum")
     };
     let problem = format!(
-        "the disk of {name} has {} free of {}: {outcome} ({})",
+        "{name} is low on disk space: {} of {} is free, and the configured minimum is {}. {outcome}",
         format_size(free),
         format_size(total),
         format_size(reserve)
     );
-    let advice = "make room on it, or give the data directory a larger disk";
+    let advice = "free up disk space, or move the data directory to a larger disk";
     Some(Finding::new(level, "disk", problem).with_members([name]).with_advice(advice))
 }
 
@@ -127,17 +134,19 @@ pub(super) fn check_memory(examined: &ClusterFacts) -> Vec<Finding> {
             return None;
         }
         let (level, outcome) = match own.has_alarm("memory-full") {
-            true => (Level::Now, "writes that add data are refused"),
-            false if percent(used, limit) >= MEMORY_URGENT_PERCENT => {
-                (Level::Now, "writes go on because most voters have enough, but this member is killed at its limit")
-            }
-            false => (Level::Soon, "writes that add data may soon be refused"),
+            true => (Level::Now, "Writes that add data are refused"),
+            false if percent(used, limit) >= MEMORY_URGENT_PERCENT => (
+                Level::Now,
+                "Writes continue because most voters have enough memory, but this member may be killed if it reaches \
+                 the limit",
+            ),
+            false => (Level::Soon, "Writes that add data may soon be refused"),
         };
         let (used_text, limit_text) = (format_size(used), format_size(limit));
         let problem =
-            format!("{name} uses {used_text} of its {limit_text} of memory ({} %): {outcome}", percent(used, limit));
-        let advice = "give it more memory, lower value-cache-bytes, or delete keys and then compact; `tenure top` shows \
-                      which prefixes are large";
+            format!("{name} uses {used_text} of its {limit_text} memory limit ({}%). {outcome}", percent(used, limit));
+        let advice = "give it more memory, lower --value-cache-bytes, or delete keys and compact the history (`tenure \
+                      top` shows the largest prefixes)";
         Some(Finding::new(level, "memory", problem).with_members([name]).with_advice(advice))
     };
     examined.member_reports().filter_map(check).collect()
@@ -147,8 +156,11 @@ pub(super) fn check_memory(examined: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn check_disk_stalls(examined: &ClusterFacts) -> Vec<Finding> {
     let stalled = examined.member_reports().filter(|(_, own)| own.has_alarm("slow-disk"));
     let finding = |(name, _): (&str, &MemberReport)| {
-        let problem = format!("the disk of {name} does not answer: it refuses writes and current reads");
-        let advice = "look at that host's disk and its kernel log (`dmesg`); the member ends if it stays so";
+        let problem = format!(
+            "the disk on {name} is not responding, so the member refuses writes and can serve only stale reads"
+        );
+        let advice = "check the disk and the kernel log (`dmesg`) on that host. The member will exit if the disk does \
+                      not recover";
         Finding::new(Level::Now, "disk-stall", problem).with_members([name]).with_advice(advice)
     };
     stalled.map(finding).collect()
@@ -164,30 +176,28 @@ pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
         if all < FSYNC_SAMPLES_MIN || above < all * SLOW_FSYNC_SHARE {
             return None;
         }
-        let since = format_uptime_phrase(own);
+        let uptime = format_rough_duration(own.status.uptime_ms);
         let problem = format!(
-            "the disk of {name} is slow: {:.0} % of its {all} flushes {since} took longer than {told}",
+            "the disk on {name} is slow: {:.0}% of {all} fsyncs took longer than {told} since the member started \
+             {uptime} ago",
             above / all * 100.0
         );
-        let advice = "every write waits for a flush on a majority: give the data directory a local SSD that it shares with \
-                      nobody, and look at what else writes there (`iostat -x 1`)";
+        let advice = "slow fsyncs can delay every write. Check what else uses the disk (`iostat -x 1`), or move the \
+                      data directory to a dedicated local SSD";
         Some(Finding::new(Level::Soon, "flush", problem).with_members([name]).with_advice(advice))
     };
     examined.member_reports().filter_map(slow).collect()
 }
 
-fn format_uptime_phrase(own: &MemberReport) -> String {
-    let uptime = Duration::from_secs(own.status.uptime_ms / 1_000);
-    // Seconds matter in the first minutes only.
-    let rounded = if uptime.as_secs() > 600 { uptime.as_secs() / 60 * 60 } else { uptime.as_secs() };
-    format!("in the {} since its start", humantime::format_duration(Duration::from_secs(rounded)))
-}
-
 pub(super) fn check_damaged_values(examined: &ClusterFacts) -> Vec<Finding> {
     let report = |(name, _): (&str, &MemberReport)| {
-        let problem = format!("{name} has a damaged value file, so it cannot send a snapshot or start again");
-        let advice = "its log names the file. Replace the member with `tenure member replace`. If it has no peers, keep it \
-                      running, `tenure export` what it still serves, and restore a backup";
+        let problem = format!(
+            "{name} has a damaged value file. It cannot send snapshots to other members, and will not start again if \
+             it stops"
+        );
+        let advice = "replace the member with `tenure member replace`. If it is the only member, keep it running, \
+                      save the readable data with `tenure export`, and restore a backup. Its log names the damaged \
+                      file";
         Finding::new(Level::Now, "values-damaged", problem).with_members([name]).with_advice(advice)
     };
     examined.member_reports().filter(|(_, own)| own.has_alarm("values-damaged")).map(report).collect()
@@ -196,8 +206,8 @@ pub(super) fn check_damaged_values(examined: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn check_snapshot_failures(examined: &ClusterFacts) -> Vec<Finding> {
     let failed = |(name, own): (&str, &MemberReport)| {
         let why = own.status.snapshot_failure.as_deref()?;
-        let problem = format!("{name} cannot write a snapshot, and its log grows until it can: {why}");
-        let advice = "make room on its disk, or correct what is said there; it tries again by itself";
+        let problem = format!("{name} cannot write snapshots, so its Raft log keeps growing: {why}");
+        let advice = "fix this error, for example by freeing up disk space. The member retries automatically";
         Some(Finding::new(Level::Soon, "snapshot", problem).with_members([name]).with_advice(advice))
     };
     examined.member_reports().filter_map(failed).collect()
@@ -211,9 +221,9 @@ pub(super) fn check_watch_lag(examined: &ClusterFacts) -> Vec<Finding> {
         if before.min(after) < WATCH_LAG {
             return None;
         }
-        let problem = format!("a watch on {name} is {after} revisions behind: its client does not read fast enough");
-        let advice = "nothing is left out for it unless its history is compacted, and then it is told; `tenure top` says whose \
-                      it is";
+        let problem = format!("a watch on {name} is {after} revisions behind because its client reads too slowly");
+        let advice = "find the client with `tenure top`, and speed up its event handling or narrow its watch. If its \
+                      unread events are compacted, the watch fails with an error";
         Some(
             Finding::new(Level::Soon, "watch-lag", problem)
                 .with_members([name])
@@ -227,16 +237,26 @@ pub(super) fn check_watch_lag(examined: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn check_open_file_limit(examined: &ClusterFacts) -> Vec<Finding> {
     let short = |(name, own): (&str, &MemberReport)| {
         let (open, most) = (own.metrics_after.value("process_open_fds"), own.metrics_after.value("process_max_fds"));
-        let advice = "raise the hard limit of open files (`ulimit -Hn`, LimitNOFILE of its unit) and start it again";
+        let advice = "raise the hard limit on open files (`ulimit -Hn`, or LimitNOFILE in its systemd unit), and \
+                      restart the member";
         let (level, problem) = if most == 0.0 {
             // The member does not report its limit.
             return None;
         } else if open >= most * OPEN_FILES_SHARE {
-            (Level::Soon, format!("{name} has {open} files and connections open, and may have {most}"))
+            (
+                Level::Soon,
+                format!(
+                    "{name} is using {open} of its {most} file descriptors. At the limit, it cannot accept new \
+                     connections"
+                ),
+            )
         } else if most < OPEN_FILES_NEEDED {
             (
                 Level::Note,
-                format!("{name} may have {most} files open, and takes fewer connections than with {OPEN_FILES_NEEDED}"),
+                format!(
+                    "{name} has an open-file limit of {most}, which restricts how many connections it accepts. The \
+                     recommended limit is at least {OPEN_FILES_NEEDED}"
+                ),
             )
         } else {
             return None;
@@ -254,9 +274,11 @@ pub(super) fn check_rejected_requests(examined: &ClusterFacts) -> Vec<Finding> {
         if after <= before {
             return None;
         }
-        let problem = format!("{name} refuses requests with 429: {} in the last second", after - before);
-        let advice = "too many bytes are in flight: `tenure top` says who asks for what. If the host has memory to spare, raise \
-                      admission-bytes (SIGHUP applies it)";
+        let requests = format_count(after - before, "request");
+        let problem = format!("{name} is overloaded: it refused {requests} with status 429 in the last second");
+        let advice = "the requests in flight exceed the admission-bytes limit. Find the busiest clients with `tenure top`. If \
+                      the host has spare memory, raise admission-bytes in the member's configuration file, and send \
+                      SIGHUP to reload it";
         Some(
             Finding::new(Level::Soon, "refused", problem)
                 .with_members([name])

@@ -59,7 +59,7 @@ fn set_memory_percent(report: &mut MemberReport, percent: u64) {
     report.metrics_after = Metrics::parse(&page);
 }
 
-fn healthy_cluster(count: usize) -> ClusterFacts {
+pub(super) fn healthy_cluster(count: usize) -> ClusterFacts {
     let member = |at: usize| {
         let name = format!("n{at}");
         let known = Known {
@@ -83,7 +83,7 @@ fn healthy_cluster(count: usize) -> ClusterFacts {
     ClusterFacts { members, has_authentication: true, ..ClusterFacts::default() }
 }
 
-fn report_mut(examined: &mut ClusterFacts, at: usize) -> &mut MemberReport {
+pub(super) fn report_mut(examined: &mut ClusterFacts, at: usize) -> &mut MemberReport {
     examined.members[at - 1].report.as_mut().unwrap()
 }
 
@@ -92,7 +92,7 @@ fn set_setting(own: &mut MemberReport, name: &str, value: &str) {
     own.settings.get_mut(name).unwrap().source = "flag".to_owned();
 }
 
-fn make_unreachable(examined: &mut ClusterFacts, at: usize) {
+pub(super) fn make_unreachable(examined: &mut ClusterFacts, at: usize) {
     let member = &mut examined.members[at - 1];
     member.report = None;
     member.info.state = "unreachable".to_owned();
@@ -129,9 +129,9 @@ fn assert_single_findings(cases: &[Case]) {
 #[test]
 fn unreachable_or_diverging_members_are_reported() {
     assert_single_findings(&[
-        (|all| make_unreachable(all, 2), Level::Now, "unreachable", "if another voter fails, nothing can be written"),
-        (|all| all.members[1].report = None, Level::Soon, "not-examined", "n2 was not looked at"),
-        (|all| report_mut(all, 3).status.leader = None, Level::Now, "cut-off", "n3 answers clients"),
+        (|all| make_unreachable(all, 2), Level::Now, "unreachable", "If another voter fails, writes will stop"),
+        (|all| all.members[1].report = None, Level::Soon, "not-examined", "n2 could not be checked"),
+        (|all| report_mut(all, 3).status.leader = None, Level::Now, "cut-off", "n3 responds to clients"),
         (|all| report_mut(all, 2).status.alarms = vec!["corrupt".to_owned()], Level::Now, "corrupt", "n2"),
         (
             |all| all.silent_endpoints.push(SilentEndpoint { url: "http://x:1".into(), reason: "refused".into() }),
@@ -143,20 +143,25 @@ fn unreachable_or_diverging_members_are_reported() {
             |all| (all.members[2].info.lag_entries, all.members[2].lag_after_pause) = (Some(5_000), Some(6_000)),
             Level::Soon,
             "lag",
-            "n3 is 6000 log entries behind and does not",
+            "n3 is 6000 log entries behind the leader and is not",
         ),
-        (|all| report_mut(all, 3).clock.ahead_ms -= 90_040, Level::Soon, "clock", "n3 is 1m 30s behind the others'"),
+        (
+            |all| report_mut(all, 3).clock.ahead_ms -= 90_040,
+            Level::Soon,
+            "clock",
+            "n3 is 1m 30s behind the other members",
+        ),
         (
             |all| all.members[0].info.version = Some("0.1.0".to_owned()),
             Level::Soon,
             "releases",
-            "n1 0.1.0, n2 and n3 0.2.0",
+            "0.1.0 on n1, 0.2.0 on n2 and n3",
         ),
         (
             |all| all.members[1].info.peer_url = "http://10.0.0.1:2480".to_owned(),
             Level::Soon,
             "one-host",
-            "n1 and n2 are all on 10.0.0.1",
+            "n1 and n2 run on the same host (10.0.0.1)",
         ),
     ]);
     // Entries in flight are not lag, and a slow response is not clock skew.
@@ -169,7 +174,7 @@ fn unreachable_or_diverging_members_are_reported() {
 #[test]
 fn scarce_resources_are_reported() {
     assert_single_findings(&[
-        (|all| report_mut(all, 1).status.db_bytes_in_use = 1_800 << 20, Level::Soon, "quota", "(87 %)"),
+        (|all| report_mut(all, 1).status.db_bytes_in_use = 1_800 << 20, Level::Soon, "quota", "(87%)"),
         (
             |all| {
                 let leader = report_mut(all, 1);
@@ -177,19 +182,19 @@ fn scarce_resources_are_reported() {
             },
             Level::Now,
             "quota",
-            "growth is refused",
+            "add data are refused",
         ),
         (
             |all| report_mut(all, 2).status.disk_free_bytes = Some(600 << 20),
             Level::Soon,
             "disk",
-            "n2 has 600.00 MiB free",
+            "n2 is low on disk space: 600.00 MiB of",
         ),
         (
             |all| report_mut(all, 2).status.disk_free_bytes = Some(100 << 20),
             Level::Now,
             "disk",
-            "writes go on where a majority of the voters has room",
+            "if a majority of the voters",
         ),
         (
             |all| set_memory_percent(report_mut(all, 2), 80),
@@ -197,7 +202,7 @@ fn scarce_resources_are_reported() {
             "memory",
             "n2 uses 80.00 MiB of its 100.00 MiB",
         ),
-        (|all| set_memory_percent(report_mut(all, 2), 95), Level::Now, "memory", "this member is killed at its limit"),
+        (|all| set_memory_percent(report_mut(all, 2), 95), Level::Now, "memory", "this member may be killed"),
         (
             |all| {
                 set_memory_percent(report_mut(all, 2), 85);
@@ -205,7 +210,7 @@ fn scarce_resources_are_reported() {
             },
             Level::Now,
             "memory",
-            "(85 %): writes that add data are refused",
+            "(85%). Writes that add data are refused",
         ),
         (
             |all| report_mut(all, 2).status.alarms = vec!["values-damaged".to_owned()],
@@ -222,7 +227,7 @@ fn scarce_resources_are_reported() {
             },
             Level::Soon,
             "flush",
-            "25 % of its 400 flushes in the 10days since its start",
+            "25% of 400 fsyncs took longer than 100 ms since the member started 10 days ago",
         ),
         (
             |all| report_mut(all, 2).status.snapshot_failure = Some("no room".to_owned()),
@@ -256,7 +261,7 @@ fn scarce_resources_are_reported() {
             |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_admission_refused_total 7"),
             Level::Soon,
             "refused",
-            "7 in the last second",
+            "refused 7 requests",
         ),
     ]);
 }
@@ -273,7 +278,7 @@ fn certificate_backup_and_config_problems_are_reported() {
             |all| report_mut(all, 1).status.certificates = certificates_expiring_at("2026-12-20T11:00:00Z"),
             Level::Now,
             "certificate",
-            "has ended",
+            "has expired",
         ),
         (
             |all| report_mut(all, 1).status.certificates = certificates_expiring_at("2026-12-22T13:00:00Z"),
@@ -300,13 +305,13 @@ fn certificate_backup_and_config_problems_are_reported() {
             },
             Level::Soon,
             "authentication",
-            "whoever reaches n2",
+            "anyone who can reach n2",
         ),
         (
             |all| set_setting(report_mut(all, 3), "listen-namespace", "team=10.0.0.3:2381"),
             Level::Soon,
             "tls",
-            "to n3 in the clear",
+            "TLS is off on n3",
         ),
         (
             |all| {
@@ -335,19 +340,19 @@ fn certificate_backup_and_config_problems_are_reported() {
             |all| set_setting(report_mut(all, 3), "quota-bytes", "4GiB"),
             Level::Soon,
             "settings",
-            "quota-bytes differs: 2GiB on n1 and n2, 4GiB on n3",
+            "quota-bytes differs between members: 2GiB on n1 and n2, 4GiB on n3",
         ),
         (
             |all| set_setting(report_mut(all, 3), "audit-log", "/var/log/audit"),
             Level::Soon,
             "settings",
-            "audit-log differs: not set on n1 and n2, set on n3",
+            "audit-log differs between members: not set on n1 and n2, set on n3",
         ),
         (
             |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_http_panics_total 1"),
             Level::Soon,
             "panics",
-            "inside n2",
+            "1 request failed",
         ),
         (
             |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_audit_lost_total 4"),
@@ -399,7 +404,7 @@ fn lost_quorum_is_reported_first() {
         levels_and_checks(&findings),
         [(Level::Now, "no-quorum"), (Level::Now, "unreachable"), (Level::Now, "unreachable")]
     );
-    assert!(findings[0].advice.contains("bring back n2 and n3"), "{}", findings[0].advice);
+    assert!(findings[0].advice.contains("start n2 and n3"), "{}", findings[0].advice);
     assert!(findings.iter().all(|finding| !finding.command.contains("replace")), "{findings:#?}");
     let mut split = healthy_cluster(3);
     for at in 1..=3 {
@@ -409,7 +414,7 @@ fn lost_quorum_is_reported_first() {
     report_mut(&mut split, 1).status.missing = vec!["n2".to_owned(), "n3".to_owned()];
     let findings = run_checks(&split);
     assert_eq!(levels_and_checks(&findings), [(Level::Now, "no-leader")]);
-    assert!(findings[0].advice.contains("n1 does not reach n2 and n3"), "{}", findings[0].advice);
+    assert!(findings[0].advice.contains("n1 cannot reach n2 and n3"), "{}", findings[0].advice);
 }
 
 #[test]
@@ -432,7 +437,7 @@ fn full_disks_are_not_blamed_on_the_quota() {
     report_mut(&mut all, 1).status.db_bytes_in_use = 1_800 << 20;
     let findings = run_checks(&all);
     assert_eq!(levels_and_checks(&findings), [(Level::Now, "disk"), (Level::Now, "disk"), (Level::Soon, "quota")]);
-    assert!(findings[0].problem.contains("growth is refused"), "{findings:#?}");
+    assert!(findings[0].problem.contains("add data are refused"), "{findings:#?}");
 }
 
 #[test]
@@ -470,7 +475,7 @@ fn a_wildcard_client_url_gets_the_peer_host() {
 fn voters_and_learners_are_counted() {
     let even = run_checks(&healthy_cluster(4));
     assert_eq!(levels_and_checks(&even), [(Level::Soon, "even-voters")]);
-    assert!(even[0].problem.contains("4 members vote, of which 1 may fail: no more than of 3"), "{}", even[0].problem);
+    assert!(even[0].problem.contains("1 failure, the same as with 3 voters"), "{}", even[0].problem);
     let mut learning = healthy_cluster(4);
     learning.members[3].info.role = "learner".to_owned();
     let ready = run_checks(&learning);

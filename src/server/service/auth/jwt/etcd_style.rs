@@ -111,13 +111,13 @@ impl OwnTokens {
         let claims = self.decode_claims(token)?;
         let (name, revision) = (claims.get("username").and_then(Value::as_str), claims.get("revision"));
         let (Some(name), Some(auth_revision)) = (name, revision.and_then(Value::as_i64)) else {
-            return Some(reject_token("it takes a `username` and a `revision`"));
+            return Some(reject_token("it must have a `username` and a `revision`"));
         };
         let name = name.to_owned();
         let caller = match claims.get(NAMESPACE).map(Value::as_u64) {
             None => Caller::User { name, auth_revision },
             Some(Some(namespace)) => Caller::Tenant { namespace, name, auth_revision },
-            Some(None) => return Some(reject_token(format!("its `{NAMESPACE}` is no number"))),
+            Some(None) => return Some(reject_token(format!("its `{NAMESPACE}` is not a number"))),
         };
         Some(validate_time_claims(&claims, now_ms).map(|ends_ms| Bearer { caller, ends_ms: Some(ends_ms) }))
     }

@@ -78,15 +78,15 @@ fn validate_time_claims(claims: &Map<String, Value>, now_ms: u64) -> Result<u64,
     let times = || Ok::<_, &str>((seconds("exp")?, seconds("nbf")?, seconds("iat")?));
     let (exp, nbf, iat) = match times() {
         Ok(times) => times,
-        Err(name) => return reject_token(format!("its `{name}` is no time")),
+        Err(name) => return reject_token(format!("its `{name}` is not a time")),
     };
-    let Some(exp) = exp else { return reject_token("it has no end (`exp`)") };
+    let Some(exp) = exp else { return reject_token("it has no expiry time (`exp`)") };
     let ends_ms = exp.saturating_mul(1000);
     if ends_ms <= now_ms {
-        return reject_token("it has run out");
+        return reject_token("it has expired");
     }
     let begins = nbf.max(iat).unwrap_or_default().saturating_sub(CLOCK_SKEW_S).saturating_mul(1000);
-    if begins > now_ms { reject_token("it does not count yet: compare the clocks") } else { Ok(ends_ms) }
+    if begins > now_ms { reject_token("it is not valid yet: compare the clocks") } else { Ok(ends_ms) }
 }
 
 #[cfg(test)]

@@ -133,10 +133,12 @@ impl Provider {
     /// # Errors
     /// `Unacceptable`, with the reason.
     pub(in crate::service::auth) async fn verify_token(&self, token: &str, now_ms: u64) -> Result<Bearer, AuthRefusal> {
-        let Ok(header) = decode_header(token) else { return reject_token("it is no JWT with a known algorithm") };
+        let Ok(header) = decode_header(token) else {
+            return reject_token("it is not a JWT, or its algorithm is unknown");
+        };
         let id = header.kid.as_deref();
         if header.alg.family() == AlgorithmFamily::Hmac {
-            return reject_token("a provider's tokens are signed by a key, not by a secret");
+            return reject_token("a provider's token must be signed by a key, not by a secret");
         }
         let mut looks = self.keys.subscribe();
         let knows = |keys: &ProviderKeys| keys.0.iter().any(|key| key.may_have_signed(header.alg, id));
@@ -156,8 +158,8 @@ impl Provider {
                 Ok(token) => token.claims,
                 Err(error) => match error.kind() {
                     ErrorKind::InvalidSignature => continue,
-                    ErrorKind::InvalidIssuer => return reject_token("it is of another provider (`iss`)"),
-                    ErrorKind::InvalidAudience => return reject_token("it is for somebody else (`aud`)"),
+                    ErrorKind::InvalidIssuer => return reject_token("it was issued by another provider (`iss`)"),
+                    ErrorKind::InvalidAudience => return reject_token("it was issued for another client (`aud`)"),
                     other => return reject_token(format!("{other:?}")),
                 },
             };
@@ -166,26 +168,26 @@ impl Provider {
                 Caller::External { name: self.read_user_name(&claims)?, roles: self.map_claims_to_roles(&claims)? };
             return Ok(Bearer { caller, ends_ms: Some(ends_ms) });
         }
-        reject_token("it is signed by no key of the provider's")
+        reject_token("it is not signed by any of the provider's keys")
     }
 
     fn read_user_name(&self, claims: &Map<String, Value>) -> Result<String, AuthRefusal> {
         let Settings { user_claim: claim, user_prefix: prefix, .. } = &self.settings;
         let Some(name) = claims.get(claim).and_then(Value::as_str).filter(|name| !name.is_empty()) else {
-            return reject_token(format!("it does not say who it is of (`{claim}`)"));
+            return reject_token(format!("it has no user name (`{claim}`)"));
         };
         if super::rules::is_marked_unverified(claims, claim) {
-            return reject_token(format!("its address was never verified (`{claim}_verified`)"));
+            return reject_token(format!("its email address was never verified (`{claim}_verified`)"));
         }
         let name = format!("{prefix}{name}");
-        if name.len() > limits::AUTH_NAME_BYTES_MAX { reject_token("its user's name is too long") } else { Ok(name) }
+        if name.len() > limits::AUTH_NAME_BYTES_MAX { reject_token("its user name is too long") } else { Ok(name) }
     }
 
     fn map_claims_to_roles(&self, claims: &Map<String, Value>) -> Result<Vec<String>, AuthRefusal> {
         let roles = self.settings.rules.map_to_roles(claims);
         let count = roles.iter().filter(|role| !role.contains(SEPARATOR)).count();
         if count > ROLES_MAX {
-            return reject_token(format!("its claims give {count} roles, of at most {ROLES_MAX}"));
+            return reject_token(format!("its claims give {count} roles, but the limit is {ROLES_MAX}"));
         }
         Ok(roles)
     }

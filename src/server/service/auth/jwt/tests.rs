@@ -98,13 +98,13 @@ async fn provider_token_needs_valid_issuer_audience_times_and_user() {
     for (claims, why) in [
         (claims_with_override("iss", json!("https://other.example")), "another provider"),
         (claims_with_override("iss", Value::Null), "iss"),
-        (claims_with_override("aud", json!("others")), "somebody else"),
-        (claims_with_override("aud", json!([])), "somebody else"),
-        (claims_with_override("exp", json!(1000)), "run out"),
-        (claims_with_override("exp", json!("1100")), "no time"),
-        (claims_with_override("nbf", json!(1090)), "not count yet"),
-        (claims_with_override("email", json!("")), "who it is of"),
-        (claims_with_override("email", json!(["ann"])), "who it is of"),
+        (claims_with_override("aud", json!("others")), "another client"),
+        (claims_with_override("aud", json!([])), "another client"),
+        (claims_with_override("exp", json!(1000)), "has expired"),
+        (claims_with_override("exp", json!("1100")), "not a time"),
+        (claims_with_override("nbf", json!(1090)), "not valid yet"),
+        (claims_with_override("email", json!("")), "no user name"),
+        (claims_with_override("email", json!(["ann"])), "no user name"),
         (claims_with_override("email", json!("x".repeat(300))), "too long"),
         (claims_with_override("email_verified", json!(false)), "verified"),
         (claims_with_override("email_verified", json!("false")), "verified"),
@@ -137,15 +137,16 @@ async fn token_not_signed_by_a_provider_key_is_rejected() {
         let header = Header { kid: Some("one".into()), ..Header::new(Algorithm::HS256) };
         assert_rejected(&provider, &encode(&header, &valid_claims(), &key).unwrap(), "not by a secret").await;
     }
-    assert_rejected(&provider, &sign_token(Some("one"), &other, &valid_claims()), "no key").await;
-    assert_rejected(&provider, &sign_token(Some("one"), &generate_ed25519_key(), &valid_claims()), "no key").await;
+    assert_rejected(&provider, &sign_token(Some("one"), &other, &valid_claims()), "not signed by any").await;
+    assert_rejected(&provider, &sign_token(Some("one"), &generate_ed25519_key(), &valid_claims()), "not signed by any")
+        .await;
     assert_rejected(
         &provider,
         &format!("{}.{}.{}", parts[0], text(claims_with_override("email", json!("root"))), parts[2]),
-        "no key",
+        "not signed by any",
     )
     .await;
-    assert_rejected(&provider, &format!("{}.{}.", parts[0], parts[1]), "no key").await;
+    assert_rejected(&provider, &format!("{}.{}.", parts[0], parts[1]), "not signed by any").await;
     // A key set with only an encryption key and an HMAC secret is refused.
     let mut encrypts = build_jwk("one", &one);
     encrypts["use"] = json!("enc");
@@ -170,7 +171,7 @@ async fn unknown_key_triggers_a_fetch_and_failed_fetch_keeps_the_keys() {
     provider.store_fetched_keys(None);
     assert_eq!(provider.verify_token(&token, NOW_MS).await, Ok(expected_bearer()));
     // A key that the provider has dropped is no longer accepted, and the request waits only for a bounded time.
-    assert_rejected(&provider, &sign_token(Some("old"), &old, &valid_claims()), "no key").await;
+    assert_rejected(&provider, &sign_token(Some("old"), &old, &valid_claims()), "not signed by any").await;
 }
 
 #[test]

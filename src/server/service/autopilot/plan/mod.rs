@@ -121,7 +121,7 @@ fn find_reason_to_stop(facts: &ClusterFacts) -> Option<Wait> {
     let voters = facts.select_members(|member| member.is_voter);
     let healthy = voters.iter().filter(|voter| facts.health_of(**voter).is_healthy()).count();
     if healthy <= voters.len() / 2 {
-        let text = format!("only {healthy} of {} voters are healthy, so the majority is in doubt", voters.len());
+        let text = format!("only {healthy} of {} voters are healthy, which is not a majority", voters.len());
         return Some(Wait { text, needs_operator: false });
     }
     let staying = facts.members.values().filter(|member| member.is_staying());
@@ -136,7 +136,7 @@ fn find_reason_to_stop(facts: &ClusterFacts) -> Option<Wait> {
     let failed: Vec<u64> = counted.iter().copied().filter(|member| !facts.health_of(*member).is_responding()).collect();
     (failed.len() >= 2 && failed.len() * 3 >= counted.len()).then(|| Wait {
         text: format!(
-            "{} of {} members are down ({}), which is too many to replace automatically: start them, or give them up \
+            "{} of {} members are down ({}), which is too many to replace automatically: start them, or replace them \
              with `tenure member drain`",
             failed.len(),
             counted.len(),
@@ -153,8 +153,8 @@ fn describe_unstable_member(facts: &ClusterFacts, member: u64) -> String {
         MemberHealth::Starting => {
             format!("{name} has been healthy for less than {}", format_ms(settings.stable_after_ms))
         }
-        MemberHealth::Unready => format!("{name} is catching up, or cannot serve"),
-        _ => format!("{name} is down, and counts as dead after {}", format_ms(settings.dead_after_ms)),
+        MemberHealth::Unready => format!("{name} is catching up or not ready to serve"),
+        _ => format!("{name} is down, and is considered dead after {} of downtime", format_ms(settings.dead_after_ms)),
     }
 }
 
@@ -162,7 +162,7 @@ fn remove_departed_members(facts: &ClusterFacts, plan: &mut Plan) {
     for (id, member) in facts.members.iter().filter(|(id, _)| !facts.holds_anything(**id)) {
         let reason = match &member.departure {
             Some(Departure::Replaced { .. }) => facts.explain_departure(*id),
-            Some(Departure::Leaving) if !member.health.is_responding() => "it was drained, and has stopped".to_owned(),
+            Some(Departure::Leaving) if !member.health.is_responding() => "it was drained and has stopped".to_owned(),
             _ => continue,
         };
         plan.offer(Action::RemoveMember(*id), format!("remove {} from the cluster", member.name), reason);

@@ -116,11 +116,13 @@ fn replace_departing_member(facts: &ClusterFacts, id: GroupId, old: u64, plan: &
         let may_return = |voter: &&u64| facts.health_of(**voter).is_responding() || facts.is_staying(**voter);
         return match group.voters.iter().filter(may_return).count() > group.voters.len() / 2 {
             true => plan.wait(format!("group {id} has no leader")),
-            false => plan.wait_for_operator(format!("group {id} has no majority: `tenure doctor` says what to do")),
+            false => plan.wait_for_operator(format!("group {id} has lost its quorum: run `tenure doctor`")),
         };
     }
     if !group.is_managed && successor.is_none() {
-        return plan.wait_for_operator(format!("{reason}, but group {id} is on named members: use `tenure group set`"));
+        return plan.wait_for_operator(format!(
+            "{reason}, but group {id} is pinned to specific members: use `tenure group set`"
+        ));
     }
     // The previous change ends first, unless its new replica is the one that has to go.
     let is_changing = group.members.iter().any(|member| !group.voters.contains(member) && facts.is_staying(*member));
@@ -172,13 +174,13 @@ pub(super) fn add_groups(facts: &ClusterFacts, plan: &mut Plan) {
     if count >= wanted {
         return;
     }
-    let reason = format!("{count} of {wanted} groups exist");
+    let reason = format!("autopilot manages too few groups (current: {count}, target: {wanted})");
     let choose = |health_min| add_members(facts, id, BTreeSet::new(), choose_size(facts), health_min);
     if facts.groups.len() >= GROUPS_MAX {
         plan.wait_for_operator(format!("{reason}, but a cluster has at most {GROUPS_MAX}: lower --groups"));
     } else if let Some(members) = choose(MemberHealth::Starting) {
         // An empty group costs nothing to move, so it does not wait for stable members.
-        let text = format!("add group {id} on {}", facts.join_names(members.iter().copied()));
+        let text = format!("add Raft group {id} on {}", facts.join_names(members.iter().copied()));
         plan.offer(Action::ChangeGroup(GroupChange::Add { members }), text, reason);
     } else if facts.select_members(|member| member.is_staying() && !member.health.is_healthy()).is_empty() {
         plan.wait_for_operator(format!(
@@ -197,7 +199,7 @@ pub(super) fn remove_unwanted_groups(facts: &ClusterFacts, plan: &mut Plan) {
             .iter()
             .filter(|member| !facts.is_staying(**member) && !facts.health_of(**member).is_responding());
         let reason = if count > wanted {
-            format!("{count} groups exist, and {wanted} are wanted")
+            format!("the target number of groups is {wanted}, and the cluster has {count}")
         } else if group.leader.is_none() && gone.count() > if group.is_formed { group.members.len() / 2 } else { 0 } {
             "it has no namespaces, and too few of its members are left".to_owned()
         } else {
@@ -210,14 +212,14 @@ pub(super) fn remove_unwanted_groups(facts: &ClusterFacts, plan: &mut Plan) {
         );
     }
     if count > wanted {
-        plan.wait(format!("{count} groups exist, and {wanted} are wanted, but all of them have namespaces"));
+        plan.wait(format!("cannot reduce the number of groups from {count} to {wanted}: none is empty"));
     }
 }
 
 pub(super) fn resize_groups(facts: &ClusterFacts, plan: &mut Plan) {
     let (size, wanted) = (choose_size(facts), facts.settings.replicas);
     for (id, group) in list_sound_groups(facts) {
-        let reason = format!("it has {} of {wanted} replicas", group.members.len());
+        let reason = format!("its replica count is {}, and the target is {wanted}", group.members.len());
         if group.members.len() as u64 > wanted {
             shrink_group(facts, id, reason, plan);
         } else if group.members.len() < size {
@@ -244,7 +246,7 @@ pub(super) fn rebalance(facts: &ClusterFacts, plan: &mut Plan) {
     let Some(((zone_gain, held, Reverse(new_held), _), id, old, new)) = moves.max() else { return };
     let reason = match zone_gain {
         0 => format!("{} holds {held} replicas, and {} holds {new_held}", facts.name_of(old), facts.name_of(new)),
-        _ => format!("{} shares its zone with another replica of the group", facts.name_of(old)),
+        _ => format!("{} is in the same zone as another replica of the group", facts.name_of(old)),
     };
     offer_move(facts, id, old, new, reason, plan);
 }

@@ -45,7 +45,7 @@ fn hand_over_vote(facts: &ClusterFacts, voters: &BTreeSet<u64>, old: u64, plan: 
         None => choose_learner(facts, &rest).filter(|_| !is_surplus),
     };
     if let Some(new) = new {
-        let text = format!("give the vote of {name} to {}", facts.name_of(new));
+        let text = format!("replace voter {name} with {}", facts.name_of(new));
         return plan.offer(Action::SetVoters(replace_member(voters, old, new)), text, reason);
     }
     let coming =
@@ -56,7 +56,10 @@ fn hand_over_vote(facts: &ClusterFacts, voters: &BTreeSet<u64>, old: u64, plan: 
     let remaining = facts.select_members(|member| !member.is_drained());
     let may_shrink = voters.len() > VOTERS_MIN || (!remaining.contains(&old) && remaining.len() < voters.len());
     if !may_shrink {
-        plan.wait_for_operator(format!("{reason}, and no member can take its vote: {}", suggest_more_members(facts)));
+        plan.wait_for_operator(format!(
+            "{reason}, and no member can replace it as a voter: {}",
+            suggest_more_members(facts)
+        ));
     } else if rest.iter().filter(|voter| facts.health_of(**voter).is_healthy()).count() > rest.len() / 2 {
         plan.offer(Action::SetVoters(rest), format!("make {name} a learner"), reason);
     }
@@ -83,8 +86,8 @@ pub(super) fn spread_over_zones(facts: &ClusterFacts, plan: &mut Plan) {
         if let Some(new) = choose_learner(facts, &rest).filter(is_better) {
             let (name, new_name) = (facts.name_of(old), facts.name_of(new));
             let (text, reason) = (
-                format!("give the vote of {name} to {new_name}"),
-                format!("{name} shares its zone with another voter"),
+                format!("replace voter {name} with {new_name}"),
+                format!("{name} is in the same zone as another voter"),
             );
             return plan.offer(Action::SetVoters(replace_member(&voters, old, new)), text, reason);
         }

@@ -14,16 +14,17 @@ Example:
 #[derive(Debug, Subcommand)]
 pub(crate) enum NamespaceCommand {
     /// List namespaces and their usage
-    #[command(visible_alias = "ls")]
+    #[command(name = "ls")]
     List,
     /// Create a namespace, which is a separate store within the cluster
+    #[command(name = "add")]
     Create(NamespaceCreate),
     /// Show a namespace's usage and limits
     Show(NamespaceName),
     /// Change a namespace's limits or host names; settings that you leave out are kept
     Set(NamespaceSet),
     /// Move a namespace to another group; its clients wait while the data is copied
-    #[command(visible_alias = "mv", after_help = MOVE_HELP)]
+    #[command(after_help = MOVE_HELP)]
     Move(NamespaceMove),
     /// Move all namespaces of group 0 to the other groups, one at a time; `default` stays
     Spread {
@@ -32,7 +33,7 @@ pub(crate) enum NamespaceCommand {
         max_pause: Duration,
     },
     /// Delete a namespace and everything in it
-    #[command(visible_alias = "rm")]
+    #[command(name = "remove")]
     Delete(NamespaceDelete),
 }
 
@@ -77,7 +78,7 @@ pub(crate) struct NamespaceSet {
     /// Host names that select this namespace, separated by commas; an empty value removes them all
     #[arg(long = "host", value_name = "HOST,…", value_delimiter = ',')]
     pub(crate) hosts: Option<Vec<String>>,
-    /// The colour in which the console shows the namespace
+    /// The color in which the console shows the namespace
     #[arg(long, value_name = "COLOR", value_parser = ["red", "orange", "yellow", "green", "blue", "purple", "none"])]
     pub(crate) console_color: Option<String>,
 }

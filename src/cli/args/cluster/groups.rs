@@ -14,7 +14,7 @@ Example:
   tenure group add --on n4,n5,n6
 
 Once the group has formed, new namespaces go to the groups above 0, unless you pass --group to
-`tenure ns create`.
+`tenure ns add`.
 
 Exits with 8 if the group is not ready after --wait. It continues to form, so do not add it again.";
 
@@ -34,7 +34,7 @@ To see the leaders without changing them, run `tenure group ls`.";
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
     /// List the groups, their leaders and their replicas
-    #[command(visible_alias = "list", name = "ls")]
+    #[command(name = "ls")]
     List,
     /// Add a group that runs on some of the members
     #[command(after_help = ADD_HELP)]
@@ -49,7 +49,6 @@ pub(crate) enum GroupCommand {
         placement: GroupPlacement,
     },
     /// Remove a group that has no namespaces
-    #[command(visible_alias = "rm")]
     Remove {
         /// Number of the group
         #[arg(value_name = "GROUP")]

@@ -1,0 +1,117 @@
+//! The output of `tenure --help`: one line for each command, grouped by topic, with a newcomer's commands first.
+//!
+//! Clap cannot group subcommands, so this module writes the list into the help template. The descriptions still come
+//! from the commands' own definitions.
+
+use super::CLIENT_OPTIONS;
+use clap::builder::StyledStr;
+use clap::{Arg, Command};
+use std::fmt::Write as _;
+
+/// Every command is in exactly one topic.
+const TOPICS: [(&str, &str); 10] = [
+    ("Run a server", "serve dev"),
+    ("Keys", "put get ls del watch edit patch cp mv incr ttl txn"),
+    ("History", "history log diff revert undelete compact"),
+    ("Configuration", "apply undo run render schema secret import export"),
+    ("Coordination", "lock elect sem lease guard ratelimit"),
+    ("Services", "register discover"),
+    ("Cluster", "status health doctor top member leader namespace group autopilot config hash bench"),
+    ("Access", "login logout whoami passwd can auth user role guest token cert"),
+    ("Backups", "backup restore snapshot recover"),
+    ("Other", "context completion man openapi version help"),
+];
+
+const INTRODUCTION: &str = "\
+A strongly consistent store for configuration, services, leaders and locks
+
+{usage-heading} {usage}
+
+To try it, run `tenure serve`, and in a second terminal `tenure put hello world`
+and `tenure get hello`. `tenure COMMAND --help` explains a command.
+";
+
+const EXIT_CODES: &str = "  \
+  0 success       3 not found              6 denied            9 compacted
+  1 other error   4 condition failed       7 unavailable      10 unhealthy
+  2 usage         5 held or out of range   8 outcome unknown
+";
+
+const CLOSING: &str = "\
+After exit code 7, nothing has changed. Subcommands use the verbs ls, add, show,
+set and remove. You can also type list, create, get, delete or rm, except after
+lock, sem and elect, which take such a word as a name.";
+
+/// Replaces the help of `root`, which must be built.
+pub(super) fn with_overview(root: Command) -> Command {
+    let mut text = StyledStr::from(INTRODUCTION);
+    for (heading, names) in TOPICS {
+        let commands = names.split(' ').filter_map(|name| root.find_subcommand(name));
+        write_section(&mut text, &root, heading, &commands.map(describe_command).collect::<Vec<_>>());
+    }
+    for (heading, is_for_clients) in [(CLIENT_OPTIONS, true), ("Options", false)] {
+        let options = root.get_arguments().filter(|arg| arg.is_global_set() == is_for_clients);
+        write_section(&mut text, &root, heading, &options.map(describe_option).collect::<Vec<_>>());
+    }
+    write_section(&mut text, &root, "Exit codes", &[]);
+    text.push_str(&format!("{EXIT_CODES}\n{CLOSING}"));
+    root.help_template(text)
+}
+
+struct Row {
+    name: String,
+    summary: String,
+}
+
+fn describe_command(command: &Command) -> Row {
+    let summary = match command.get_name() {
+        "help" => "Show the help of a command".to_owned(),
+        _ => command.get_about().map(ToString::to_string).unwrap_or_default(),
+    };
+    let alias = command.get_visible_aliases().next().map(|alias| format!(" (or: {alias})")).unwrap_or_default();
+    Row { name: format!("{:<10}", command.get_name()), summary: summary + &alias }
+}
+
+fn describe_option(option: &Arg) -> Row {
+    let short = option.get_short().map_or_else(|| "   ".to_owned(), |letter| format!("-{letter},"));
+    let help = option.get_help().map(ToString::to_string).unwrap_or_default();
+    // Defaults and other details are left to the help of each command.
+    let summary = help.split(" [").next().and_then(|text| text.split(" (see").next()).unwrap_or_default();
+    Row { name: format!("{short} {option}"), summary: summary.to_owned() }
+}
+
+fn write_section(text: &mut StyledStr, root: &Command, heading: &str, rows: &[Row]) {
+    let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let width = rows.iter().map(|row| row.name.chars().count()).max().unwrap_or(0);
+    writeln!(text, "\n{header}{heading}:{header:#}").ok();
+    for Row { name, summary } in rows {
+        writeln!(text, "  {literal}{name:<width$}{literal:#}  {summary}").ok();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::args::Cli;
+
+    #[test]
+    fn every_command_is_in_exactly_one_topic() {
+        let root = Cli::build_command();
+        let mut defined: Vec<&str> = root.get_subcommands().map(Command::get_name).collect();
+        let mut listed: Vec<&str> = TOPICS.iter().flat_map(|(_, names)| names.split(' ')).collect();
+        defined.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(listed, defined);
+    }
+
+    #[test]
+    fn the_overview_fits_a_standard_terminal_and_starts_with_the_basics() {
+        let help = Cli::build_command().render_long_help().to_string();
+        let too_long: Vec<&str> = help.lines().filter(|line| line.chars().count() > 80).collect();
+        assert!(too_long.is_empty(), "shorten the first paragraph of these: {too_long:#?}");
+        let first_screen: Vec<&str> = help.lines().take(24).filter_map(|line| line.split_whitespace().next()).collect();
+        for name in ["serve", "put", "get", "ls", "del", "watch"] {
+            assert!(first_screen.contains(&name), "{name} is not on the first screen:\n{help}");
+        }
+    }
+}
