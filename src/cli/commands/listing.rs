@@ -6,7 +6,8 @@ use crate::output::Mode;
 use crate::session::Session;
 use serde_json::Value;
 
-/// Fetches `path` and prints a row for each item of the response's field `name`.
+/// Fetches `path` and prints a row for each item of the response's field `name`. A terminal gets a
+/// sentence if there are none.
 pub(super) async fn fetch_and_print_list(
     session: &mut Session,
     path: &str,
@@ -25,6 +26,9 @@ pub(super) async fn send_and_print_list(
     row: impl Fn(&Value) -> Vec<String>,
 ) -> Result<(), CliError> {
     let Some(items) = fetch_or_print_items(session, request, name).await? else { return Ok(()) };
+    if items.is_empty() && session.out.is_terminal() {
+        return session.out.print_line(format!("no {name} found"));
+    }
     session.out.print_table(columns, items.iter().map(row).collect())
 }
 

@@ -1,11 +1,11 @@
 //! `guest`: the roles that the cluster's users have in a namespace.
 
 use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
-use super::tokens::{fetch_or_null, print_accounts, send_and_print};
+use super::tokens::{fetch_or_null, send_and_print};
 use super::users::report_leases;
 use crate::args::{GuestCommand, GuestName, GuestSet, UserRemove};
 use crate::client::{Method, Request, quote};
-use crate::commands::listing::{array_items, format_cell, join_cells};
+use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ pub(crate) async fn run_guest_command(session: &mut Session, command: &GuestComm
     match command {
         GuestCommand::List => {
             let row = |guest: &Value| vec![format_cell(&guest["name"]), join_cells(&guest["roles"])];
-            print_accounts(session, GUESTS, "guests", &["NAME", "ROLES"], row).await
+            fetch_and_print_list(session, GUESTS, "guests", &["NAME", "ROLES"], row).await
         }
         GuestCommand::Show(GuestName { name }) => {
             let describe = |guest: &Value| {

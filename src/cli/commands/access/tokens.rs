@@ -2,7 +2,7 @@
 
 use crate::args::{TokenAdd, TokenCommand};
 use crate::client::{Kind, Method, Request, encode_component, format_api_duration};
-use crate::commands::listing::{fetch_or_print_items, format_cell};
+use crate::commands::listing::{fetch_and_print_list, format_cell};
 use crate::exit::CliError;
 use crate::internal::locate_token;
 use crate::output::Mode;
@@ -32,27 +32,11 @@ pub(crate) async fn run_token_command(session: &mut Session, command: &TokenComm
             let row = |token: &Value| names.map(|name| format_cell(&token[name])).to_vec();
             let expiry = if session.out.is_terminal() { "EXPIRES" } else { "ENDS" };
             let columns = ["ID", "NAME", "USER", "CREATED", expiry, "LAST USED"];
-            print_accounts(session, TOKENS, "tokens", &columns, row).await
+            fetch_and_print_list(session, TOKENS, "tokens", &columns, row).await
         }
         TokenCommand::Add(add) => add_token(session, add).await,
         TokenCommand::Revoke(revoke) => revoke_token(session, &revoke.id.0).await,
     }
-}
-
-/// Lists users, guests or tokens. `noun` is also the response's field. A terminal gets a sentence if there are none.
-pub(super) async fn print_accounts(
-    session: &mut Session,
-    path: &str,
-    noun: &str,
-    columns: &[&str],
-    row: impl Fn(&Value) -> Vec<String>,
-) -> Result<(), CliError> {
-    let request = Request::new(Method::Get, path);
-    let Some(items) = fetch_or_print_items(session, &request, noun).await? else { return Ok(()) };
-    if items.is_empty() && session.out.is_terminal() {
-        return session.out.print_line(format!("no {noun} found"));
-    }
-    session.out.print_table(columns, items.iter().map(row).collect())
 }
 
 /// `given` is an id, a token's text or `-`. The text must not appear in a request or a message.

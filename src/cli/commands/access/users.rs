@@ -5,12 +5,10 @@
 use super::auth::WHOAMI;
 use super::guests::{guest_request, list_namespace_roles};
 use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
-use super::tokens::{
-    USERS, fetch_or_null, json_request, print_accounts, send_and_print, send_and_report, warn_about_operator_role,
-};
+use super::tokens::{USERS, fetch_or_null, json_request, send_and_print, send_and_report, warn_about_operator_role};
 use crate::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
 use crate::client::{Kind, Method, Request, quote};
-use crate::commands::listing::{array_items, format_cell, format_count, join_cells};
+use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, format_count, join_cells};
 use crate::exit::CliError;
 use crate::session::credentials::{Login, ask_current_password, read_new_login};
 use crate::session::{Session, print_note};
@@ -26,7 +24,8 @@ pub(crate) async fn run_user_command(session: &mut Session, command: &UserComman
     match command {
         UserCommand::List => {
             let last_login = if session.out.is_terminal() { "LAST LOGIN" } else { "LAST LOG-IN" };
-            print_accounts(session, USERS, "users", &["NAME", "ROLES", "PASSWORD", last_login], user_table_row).await
+            fetch_and_print_list(session, USERS, "users", &["NAME", "ROLES", "PASSWORD", last_login], user_table_row)
+                .await
         }
         UserCommand::Show(user) => {
             let request = user_request(Method::Get, &user.name).flag("details", true);

@@ -1,5 +1,6 @@
 //! Tells the user what a restore gave, or why it failed. It must not know where the backup came from.
 
+use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
@@ -38,14 +39,10 @@ pub(super) fn describe_time(time: &str) -> &str {
     if time == format_timestamp(0) { "the store's creation" } else { time }
 }
 
-pub(super) fn format_keys(count: u64) -> String {
-    format_count(count, "key", "keys")
-}
-
 pub(super) fn note_time_and_omissions(time: &str, LeftOut { leases, keys, claims, .. }: LeftOut) {
     print_note(&format!("the restored data includes writes up to {}", describe_time(time)));
     if leases > 0 {
-        let (leases, keys) = (format_count(leases, "lease", "leases"), format_keys(keys));
+        let (leases, keys) = (format_count(leases, "lease", "leases"), format_key_count(keys));
         print_note(&format!("skipped {leases}, and {keys} with a lease or TTL; use --keep-leases to restore them"));
     }
     if claims > 0 {

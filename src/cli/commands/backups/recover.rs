@@ -1,10 +1,11 @@
 //! `recover`: creates a new cluster, offline, from a surviving member of one that lost its quorum. With `--group`,
 //! it saves the survivor's replica of a lost group instead.
 
-use super::outcome::{format_keys, print_restore_outcome};
+use super::outcome::print_restore_outcome;
 use super::temp_dir::TempDirGuard;
 use crate::args::Recover;
 use crate::client::quote;
+use crate::commands::keys::write::format_key_count;
 use crate::commands::transfer::export::AtomicFile;
 use crate::exit::{CliError, OTHER};
 use crate::node::recover::{recover_group, recover_member};
@@ -27,7 +28,7 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, args.into.to_string_lossy());
     let text = format!(
         "recovered {} to the directory '{into}'; the member had reached revision {} (term {}, log index {})",
-        format_keys(*keys),
+        format_key_count(*keys),
         source.moment.revision,
         source.last.term,
         source.last.index

@@ -1,7 +1,7 @@
 //! `restore`: restores a moment from the backups that members write to `--backup-to`.
 
 use super::moments::{report_moments, require_moment};
-use super::outcome::{describe_time, format_keys, print_restore_outcome, restore_error_to_cli};
+use super::outcome::{describe_time, print_restore_outcome, restore_error_to_cli};
 use super::restore_keys::{self, RestoreCounts};
 use super::snapshot::{build_restore_plan, restore_running_cluster};
 use super::status::open_location;
@@ -9,6 +9,7 @@ use super::temp_dir::TempDirGuard;
 use crate::args::{Global, Restore, parse_cluster_id};
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::keys::write::format_key_count;
 use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
 use crate::exit::CliError;
 use crate::internal::{RestoreRequest, RestoreSummary, TimelineChoice};
@@ -117,7 +118,7 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, dir.to_string_lossy());
     let before = source.moment.revision;
     let text =
-        format!("restored {} from revision {before} of the backup to the directory '{into}'", format_keys(*keys));
+        format!("restored {} from revision {before} of the backup to the directory '{into}'", format_key_count(*keys));
     let cluster = format!("{:016x}", source.cluster_id);
     let fields =
         json!({ "into": into, "cluster": cluster, "keys": keys, "revision": revision, "backup_revision": before });
@@ -160,11 +161,11 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
             return session.out.print_json(&add_fields(done, moments));
         }
         let (time, prefix) = (describe_time(&at), escape_bytes(&prefix.0));
-        let [written, deleted] = [written, deleted].map(|count| format_keys(count as u64));
+        let [written, deleted] = [written, deleted].map(|count| format_key_count(count as u64));
         let mut text =
             format!("restored the prefix '{prefix}' to its state at {time}: wrote {written}, deleted {deleted}");
         if left_alone > 0 {
-            text += &format!("; skipped {} with a lease", format_keys(left_alone as u64));
+            text += &format!("; skipped {} with a lease", format_key_count(left_alone as u64));
         }
         return session.out.print_line(text);
     }
@@ -172,6 +173,6 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     let ((file, restored), summary) = written.map_err(restore_error_to_cli)?;
     let moments = check(session, &summary, b"").await?;
     let time = format_timestamp(restored.moment.at_ms);
-    print_note(&format!("loaded {} from the backup as of {}", format_keys(restored.keys), describe_time(&time)));
+    print_note(&format!("loaded {} from the backup as of {}", format_key_count(restored.keys), describe_time(&time)));
     restore_running_cluster(session, &file, &args.backups.from, &args.target, moments).await
 }

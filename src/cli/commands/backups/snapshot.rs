@@ -1,10 +1,11 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
-use super::outcome::{format_keys, note_time_and_omissions, print_restore_outcome, restore_error_to_cli};
+use super::outcome::{note_time_and_omissions, print_restore_outcome, restore_error_to_cli};
 use super::restore_groups::{restore_between_moves, restore_lost_group};
 use super::upload::build_restore_request;
 use crate::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
 use crate::client::{Body, Method, Request};
+use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::commands::transfer::export::AtomicFile;
 use crate::env::format_timestamp;
@@ -176,7 +177,7 @@ fn describe_namespace(NamespaceContents { name, group, store }: &NamespaceConten
     let Some(store) = store else { return format!("{place}: its data is missing") };
     let internal::StoreContents { revision, keys, leases, users, roles, .. } = store;
     let auth = if store.is_auth_enabled { "on" } else { "off" };
-    let (keys, leases) = (format_keys(*keys), format_count(*leases, "lease", "leases"));
+    let (keys, leases) = (format_key_count(*keys), format_count(*leases, "lease", "leases"));
     let (users, roles) = (format_count(*users as u64, "user", "users"), format_count(*roles as u64, "role", "roles"));
     format!("{place}: revision {revision}, {keys}, {leases}, {users}, {roles}, authentication {auth}")
 }
@@ -247,7 +248,7 @@ pub(crate) fn restore_to_data_dir(
     let before = source.moment.revision;
     let text = format!(
         "restored {} from revision {before} of the snapshot to the directory '{dir}', without history",
-        format_keys(*keys)
+        format_key_count(*keys)
     );
     let fields = json!({ "data_dir": dir, "keys": keys, "bytes": source.file_bytes, "revision": revision, "snapshot_revision": before });
     print_restore_outcome(&outcome, text, fields, mode, out)
