@@ -48,7 +48,7 @@ fn write_contexts(shell: &Shell, text: &str) {
 }
 
 /// Starts a server that gives every request this response. Returns its URL and the heads of the requests.
-fn start_mock(response: &'static str) -> (String, mpsc::Receiver<String>) {
+pub(super) fn start_mock(response: &'static str) -> (String, mpsc::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let (sender, heads) = mpsc::channel();

@@ -1,6 +1,7 @@
 //! What the command line does for people: verbs, suggestions, and friendlier output that only a terminal gets.
 
 use super::Shell;
+use super::destination::start_mock;
 use crate::support::start_server;
 use tenure_test_support::skip::{is_skipped_unless_linux, is_skipped_without};
 
@@ -61,6 +62,17 @@ fn adding_a_role_never_replaces_one() {
     assert!(refused.stderr.contains("role dev already exists"), "{}", refused.stderr);
     assert_eq!(shell.run(&["role", "get", "dev", "-o", "json"]).stdout_json()["rules"][0]["prefix"], "a/");
     shell.run(&["role", "delete", "dev"]).assert_success().assert_stdout("deleted role dev\n");
+}
+
+#[test]
+fn add_writes_nothing_if_it_cannot_tell_whether_the_name_exists() {
+    let (url, requests) =
+        start_mock("HTTP/1.1 500 Internal Server Error\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+    for line in ["role add dev --read a/", "--ns team guest add ann dev"] {
+        assert_ne!(Shell::new(&url).run_script(&format!("$TENURE --timeout 1s {line}")).code, 0);
+        let requests: Vec<String> = requests.try_iter().collect();
+        assert!(!requests.is_empty() && requests.iter().all(|head| head.starts_with("GET ")), "{requests:?}");
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! `guest`: the roles that the cluster's users have in a namespace.
 
 use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
-use super::tokens::{fetch_or_null, send_and_print};
+use super::tokens::{fetch_or_null, resource_exists, send_and_print};
 use super::users::report_leases;
 use crate::args::{GuestCommand, GuestName, GuestSet, UserRemove};
 use crate::client::{Method, Request, quote};
@@ -42,7 +42,7 @@ pub(crate) async fn run_guest_command(session: &mut Session, command: &GuestComm
         }
         GuestCommand::Add(GuestSet { name, roles }) | GuestCommand::Set(GuestSet { name, roles }) => {
             if matches!(command, GuestCommand::Add(_))
-                && !fetch_or_null(session, &guest_request(Method::Get, name)).await.is_null()
+                && resource_exists(session, &guest_request(Method::Get, name)).await?
             {
                 let hint = "`tenure guest set` replaces a guest's roles";
                 return Err(CliError::other(format!("{name} is already a guest")).with_hint(hint.to_owned()));

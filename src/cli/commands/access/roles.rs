@@ -6,7 +6,7 @@ use super::rules::{
     describe_rule, format_field, format_names_field, format_permissions_field, format_rule, options_to_rules,
     rule_to_option, split_rules_by_action,
 };
-use super::tokens::{ROLES, USERS, fetch_or_null, send_and_print, send_and_report};
+use super::tokens::{ROLES, USERS, fetch_or_null, resource_exists, send_and_print, send_and_report};
 use crate::args::{RoleCommand, RoleSet};
 use crate::client::{Method, Request, quote};
 use crate::commands::listing::{array_items, fetch_and_print_list, format_cell};
@@ -33,7 +33,7 @@ pub(crate) async fn run_role_command(session: &mut Session, command: &RoleComman
         RoleCommand::Show(role) => show_role(session, &role.name).await,
         RoleCommand::Add(set) => {
             let name = &set.name;
-            if !fetch_or_null(session, &role_request(Method::Get, name)).await.is_null() {
+            if resource_exists(session, &role_request(Method::Get, name)).await? {
                 let hint = "`tenure role grant` adds permissions to it, and `tenure role set` replaces them";
                 return Err(CliError::other(format!("role {name} already exists")).with_hint(hint.to_owned()));
             }

@@ -138,6 +138,18 @@ pub(in crate::commands) async fn fetch_or_null(session: &Session, request: &Requ
     session.client.send(request).await.and_then(|answer| answer.json()).unwrap_or_default()
 }
 
+/// Returns whether the resource exists. After `--curl`, it asks nothing and returns `false`.
+pub(super) async fn resource_exists(session: &Session, request: &Request) -> Result<bool, CliError> {
+    if session.is_curl_mode() {
+        return Ok(false);
+    }
+    match session.client.send(request).await {
+        Ok(_) => Ok(true),
+        Err(error) if error.kind() == Kind::NotFound => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
 pub(super) async fn warn_about_operator_role(session: &Session, roles: &[String]) {
     // A namespace's operator cannot change members, and a store may have its own role of that name.
     let is_granted =
