@@ -26,10 +26,7 @@ pub(super) async fn send_and_print_list(
     row: impl Fn(&Value) -> Vec<String>,
 ) -> Result<(), CliError> {
     let Some(items) = fetch_or_print_items(session, request, name).await? else { return Ok(()) };
-    if items.is_empty() && session.out.is_terminal() {
-        return session.out.print_line(format!("no {name} found"));
-    }
-    session.out.print_table(columns, items.iter().map(row).collect())
+    session.out.print_list(name, columns, items.iter().map(row).collect())
 }
 
 /// Returns the items of the response's field `name`, for the caller to show as a table. Returns `None` if everything is

@@ -195,6 +195,14 @@ impl Printer {
         }
     }
 
+    /// Like `print_table`, but a terminal gets "no ITEMS found" instead of an empty table.
+    pub(crate) fn print_list(&mut self, items: &str, header: &[&str], rows: Vec<Vec<String>>) -> Result<(), CliError> {
+        if rows.is_empty() && self.is_terminal {
+            return self.print_line(format!("no {items} found"));
+        }
+        self.print_table(header, rows)
+    }
+
     pub(crate) fn flush(&mut self) -> Result<(), CliError> {
         self.stdout.flush().map_err(|error| CliError::from_stdout_error(&error))
     }

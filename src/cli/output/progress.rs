@@ -1,8 +1,9 @@
 //! Shows the progress of a transfer on stderr: as a bar on a terminal, or else as a line every few seconds.
 
+use super::units::format_size;
 use crate::env::{Clock, SystemClock};
 use crate::session::print_note;
-use indicatif::{HumanBytes, HumanCount, ProgressBar, ProgressStyle};
+use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
@@ -67,10 +68,10 @@ impl Progress {
             let (done, total) = (HumanCount(self.done), HumanCount(self.total.unwrap_or(self.done)));
             return format!("{}: {done} of {total} {unit}, {}/s", self.label, HumanCount(rate));
         }
-        let rate = HumanBytes(rate);
+        let rate = format_size(rate);
         match self.total {
-            Some(total) => format!("{}: {} of {}, {rate}/s", self.label, HumanBytes(self.done), HumanBytes(total)),
-            None => format!("{}: {}, {rate}/s", self.label, HumanBytes(self.done)),
+            Some(total) => format!("{}: {} of {}, {rate}/s", self.label, format_size(self.done), format_size(total)),
+            None => format!("{}: {}, {rate}/s", self.label, format_size(self.done)),
         }
     }
 

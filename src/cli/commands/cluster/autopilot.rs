@@ -7,8 +7,8 @@ use crate::client::{Method, Request, format_api_duration};
 use crate::commands::access::tokens::{fetch_or_null, json_request, send_and_print};
 use crate::commands::listing::{array_items, format_cell, format_count, join_cells};
 use crate::exit::CliError;
+use crate::output::units::format_size;
 use crate::session::Session;
-use indicatif::HumanBytes;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -99,7 +99,7 @@ fn describe_delays(status: &Value) -> [String; 2] {
     let format_ms = |name: &str| humantime::format_duration(Duration::from_millis(status[name].as_u64().unwrap_or(0)));
     let (stable, dead) = (format_ms("stable_after_ms"), format_ms("dead_after_ms"));
     let rate = status["bandwidth"].as_u64().filter(|rate| *rate > 0);
-    let rate = rate.map_or_else(|| "none".to_owned(), |rate| format!("{}/s", HumanBytes(rate)));
+    let rate = rate.map_or_else(|| "none".to_owned(), |rate| format!("{}/s", format_size(rate)));
     [
         format!("a member is considered stable after {stable} of uptime, and dead after {dead} of downtime"),
         format!("bandwidth limit for copying replicas: {rate}"),

@@ -10,8 +10,8 @@ use crate::commands::access::tokens::{fetch_or_null, json_request, send_and_prin
 use crate::commands::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::output::Mode;
+use crate::output::units::format_size;
 use crate::session::{Session, print_note};
-use indicatif::HumanBytes;
 use serde_json::{Value, json};
 
 const GROUPS: &str = "/v1/groups";
@@ -77,7 +77,7 @@ pub(super) fn format_move(current: &Value) -> String {
     let what =
         current["namespace"].as_str().map_or_else(|| "a namespace".to_owned(), |name| format!("namespace {name}"));
     let sent = match (current["sent_bytes"].as_u64(), current["total_bytes"].as_u64()) {
-        (Some(sent), Some(total)) => format!(", {} of {} sent", HumanBytes(sent), HumanBytes(total)),
+        (Some(sent), Some(total)) => format!(", {} of {} sent", format_size(sent), format_size(total)),
         _ => String::new(),
     };
     format!(

@@ -6,10 +6,9 @@ use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duratio
 use crate::commands::access::tokens::fetch_or_null;
 use crate::commands::listing::array_items;
 use crate::exit::{self, CliError};
-use crate::output::units::format_duration_ms;
+use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
-use indicatif::HumanBytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -161,8 +160,8 @@ fn print_status_table(session: &mut Session, answers: &[Reply], is_watching: boo
             facts.revision.to_string(),
             facts.applied_index.to_string(),
             facts.keys.to_string(),
-            format!("{} of {}", HumanBytes(facts.db_bytes_in_use), HumanBytes(facts.quota_bytes)),
-            HumanBytes(facts.db_bytes).to_string(),
+            format!("{} of {}", format_size(facts.db_bytes_in_use), format_size(facts.quota_bytes)),
+            format_size(facts.db_bytes),
             uptime,
             if facts.alarms.is_empty() { "-".to_owned() } else { facts.alarms.join(", ") },
         ]);

@@ -124,11 +124,8 @@ async fn list_schemas(session: &mut Session) -> Result<(), CliError> {
         vec![escape_bytes(&scope.to_bytes()), item["revision"].to_string(), state.to_owned()]
     };
     let rows: Vec<Vec<String>> = list["items"].as_array().into_iter().flatten().map(to_row).collect();
-    if rows.is_empty() && is_terminal {
-        return session.out.print_line("no schemas found");
-    }
     let columns = if is_terminal { ["APPLIES TO", "REVISION", "STATUS"] } else { ["SCOPE", "REVISION", "KEYS"] };
-    session.out.print_table(&columns, rows)
+    session.out.print_list("schemas", &columns, rows)
 }
 
 pub(crate) async fn run_secret_command(session: &mut Session, command: &SecretCommand) -> Result<(), CliError> {
@@ -172,8 +169,11 @@ async fn list_secrets(session: &mut Session) -> Result<(), CliError> {
     match mode {
         Mode::Json => session.out.print_json(&json!({ "items": patterns.map(to_json).collect::<Vec<_>>() })),
         Mode::Ndjson => patterns.try_for_each(|pattern| session.out.print_json_line(&to_json(pattern))),
-        _ if keys.is_empty() && session.out.is_terminal() => session.out.print_line("no secret patterns found"),
-        _ => session.out.print_table(&["PATTERN"], patterns.map(|pattern| vec![escape_bytes(pattern)]).collect()),
+        _ => session.out.print_list(
+            "secret patterns",
+            &["PATTERN"],
+            patterns.map(|pattern| vec![escape_bytes(pattern)]).collect(),
+        ),
     }
 }
 

@@ -88,7 +88,6 @@ async fn list_guards(session: &mut Session, prefix: &[u8]) -> Result<(), CliErro
     match mode {
         Mode::Json => session.out.print_json(&json!({"items": guards.iter().map(to_json).collect::<Vec<_>>()})),
         Mode::Ndjson => guards.iter().try_for_each(|guard| session.out.print_json_line(&to_json(guard))),
-        _ if guards.is_empty() && session.out.is_terminal() => session.out.print_line("no guards found"),
-        _ => session.out.print_table(&["PREFIX", "KIND", "NAME"], guards.iter().map(to_row).collect()),
+        _ => session.out.print_list("guards", &["PREFIX", "KIND", "NAME"], guards.iter().map(to_row).collect()),
     }
 }

@@ -71,7 +71,7 @@ impl Item {
     /// A terminal gets the words of `log`. A pipe gets the API's type and reason, which scripts parse.
     fn describe_change(&self, is_terminal: bool) -> String {
         if is_terminal {
-            return name_change(&self.r#type, self.version.unwrap_or(0), self.reason.as_deref()).to_owned();
+            return describe_event_type(&self.r#type, self.version.unwrap_or(0), self.reason.as_deref()).to_owned();
         }
         match &self.reason {
             Some(reason) if !self.is_put() => format!("{} ({reason})", self.r#type),
@@ -81,7 +81,7 @@ impl Item {
 }
 
 /// Describes a put or a delete in a word or two.
-pub(super) fn name_change(event_type: &str, version: i64, reason: Option<&str>) -> &'static str {
+pub(super) fn describe_event_type(event_type: &str, version: i64, reason: Option<&str>) -> &'static str {
     match (event_type, version, reason) {
         ("put", 1, _) => "created",
         ("put", ..) => "changed",
@@ -174,11 +174,8 @@ pub(super) fn print_table_with_messages(
     names: &[&str],
     rows: Vec<(Vec<String>, Option<String>)>,
 ) -> Result<(), CliError> {
-    if rows.is_empty() && out.is_terminal() {
-        return out.print_line("no changes found");
-    }
     if rows.iter().all(|(_, message)| message.is_none()) {
-        return out.print_table(names, rows.into_iter().map(|(row, _)| row).collect());
+        return out.print_list("changes", names, rows.into_iter().map(|(row, _)| row).collect());
     }
     let add_message = |(mut row, message): (Vec<String>, Option<String>)| {
         row.push(escape_bytes(message.unwrap_or_default().lines().next().unwrap_or_default().as_bytes()));

@@ -3,9 +3,9 @@
 use super::sum::{Count, Report, Size, Thing, Watch};
 use crate::commands::cluster::groups::format_move;
 use crate::exit::CliError;
-use crate::output::units::format_duration_ms;
+use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Printer, escape_bytes};
-use indicatif::{HumanBytes, HumanCount};
+use indicatif::HumanCount;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -58,7 +58,7 @@ pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> R
         return out.print_lines("\nprefix sizes are still being calculated");
     };
     let size = |Size { thing, keys, bytes }: &Size| {
-        vec![HumanBytes(*bytes).to_string(), HumanCount(*keys).to_string(), format_key_or_client(thing)]
+        vec![format_size(*bytes), HumanCount(*keys).to_string(), format_key_or_client(thing)]
     };
     let prefix_heading = if out.is_terminal() { "PREFIX (LARGEST FIRST)" } else { "LARGEST PREFIX" };
     print_list(out, &[size_heading, "KEYS", prefix_heading], sizes.iter().take(rows).map(size).collect())

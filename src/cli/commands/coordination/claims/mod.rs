@@ -173,10 +173,7 @@ async fn list_claims(session: &mut Session, kind: ClaimKind, args: &ClaimLs) -> 
     let is_terminal = session.out.is_terminal();
     let holder = if is_terminal && matches!(kind, ClaimKind::Election) { "LEADER" } else { "HELD BY" };
     match mode {
-        Mode::Human if rows.is_empty() && is_terminal => {
-            session.out.print_line(format!("no active {} found", kind.plural()))
-        }
-        Mode::Human => session.out.print_table(&["NAME", holder, "WAITING"], rows),
+        Mode::Human => session.out.print_list(&format!("active {}", kind.plural()), &["NAME", holder, "WAITING"], rows),
         _ => Ok(()),
     }
 }

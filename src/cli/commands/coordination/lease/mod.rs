@@ -120,15 +120,13 @@ async fn list_leases(session: &mut Session, args: &LeaseLs) -> Result<(), CliErr
         return leases.iter().try_for_each(|lease| session.out.print_line(&lease.id));
     }
     let is_terminal = session.out.is_terminal();
-    if leases.is_empty() && is_terminal {
-        return session.out.print_line("no leases found");
-    }
     let row = |lease: &Lease| {
         let name = lease.name.as_ref().map_or("-".to_owned(), |name| escape_bytes(name.as_bytes()));
         let [ttl, left] = [lease.ttl_ms, lease.remaining_ms].map(|ms| format_time_cell(ms, is_terminal));
         vec![lease.id.clone(), ttl, left, name]
     };
-    session.out.print_table(
+    session.out.print_list(
+        "leases",
         &["ID", "TTL", if is_terminal { "EXPIRES IN" } else { "LEFT" }, "NAME"],
         leases.iter().map(row).collect(),
     )

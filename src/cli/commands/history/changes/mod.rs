@@ -2,7 +2,7 @@
 
 mod namespaces;
 
-use super::versions::{name_change, print_diff as line_diff, print_message, print_table_with_messages};
+use super::versions::{describe_event_type, print_diff as line_diff, print_message, print_table_with_messages};
 use crate::args::{Below, Diff, Log, Revert, Undelete};
 use crate::client::{Method, Request, TextOrBase64};
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
@@ -209,7 +209,7 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
                 let item = Item::from_json(item)?;
                 let value = escape_bytes(&decode_text_or_base64(item.value.as_ref(), item.value_base64.as_ref()));
                 let value = if item.secret { MASK.to_owned() } else { value };
-                let what = name_change(&item.r#type, item.version, item.reason.as_deref()).to_owned();
+                let what = describe_event_type(&item.r#type, item.version, item.reason.as_deref()).to_owned();
                 let key = item.escaped_key();
                 let (at, by) = (item.at.unwrap_or_default(), item.by.unwrap_or_default());
                 Ok((vec![item.revision.to_string(), at, by, what, key, value], item.message))

@@ -65,8 +65,8 @@ fn print_instances(out: &mut Printer, mode: Mode, roster: &InstanceList) -> Resu
         Mode::Json => out.print_json(&roster.to_json_document()),
         Mode::Ndjson => instances.try_for_each(|instance| out.print_json_line(instance)),
         Mode::Value => instances.filter_map(|instance| instance.address.as_ref()).try_for_each(|at| out.print_line(at)),
-        _ if roster.instances.is_empty() && out.is_terminal() => out.print_line("no registered instances found"),
-        _ => out.print_table(
+        _ => out.print_list(
+            "registered instances",
             &["NAME", "ADDRESS", "NODE", "META"],
             instances.map(|instance| instance_table_row(instance).to_vec()).collect(),
         ),
