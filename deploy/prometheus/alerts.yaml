@@ -364,8 +364,7 @@ groups:
         annotations:
           summary: A namespace in {{ $labels.job }} is damaged and has become read-only
           description: >-
-            See the log of {{ $labels.instance }} for details. Restore the namespace from a backup with
-            `tenure --ns NAME snapshot restore`.
+            Run `tenure doctor` to see which one. Restore it from a backup with `tenure --ns NAME snapshot restore`.
 
       - alert: TenureBackupBehind
         expr: max without (instance, pod) (tenure_alarm{alarm="backup-behind"}) == 1

@@ -131,6 +131,8 @@ pub(crate) enum LaterMutant {
     ReplicaRemovedEarly,
     /// Autopilot makes a member a leader that has only just started.
     LeaderSentToStartingMember,
+    /// Revoking a lease in a namespace other than `default` finds that namespace's data damaged.
+    RevokeDamagesNamespace,
 }
 
 impl LaterMutant {
@@ -151,6 +153,7 @@ impl LaterMutant {
         Self::WipedMemberKeepsId,
         Self::ReplicaRemovedEarly,
         Self::LeaderSentToStartingMember,
+        Self::RevokeDamagesNamespace,
     ];
 
     fn from_name(name: &str) -> Option<Self> {

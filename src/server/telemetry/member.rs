@@ -5,6 +5,7 @@ use super::sampled::{encode_gauge, encode_labelled_series, register_gauges, regi
 #[doc(hidden)]
 pub use crate::compat::renamed::telemetry_member::*;
 use prometheus_client::registry::Registry;
+use std::sync::Arc;
 
 #[derive(Debug, Clone, Default)]
 pub struct MemberSample {
@@ -72,6 +73,18 @@ pub(crate) fn register_exposed_secrets(
             "setting",
             series.map(|name| (name, to_const_gauge(1))),
         )
+    });
+}
+
+/// Registers the gauge of namespaces that are read-only because their data is damaged. `sample` returns their names.
+pub(crate) fn register_stopped_namespaces(
+    registry: &mut Registry,
+    sample: impl Fn() -> Vec<Arc<str>> + Send + Sync + 'static,
+) {
+    register_scrape_callback(registry, move |encoder| {
+        let help = "Set if this namespace is read-only because its data is damaged";
+        let series = sample().into_iter().map(|name| (name, to_const_gauge(1)));
+        encode_labelled_series(encoder, "tenure_namespace_stopped", help, "tenure_namespace", series)
     });
 }
 

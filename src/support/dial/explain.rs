@@ -98,7 +98,7 @@ fn describe_certificate_error(error: &CertificateError) -> String {
             "the member presented a different key from the one it is registered with".to_owned()
         }
         CertificateError::Revoked => "the certificate was revoked".to_owned(),
-        CertificateError::UnknownIssuer => "the certificate was issued by a CA that is not trusted here".to_owned(),
+        CertificateError::UnknownIssuer => "the certificate was issued by a CA that is not trusted".to_owned(),
         CertificateError::NotValidForNameContext { expected, presented } if presented.is_empty() => {
             let (kind, host) =
                 (if matches!(expected, ServerName::IpAddress(_)) { "IP" } else { "DNS" }, expected.to_str());
@@ -115,7 +115,7 @@ fn describe_certificate_error(error: &CertificateError) -> String {
             "the certificate is not valid for this purpose (see its extended key usage)".to_owned()
         }
         CertificateError::Other(why) if why.to_string().contains("CaUsedAsEndEntity") => {
-            "the certificate is self-signed or a CA certificate, and is not trusted here".to_owned()
+            "the certificate is self-signed or a CA certificate, and is not trusted".to_owned()
         }
         CertificateError::Other(why) if why.to_string().contains("UnsupportedCertVersion") => {
             "the certificate is X.509 version 1, which is not supported. Issue it again with an extension, as in \

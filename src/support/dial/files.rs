@@ -166,7 +166,7 @@ fn missing_section_error(path: &Path, bytes: &[u8], what: &str) -> TlsError {
         path,
         match has.as_slice() {
             [] if text.trim().is_empty() => format!("it is empty; expected a {what} as PEM"),
-            [] => format!("there is no {what} in it; expected PEM, `-----BEGIN …`"),
+            [] => format!("the file does not contain a {what} in PEM format"),
             has => format!("there is no {what} in it, only: {}", has.join(", ")),
         },
     )

@@ -115,7 +115,7 @@ async fn doctor_explains_which_certificate_caused_a_tls_handshake_failure() {
         })
         .await;
     };
-    expect("b/ca.crt", "a/ann", "pass the CA").await;
+    expect("b/ca.crt", "a/ann", "--ca FILE").await;
     expect("a/ca.crt", "b/ann", "add your CA").await;
     expect("a/ca.crt", "a/ann", "renew your client certificate").await;
     issue("a", &["--server", "n1", "--lasts", "5s"]);
@@ -148,7 +148,7 @@ async fn doctor_detects_clock_skew() {
     let (told, found) = run_doctor(&cluster.client_address(0));
     assert!(has_finding(&found, "soon", "clock"), "{told}");
     let problem = get_finding(&told, "clock")["problem"].as_str().unwrap();
-    assert!(problem.contains("1m 30s") || problem.contains("1m 29s"), "{problem}");
+    assert!(problem.contains("90 seconds") || problem.contains("89 seconds"), "{problem}");
     assert!(has_finding(&found, "note", "learner"), "it is up with the others by now: {told}");
 }
 
@@ -165,6 +165,34 @@ async fn doctor_reports_a_full_quota_as_urgent() {
     let (told, found) = run_doctor(&node.url());
     assert_eq!(found[0], ("now".to_owned(), "quota".to_owned()), "{told}");
     assert!(get_finding(&told, "quota")["problem"].as_str().unwrap().contains("64.00 KiB"), "{told}");
+}
+
+#[cfg(debug_assertions)]
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_namespace_is_named_and_the_advised_restore_repairs_it() {
+    let data = TempDataDir::new();
+    let node = Node::start_in_shell(&data, "exec env TENURE_MUTANT=RevokeDamagesNamespace").await;
+    let run = |line: &str| run_tenure(&node.url(), &line.split(' ').collect::<Vec<_>>());
+    let snapshot = data.path().join("team.snap").display().to_string();
+    for line in ["ns add team", "ns add other", "--ns team put k v", &format!("--ns team snapshot save {snapshot}")] {
+        run(line).assert_exit_code(0);
+    }
+    let lease = run("--ns team lease grant 60s -o value").assert_exit_code(0).stdout;
+    assert_ne!(run(&format!("--timeout 1s --ns team lease revoke {}", lease.trim())).code, 0);
+
+    let (report, found) = run_doctor(&node.url());
+    assert_eq!(found.iter().filter(|(_, check)| check == "namespace-stopped").count(), 1, "{report}");
+    let finding = get_finding(&report, "namespace-stopped");
+    assert!(finding["problem"].as_str().unwrap().contains("namespace team"), "{finding}");
+    for line in ["ns ls", "ns show team"] {
+        assert!(run(line).assert_exit_code(0).stderr.contains("namespace team is damaged"), "{line}");
+    }
+    run("--ns other put k v").assert_exit_code(0);
+
+    let command = finding["command"].as_str().unwrap().replace("FILE", &snapshot);
+    run(command.strip_prefix("tenure ").unwrap()).assert_exit_code(0);
+    run("--ns team put k v2").assert_exit_code(0);
+    assert!(!has_finding(&run_doctor(&node.url()).1, "now", "namespace-stopped"));
 }
 
 /// Starts a node with authentication on. `ann` may read everything, and `olga` is an operator.

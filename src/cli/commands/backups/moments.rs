@@ -30,6 +30,7 @@ pub(super) fn report_moments(summary: &RestoreSummary) -> Map<String, Value> {
         earlier.entry((moment.group, moment.as_of_ms)).or_default().push(name);
     }
     for ((group, as_of_ms), names) in &earlier {
+        let noun = if names.len() == 1 { "namespace" } else { "namespaces" };
         let (time, names) = (format_timestamp(*as_of_ms), names.join(", "));
         let time = describe_time(&time);
         if is_behind(summary, *as_of_ms) {
@@ -39,7 +40,7 @@ pub(super) fn report_moments(summary: &RestoreSummary) -> Map<String, Value> {
                 format_duration_ms(summary.at_ms - as_of_ms)
             ));
         } else {
-            print_note(&format!("the backup of these namespaces is as of {time}: {names}"));
+            print_note(&format!("the backup of {noun} {names} ends at {time}"));
         }
     }
     let mut fields = Map::from_iter([("timeline".to_owned(), summary.timeline.into())]);

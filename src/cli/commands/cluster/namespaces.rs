@@ -31,7 +31,7 @@ fn format_usage(namespace: &Value, name: &str, is_terminal: bool) -> String {
 }
 
 /// Returns the names of the cells of `namespace_table_row`.
-fn name_fields(is_terminal: bool) -> [&'static str; 7] {
+fn list_column_names(is_terminal: bool) -> [&'static str; 7] {
     if is_terminal {
         ["name", "revision", "keys", "size", "leases", "history retention", "DNS names"]
     } else {
@@ -132,7 +132,7 @@ async fn list_namespaces(session: &mut Session) -> Result<(), CliError> {
     let request = Request::new(Method::Get, NAMESPACES);
     let Some(namespaces) = fetch_or_print_items(session, &request, "namespaces").await? else { return Ok(()) };
     let is_terminal = session.out.is_terminal();
-    let headings = name_fields(is_terminal).map(str::to_uppercase);
+    let headings = list_column_names(is_terminal).map(str::to_uppercase);
     let mut columns: Vec<&str> = headings.iter().map(String::as_str).collect();
     let mut rows: Vec<_> = namespaces.iter().map(|namespace| namespace_table_row(namespace, is_terminal)).collect();
     if namespaces.iter().any(is_outside_group_zero) {
@@ -143,7 +143,17 @@ async fn list_namespaces(session: &mut Session) -> Result<(), CliError> {
             row.insert(at, format_cell(&namespace["group"]));
         }
     }
-    session.out.print_table(&columns, rows)
+    session.out.print_table(&columns, rows)?;
+    namespaces.iter().try_for_each(|namespace| warn_if_stopped(session, namespace))
+}
+
+fn warn_if_stopped(session: &mut Session, namespace: &Value) -> Result<(), CliError> {
+    if namespace["stopped"] == true {
+        session.out.flush()?;
+        let name = format_cell(&namespace["name"]);
+        print_note(&format!("warning: namespace {name} is damaged, and is read-only until you restore it"));
+    }
+    Ok(())
 }
 
 async fn create_namespace(session: &mut Session, create: &NamespaceCreate) -> Result<(), CliError> {
@@ -231,13 +241,14 @@ async fn send_and_print_namespace(
         session.out.print_line(headline)?;
     }
     let mut lines: Vec<_> =
-        name_fields(is_terminal).into_iter().zip(namespace_table_row(&found, is_terminal)).collect();
+        list_column_names(is_terminal).into_iter().zip(namespace_table_row(&found, is_terminal)).collect();
     if is_outside_group_zero(&found) {
         let members = array_items(&found["members"]).iter().map(|member| member["name"].clone()).collect();
         lines.extend([("group", format_cell(&found["group"])), ("members", join_cells(&members))]);
     }
     let width = if is_terminal { 18 } else { 10 };
-    lines.iter().try_for_each(|(name, value)| session.out.print_line(format!("{name:<width$} {value}")))
+    lines.iter().try_for_each(|(name, value)| session.out.print_line(format!("{name:<width$} {value}")))?;
+    warn_if_stopped(session, &found)
 }
 
 #[cfg(test)]

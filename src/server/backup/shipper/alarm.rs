@@ -86,7 +86,7 @@ impl AlarmState {
                 None if self.is_adding_image => "they need a full image, which is not finished yet".to_owned(),
                 None => timeout.to_string(),
             };
-            return Some(format!("the writes of the last {} s are not in the backup: {why}", lag.as_secs()));
+            return Some(format!("writes from the last {} seconds are not in the backup. Cause: {why}", lag.as_secs()));
         }
         if let Some(reason) = &self.foreign_history {
             return Some(reason.clone());

@@ -216,7 +216,14 @@ impl Machines {
         }
         let scope = (namespace != DEFAULT_ID).then(|| NamespaceScope { namespace, cluster: Arc::clone(&self.cluster) });
         let events = entry.begin_in_namespace(namespace, &mut store.machine);
-        let outcome = match store.machine.apply_proposal(scope.as_ref(), proposal, events) {
+        let mut applied = store.machine.apply_proposal(scope.as_ref(), proposal, events);
+        if LaterMutant::RevokeDamagesNamespace.is_active()
+            && namespace != DEFAULT_ID
+            && matches!(proposal.command.without_namespace(), Command::LeaseRevoke { .. })
+        {
+            applied = Err(Fault::corrupt("the lease index", "a planted bug"));
+        }
+        let outcome = match applied {
             Ok(outcome) => outcome,
             Err(fault) => {
                 return self

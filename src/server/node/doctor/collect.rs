@@ -7,7 +7,7 @@ use super::facts::{
 use super::metrics_page::Metrics;
 use crate::env::host_time;
 use crate::model::Need;
-use crate::service::groups::{GroupInfo, ReplicaInfo};
+use crate::service::groups::{GroupInfo, MoveInfo, ReplicaInfo};
 use crate::service::observe::reports::{Checkup, NoReport};
 use crate::service::{ClusterMember, Context, RequiredRights, Service};
 use futures_util::future::{join, join_all};
@@ -75,7 +75,7 @@ async fn fetch_groups(service: &Service) -> Vec<GroupFacts> {
         namespaces: group.namespaces,
         members: group.members,
         replicas: group.replicas.into_iter().map(to_replica).collect(),
-        current_move: group.current_move.map(|current| MoveFacts { from: current.from, to: current.to }),
+        current_move: group.current_move.map(|MoveInfo { namespace, from, to, .. }| MoveFacts { namespace, from, to }),
     };
     service.groups().list().await.body.into_iter().map(to_facts).collect()
 }

@@ -227,8 +227,9 @@ pub struct ReplicaFacts {
     pub(crate) role: String,
 }
 
-#[derive(Debug, Clone, Copy, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 pub struct MoveFacts {
+    pub(crate) namespace: String,
     pub from: u64,
     pub to: u64,
 }

@@ -47,7 +47,9 @@ impl Finding {
         Self { advice: advice.into(), ..self }
     }
 
+    /// The command is shown below the advice, which must introduce it and end with a colon.
     pub(super) fn with_command(self, command: impl Into<String>) -> Self {
+        debug_assert!(self.advice.ends_with(':'), "the advice does not introduce the command: {}", self.advice);
         Self { command: command.into(), ..self }
     }
 }

@@ -264,6 +264,8 @@ fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Se
     });
     let limited = service.clone();
     telemetry::limits::register(registry, move || limited.health().list_near_limits());
+    let damaged = service.clone();
+    telemetry::member::register_stopped_namespaces(registry, move || damaged.health().list_stopped_namespaces());
     let serving = service.clone();
     telemetry::certificates::register(registry, move || {
         let ends = serving.health().certificates().ends;

@@ -4,7 +4,7 @@
 
 use super::certificates;
 use super::certificates::CERTIFICATE;
-use crate::machine::LimitUsage;
+use crate::machine::{LimitUsage, View};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::DivergenceStatus;
 use crate::service::cluster::capacity::Resource;
@@ -42,7 +42,7 @@ pub(crate) const AUTOPILOT_BLOCKED: &str = "autopilot-blocked";
 pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
 const NEAR_LIMIT_PERCENT: u64 = 80;
 /// Bounds the series in the metrics.
-const NEAR_LIMITS_MAX: usize = 100;
+const NAMESPACE_SERIES_MAX: usize = 100;
 
 #[derive(Debug, Default)]
 pub(in crate::service) struct HealthState {
@@ -149,19 +149,33 @@ impl<'a> Health<'a> {
         Duration::from_millis(newest_ms.saturating_sub(self.core.parts().clock.wall_ms()))
     }
 
-    /// Returns the limits that the namespaces on this member have reached or are near, the fullest first.
-    pub(crate) fn list_near_limits(self) -> Vec<LimitSample> {
-        let mut near = Vec::new();
+    /// Calls `visit` for each namespace on this member, other than `default` and those that are closed for a move.
+    fn for_each_namespace(self, mut visit: impl FnMut(Arc<str>, &View)) {
         for replica in self.list_replicas() {
             let readers = replica.core.parts().consensus.readers();
             for (namespace, id) in replica.core.cluster_view().namespaces() {
-                let Some(view) = readers.get(id).map(|reader| reader.view()).filter(|view| !view.is_closed()) else {
-                    continue;
-                };
-                let usages = view.list_limit_usage().filter(|of| of.is_reached || of.percent() >= NEAR_LIMIT_PERCENT);
-                near.extend(usages.map(|usage| (Arc::clone(&namespace), usage)));
+                if let Some(view) = readers.get(id).map(|reader| reader.view()).filter(|view| !view.is_closed()) {
+                    visit(namespace, &view);
+                }
             }
         }
+    }
+
+    /// Returns the names of the namespaces on this member that are read-only because their data is damaged.
+    pub(crate) fn list_stopped_namespaces(self) -> Vec<Arc<str>> {
+        let mut stopped = Vec::new();
+        self.for_each_namespace(|namespace, view| stopped.extend(view.is_stopped().then_some(namespace)));
+        stopped.truncate(NAMESPACE_SERIES_MAX);
+        stopped
+    }
+
+    /// Returns the limits that the namespaces on this member have reached or are near, the fullest first.
+    pub(crate) fn list_near_limits(self) -> Vec<LimitSample> {
+        let mut near = Vec::new();
+        self.for_each_namespace(|namespace, view| {
+            let usages = view.list_limit_usage().filter(|of| of.is_reached || of.percent() >= NEAR_LIMIT_PERCENT);
+            near.extend(usages.map(|usage| (Arc::clone(&namespace), usage)));
+        });
         near.sort_by_key(|(_, usage)| Reverse((usage.is_reached, usage.percent())));
         let to_sample = |(namespace, LimitUsage { name, used, limit, is_reached })| LimitSample {
             namespace,
@@ -170,7 +184,7 @@ impl<'a> Health<'a> {
             limit,
             is_reached,
         };
-        near.into_iter().take(NEAR_LIMITS_MAX).map(to_sample).collect()
+        near.into_iter().take(NAMESPACE_SERIES_MAX).map(to_sample).collect()
     }
 
     fn find_snapshot_failure(self) -> Option<String> {

@@ -173,7 +173,7 @@ async fn missing_foreign_expired_and_revoked_certificates_are_rejected() {
     }
     let unknown =
         port.fetch_client_name(&ClientFiles { authorities: Some(theirs.path("ca.crt")), ..ann }).await.unwrap_err();
-    assert!(unknown.contains("not trusted here"), "{unknown}");
+    assert!(unknown.contains("is not trusted"), "{unknown}");
     port.stop().await;
 }
 

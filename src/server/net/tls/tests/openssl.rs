@@ -168,8 +168,8 @@ fn self_signed_certificate_works_only_where_it_is_trusted() {
     files.self_sign("other", P256, LOCALHOST);
     let (server, client) = (files.server("own", Some("own")), files.client(Some("own"), "own"));
     assert_eq!(shake_hands(&server, &client), Ok(()));
-    assert_refused(shake_hands(&server, &files.client(Some("own"), "other")), "not trusted here");
-    assert_refused(shake_hands(&server, &files.client(Some("other"), "own")), "not trusted here");
+    assert_refused(shake_hands(&server, &files.client(Some("own"), "other")), "is not trusted");
+    assert_refused(shake_hands(&server, &files.client(Some("other"), "own")), "is not trusted");
     assert_refused(shake_hands(&ServerFiles { client_names: vec!["ann".to_owned()], ..server }, &client), "Name");
 }
 

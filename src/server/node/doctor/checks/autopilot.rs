@@ -15,7 +15,7 @@ pub(super) fn parse_lost_name(name: &str) -> Option<&str> {
 }
 
 /// Joins the names of the members that an operator can start. Returns `None` if all of them are old identities.
-pub(super) fn name_startable<S: AsRef<str>>(names: &[S]) -> Option<String> {
+pub(super) fn join_startable_members<S: AsRef<str>>(names: &[S]) -> Option<String> {
     let names: Vec<&str> = names.iter().map(S::as_ref).filter(|name: &&str| parse_lost_name(name).is_none()).collect();
     (!names.is_empty()).then(|| join_with_and(names))
 }
@@ -37,11 +37,11 @@ pub(super) fn advise_on_lost_identity(
             .with_command("tenure autopilot plan")
     } else if is_autopilot(examined, "paused") {
         finding
-            .with_advice("resume autopilot, which will remove the old member")
+            .with_advice("resume autopilot, which will remove the old member:")
             .with_command("tenure autopilot resume")
     } else {
         finding
-            .with_advice("remove the old member yourself, because autopilot is off")
+            .with_advice("autopilot is off, so remove the old member yourself:")
             .with_command(format!("tenure member remove {}", quote(name.as_bytes())))
     }
 }
@@ -51,13 +51,13 @@ pub(super) fn check_autopilot(examined: &ClusterFacts) -> Vec<Finding> {
         let finding =
             Finding::new(Level::Note, "autopilot-paused", "autopilot is paused, so it will not replace failed members");
         return vec![
-            finding.with_advice("resume it when your maintenance is finished").with_command("tenure autopilot resume"),
+            finding.with_advice("resume it when your maintenance is finished:").with_command("tenure autopilot resume"),
         ];
     }
     let blockers = examined.member_reports().flat_map(|(_, own)| &own.status.autopilot_blockers);
     let report = |blocker| {
         Finding::new(Level::Soon, "autopilot-blocked", format!("autopilot is blocked: {blocker}"))
-            .with_advice("resolve this, and autopilot will continue automatically")
+            .with_advice("autopilot will continue once this is resolved. To see its next steps, run:")
             .with_command("tenure autopilot plan")
     };
     blockers.map(report).chain(check_credentials(examined)).collect()
@@ -73,22 +73,23 @@ fn check_credentials(examined: &ClusterFacts) -> Option<Finding> {
         examined.member_reports().filter(|(_, own)| is_lacking(own)).map(|(name, _)| name).collect();
     let problem = "no cluster secret is set, so a member that loses its disk cannot rejoin automatically";
     let finding = Finding::new(Level::Note, "autopilot-no-secret", problem);
-    (!lacking.is_empty())
-        .then(|| finding.with_members(lacking).with_advice("restart all members with --cluster-secret-file"))
+    let advice = "generate one secret (`openssl rand -hex 32`), and copy it to a file on every member. Then restart the \
+                  members one at a time with `--cluster-secret-file FILE`";
+    (!lacking.is_empty()).then(|| finding.with_members(lacking).with_advice(advice))
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::run_checks;
     use super::super::tests::{healthy_cluster, make_unreachable, report_mut};
-    use super::{name_startable, parse_lost_name};
+    use super::{join_startable_members, parse_lost_name};
 
     #[test]
     fn old_identities_are_recognized_by_their_names() {
         assert_eq!(parse_lost_name("n2-lost-00af"), Some("n2"));
         assert_eq!(parse_lost_name("n2-lost-city"), None);
-        assert_eq!(name_startable(&["n2-lost-00af", "n3"]).as_deref(), Some("n3"));
-        assert_eq!(name_startable(&["n2-lost-00af"]), None);
+        assert_eq!(join_startable_members(&["n2-lost-00af", "n3"]).as_deref(), Some("n3"));
+        assert_eq!(join_startable_members(&["n2-lost-00af"]), None);
     }
 
     #[test]

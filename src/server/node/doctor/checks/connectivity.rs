@@ -1,14 +1,13 @@
 //! Checks which members are reachable, and whether they agree on state, time and release.
 
 use super::LAG_ENTRIES_MAX;
-use super::autopilot::{advise_on_lost_identity, is_autopilot, name_startable, parse_lost_name};
+use super::autopilot::{advise_on_lost_identity, is_autopilot, join_startable_members, parse_lost_name};
 use super::groups::{describe_outage, name_group_0, name_groups_on};
 use super::maintenance::{advice_for_tls_failure, format_rough_duration};
 use crate::model::quote;
 use crate::node::doctor::facts::{ClockOffset, ClusterFacts, MemberFacts, MemberReport};
 use crate::node::doctor::finding::{Finding, Level, join_with_and};
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Tolerated clock skew. A clock kept by NTP is only a few milliseconds off.
 const CLOCK_SKEW_MS_MAX: i64 = 500;
@@ -39,7 +38,7 @@ fn has_leader(examined: &ClusterFacts) -> bool {
 }
 
 /// An interrupted replacement leaves `NAME-replaced` behind, and the original command resumes it.
-fn format_replace_command(name: &str) -> String {
+pub(super) fn format_replace_command(name: &str) -> String {
     format!("tenure member replace {}", quote(name.strip_suffix("-replaced").unwrap_or(name).as_bytes()))
 }
 
@@ -91,7 +90,7 @@ fn check_address_taken_over(examined: &ClusterFacts, member: &MemberFacts) -> Op
         )
     } else if member.info.state == "unreachable" {
         let advice =
-            "stop that server, empty its data directory (keep a copy if clients wrote to it), and replace the member";
+            "stop that server, empty its data directory (keep a copy if clients wrote to it), and replace the member:";
         finding.with_advice(advice).with_command(format_replace_command(name))
     } else {
         finding.with_advice(format!(
@@ -119,12 +118,12 @@ pub(super) fn check_quorum(examined: &ClusterFacts) -> Vec<Finding> {
                 "{examiner} has no quorum: it can reach only {answering} of {all} voters, so it cannot accept \
                  writes{place}"
             );
-            let advice = match name_startable(&down) {
+            let advice = match join_startable_members(&down) {
                 Some(names) => format!(
                     "check {names}, and start any member that has stopped. If all are running, {examiner} is cut off \
-                     by a network problem. `tenure doctor` contacts each member directly"
+                     by a network problem. To check each member directly, run:"
                 ),
-                None => "check each member directly from the command line".to_owned(),
+                None => "check each member directly from the command line:".to_owned(),
             };
             let finding = Finding::new(Level::Now, "no-quorum", problem).with_members(down);
             return vec![finding.with_advice(advice).with_command("tenure doctor")];
@@ -133,12 +132,12 @@ pub(super) fn check_quorum(examined: &ClusterFacts) -> Vec<Finding> {
             "the cluster has no quorum: {answering} of {all} voters responded, so {}",
             describe_outage(examined)
         );
-        let advice = match name_startable(&down) {
+        let advice = match join_startable_members(&down) {
             Some(names) => format!(
-                "start {names}. If a majority of voters is permanently lost, create a new cluster from a surviving \
-                 member's data"
+                "start {names}. If a majority of the voters is permanently lost, create a new cluster from a surviving \
+                 member's data instead:"
             ),
-            None => "the missing voters have lost their disks. Create a new cluster from a surviving member's data"
+            None => "the missing voters have lost their disks. Create a new cluster from a surviving member's data:"
                 .to_owned(),
         };
         let command = "tenure recover --data-dir DIR --into NEW-DIR --force-new-cluster";
@@ -214,7 +213,7 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
         let finding = Finding::new(Level::Soon, "not-examined", problem).with_members([name]);
         return Some(
             finding
-                .with_advice("check it from the command line, which contacts each member directly")
+                .with_advice("check it from the command line, which contacts each member directly:")
                 .with_command("tenure doctor"),
         );
     }
@@ -242,9 +241,12 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
         return Some(Finding::new(Level::Now, "unreachable", problem).with_members([name]).with_advice(advice));
     }
     let problem = format!("{problem}. {}", describe_failure_tolerance(examined));
-    let advice = "start it again, or check its host and network. If its disk is lost, replace the member";
-    let command =
-        if is_autopilot(examined, "on") { "tenure autopilot plan".to_owned() } else { format_replace_command(name) };
+    let (next_step, command) = if is_autopilot(examined, "on") {
+        ("To see what autopilot will do if it stays down, run:", "tenure autopilot plan".to_owned())
+    } else {
+        ("If its disk is lost, replace the member:", format_replace_command(name))
+    };
+    let advice = format!("start it again, or check its host and network. {next_step}");
     Some(
         Finding::new(Level::Now, "unreachable", problem).with_members([name]).with_advice(advice).with_command(command),
     )
@@ -274,45 +276,54 @@ pub(super) fn check_split_restore(examined: &ClusterFacts) -> Vec<Finding> {
     if names.is_empty() {
         return Vec::new();
     }
-    let problem = format!(
-        "two clusters were restored from the same backup, and both are accepting writes. To find the other \
-         cluster's address, search the log of {} for \"two clusters\"",
+    let problem = "after a restore, the members formed two separate clusters instead of one. Both are accepting writes";
+    let advice = format!(
+        "to find the other cluster's address, search the log of {} for \"two clusters\". Choose one cluster to keep, \
+         and export any data that you need from the unwanted one. Then stop its members, empty their data \
+         directories, and restart them with --join pointing to the remaining cluster",
         join_with_and(&names)
     );
-    let advice = "choose one cluster to keep. On the cluster that you discard, export any data that you need, stop the \
-                  members, empty their data directories, and restart them with --join pointing to the remaining cluster";
     vec![Finding::new(Level::Now, "split-restore", problem).with_members(names).with_advice(advice)]
 }
 
-/// Reports members whose state may have diverged, and stopped namespaces.
-pub(super) fn check_corruption_alarms(examined: &ClusterFacts) -> Vec<Finding> {
-    let having = |alarm| -> Vec<&str> {
-        examined.member_reports().filter(|(_, own)| own.has_alarm(alarm)).map(|(name, _)| name).collect()
+/// Reports members whose state may have diverged.
+pub(super) fn check_corrupt_members(examined: &ClusterFacts) -> Vec<Finding> {
+    let names: Vec<&str> =
+        examined.member_reports().filter(|(_, own)| own.has_alarm("corrupt")).map(|(name, _)| name).collect();
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let suspects = join_with_and(&names);
+    let problem = format!("the data on {suspects} may be corrupt: its hash does not match the other members' hashes");
+    let advice = format!(
+        "start any members that are down, and wait a few minutes. The data is repaired automatically if most members \
+         are healthy. If the hashes still differ, replace {suspects} and check for faulty RAM. To compare the hashes, \
+         run:"
+    );
+    let finding = Finding::new(Level::Now, "corrupt", problem).with_members(names);
+    vec![finding.with_advice(advice).with_command("tenure hash")]
+}
+
+/// Reports namespaces that have become read-only because their data is damaged.
+pub(super) fn check_stopped_namespaces(examined: &ClusterFacts) -> Vec<Finding> {
+    let finding = |problem: String, advice: &str, name: &str| {
+        Finding::new(Level::Now, "namespace-stopped", problem)
+            .with_advice(advice)
+            .with_command(format!("tenure --ns {name} snapshot restore FILE --confirm {name}"))
     };
-    let mut findings = Vec::new();
-    let corrupt = having("corrupt");
-    if !corrupt.is_empty() {
-        let names = join_with_and(&corrupt);
-        let problem = format!("the data on {names} may be inconsistent with the other members");
-        let advice = format!(
-            "start any stopped members. The data will be repaired automatically once a majority of the members are \
-             running with intact data. After a few minutes, compare the members with `tenure hash`. If the hashes \
-             differ, replace {names} and check for faulty RAM"
-        );
-        findings.push(
-            Finding::new(Level::Now, "corrupt", problem)
-                .with_members(corrupt)
-                .with_advice(advice)
-                .with_command("tenure hash"),
-        );
+    let samples =
+        examined.member_reports().flat_map(|(_, own)| own.metrics_after.list_labels("tenure_namespace_stopped"));
+    let names: BTreeSet<&str> = samples.flat_map(|(_, values)| values).collect();
+    // Members before 0.4.0 raise the alarm, but do not name the namespace.
+    if names.is_empty() && examined.member_reports().any(|(_, own)| own.has_alarm("namespace-stopped")) {
+        let problem = "the data in one of the namespaces is damaged, so that namespace is now read-only".to_owned();
+        return vec![finding(problem, "find its name with `tenure ns ls`, and restore it from a backup:", "NAME")];
     }
-    if !having("namespace-stopped").is_empty() {
-        let problem = "a namespace is corrupt and rejects writes";
-        let advice = "to identify it, run `tenure -o json ns ls` and look for the field `\"stopped\": true`. Then restore it from a backup, or delete it";
-        let command = "tenure --ns NAME snapshot restore FILE --confirm NAME";
-        findings.push(Finding::new(Level::Now, "namespace-stopped", problem).with_advice(advice).with_command(command));
-    }
-    findings
+    let report = |name| {
+        let problem = format!("the data in namespace {name} is damaged, so the namespace is now read-only");
+        finding(problem, "restore it from a backup. If you have a snapshot file, run:", name)
+    };
+    names.into_iter().map(report).collect()
 }
 
 pub(super) fn check_replication_lag(examined: &ClusterFacts) -> Vec<Finding> {
@@ -350,12 +361,15 @@ pub(super) fn check_clock_skew(examined: &ClusterFacts) -> Vec<Finding> {
         if ahead.abs() - clock.error_ms - right.error_ms <= CLOCK_SKEW_MS_MAX {
             return None;
         }
-        let off = Duration::from_millis(ahead.unsigned_abs() / 100 * 100);
-        let (off, side) = (humantime::format_duration(off), if ahead > 0 { "ahead of" } else { "behind" });
+        let off = match ahead.unsigned_abs() {
+            ms @ ..10_000 => format!("{}.{} seconds", ms / 1_000, ms % 1_000 / 100),
+            ms => format_rough_duration(ms.saturating_add(500)),
+        };
+        let side = if ahead > 0 { "ahead of" } else { "behind" };
         // With two clocks, we cannot know which one is wrong.
         let (others, whom) = match clocks.len() {
             2 => (format!("the clock on {middle}"), vec![middle, name]),
-            _ => ("the other members".to_owned(), vec![*name]),
+            _ => ("the other members' clocks".to_owned(), vec![*name]),
         };
         let problem = format!("the clock on {name} is {off} {side} {others}");
         Some(Finding::new(Level::Soon, "clock", problem).with_members(whom).with_advice(advice))
@@ -422,7 +436,7 @@ pub(super) fn check_versions(examined: &ClusterFacts) -> Vec<Finding> {
         "new features are unavailable because the version of {} is unknown (the feature level is {level} of {newest})",
         join_with_and(&unheard)
     );
-    let advice = match name_startable(&unheard) {
+    let advice = match join_startable_members(&unheard) {
         Some(names) => format!("start or remove {names}"),
         None => {
             "the feature level rises once the old identities of members that lost their disks are removed".to_owned()

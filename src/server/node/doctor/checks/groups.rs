@@ -1,8 +1,9 @@
 //! Checks the Raft groups other than 0.
 
 use super::LAG_ENTRIES_MAX;
-use super::autopilot::{is_autopilot, name_startable};
-use crate::node::doctor::facts::{ClusterFacts, GroupFacts};
+use super::autopilot::{is_autopilot, join_startable_members};
+use crate::model::quote;
+use crate::node::doctor::facts::{ClusterFacts, GroupFacts, MoveFacts};
 use crate::node::doctor::finding::{Finding, Level, join_with_and};
 
 pub(super) fn check_groups(examined: &ClusterFacts) -> Vec<Finding> {
@@ -11,7 +12,7 @@ pub(super) fn check_groups(examined: &ClusterFacts) -> Vec<Finding> {
             Finding::new(Level::Soon, "not-examined", "the groups could not be listed, so their state is unknown");
         return vec![
             finding
-                .with_advice("list the groups to see the error, or run doctor again")
+                .with_advice("run doctor again, or list the groups to see the error:")
                 .with_command("tenure group ls"),
         ];
     }
@@ -30,26 +31,18 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
     let down: Vec<&String> = group.members.iter().chain(leaving).filter(|member| !is_up(member)).collect();
     let level = if *namespaces > 0 { Level::Now } else { Level::Soon };
     let finding = if state == "lost" {
-        let finding = Finding::new(
-            level,
-            "group-lost",
-            format!("Raft group {id} has permanently lost a majority of its members"),
-        );
+        let problem = format!("Raft group {id} has permanently lost a majority of its members");
         if *namespaces == 0 {
             return Some(
-                finding
-                    .with_advice("remove the group. It has no namespaces, so no data is lost")
+                Finding::new(level, "group-lost", problem)
+                    .with_advice("it has no namespaces, so no data is lost. Remove the group:")
                     .with_command(format!("tenure group remove {id}")),
             );
         }
-        finding
-            .with_advice(
-                "its namespaces are unavailable. Restore them from a backup, or recover them from a surviving member \
-                 with `tenure recover --group`",
-            )
-            .with_command(format!("tenure restore --from BACKUPS --lost-group {id} --confirm tenure"))
+        let finding = Finding::new(level, "group-lost", format!("{problem}, so its namespaces are unavailable"));
+        advise_on_lost_group(examined, finding, *id)
     } else if leader.is_none() && state != "forming" {
-        let advice = match name_startable(&down) {
+        let advice = match join_startable_members(&down) {
             None if down.is_empty() => "check its members' logs and the network between their peer ports".to_owned(),
             None => "its missing members have lost their disks: follow \"Lost group\" in the manual (docs/on-call.md)"
                 .to_owned(),
@@ -69,8 +62,9 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
     } else if !down.is_empty() {
         let is_at_risk = state != "forming" && voters().filter(is_up).count() <= group.members.len() / 2 + 1;
         let risk = if is_at_risk { ". If another replica fails, the group will be unavailable" } else { "" };
-        let problem = format!("Raft group {id} has no running replica on {}{risk}", join_with_and(&down));
-        let advice = match (name_startable(&down), is_autopilot(examined, "on")) {
+        let (replicas, are) = if down.len() == 1 { ("replica", "is") } else { ("replicas", "are") };
+        let problem = format!("the {replicas} of Raft group {id} on {} {are} down{risk}", join_with_and(&down));
+        let advice = match (join_startable_members(&down), is_autopilot(examined, "on")) {
             (Some(names), true) => {
                 format!("start {names}, or run `tenure autopilot plan` to see when autopilot will move the replicas")
             }
@@ -90,7 +84,7 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
             other => other,
         };
         Finding::new(Level::Note, "group-changing", format!("Raft group {id} is {activity}"))
-            .with_advice("no action is needed. You can follow the progress in the list of groups")
+            .with_advice("no action is needed. To follow the progress, run:")
             .with_command("tenure group ls")
     } else if group.members.len() == 1 && *namespaces > 0 {
         Finding::new(
@@ -100,12 +94,29 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
                 "Raft group {id} has only one replica, so its namespaces are unavailable whenever that member is down"
             ),
         )
-        .with_advice("run the group on three members so that it survives the loss of one")
+        .with_advice("run the group on three members so that it survives the loss of one:")
         .with_command(format!("tenure group set {id} --on NAME,NAME,NAME"))
     } else {
         return None;
     };
     Some(finding.with_members(down))
+}
+
+fn advise_on_lost_group(examined: &ClusterFacts, finding: Finding, id: u64) -> Finding {
+    let location = examined.member_reports().map(|(_, own)| own.setting("backup-to")).find(|to| !to.is_empty());
+    let Some(location) = location else {
+        return finding.with_advice(
+            "no backups are configured, so recover them from a surviving member of the group. The steps are under \
+             \"Lost group\" in docs/on-call.md",
+        );
+    };
+    let (location, cluster) = (quote(location.as_bytes()), &examined.view.id);
+    finding
+        .with_advice(
+            "restore these namespaces from the backup. Any writes that were not backed up will be lost. The command \
+             includes this cluster's ID as confirmation:",
+        )
+        .with_command(format!("tenure restore --from {location} --lost-group {id} --confirm {cluster}"))
 }
 
 /// Reports a replica that, even after the pause, is far behind where another was before it.
@@ -150,17 +161,10 @@ pub(super) fn describe_outage(examined: &ClusterFacts) -> String {
 }
 
 fn find_move(examined: &ClusterFacts) -> Option<Finding> {
-    let current = examined.groups.iter().find_map(|group| group.current_move.as_ref())?;
-    let problem = format!("a namespace is being moved from Raft group {} to Raft group {}", current.from, current.to);
+    let MoveFacts { namespace, from, to } = examined.groups.iter().find_map(|group| group.current_move.as_ref())?;
+    let problem = format!("namespace {namespace} is being moved from Raft group {from} to Raft group {to}");
     let finding = Finding::new(Level::Note, "namespace-moving", problem);
-    Some(
-        finding
-            .with_advice(
-                "no action is needed: the cluster will complete the move or roll it back. To see the namespace and \
-                 the progress, run:",
-            )
-            .with_command("tenure group ls"),
-    )
+    Some(finding.with_advice("no action is needed. To follow the progress, run:").with_command("tenure group ls"))
 }
 
 #[cfg(test)]
@@ -210,6 +214,7 @@ mod tests {
         assert_eq!(judge(&json!({"leader": null, "state": "lost"}), &down), [(Level::Now, "group-lost", names(&down))]);
         assert_eq!(judge(&json!({"state": "lost", "namespaces": 0}), &down), [(Level::Soon, "group-lost", vec![])]);
         assert_eq!(judge(&json!({"state": "changing"}), &[]), [(Level::Note, "group-changing", vec![])]);
-        assert_eq!(judge(&json!({"move": {"from": 0, "to": 1}}), &[]), [(Level::Note, "namespace-moving", vec![])]);
+        let moving = json!({"move": {"namespace": "team", "from": 0, "to": 1}});
+        assert_eq!(judge(&moving, &[]), [(Level::Note, "namespace-moving", vec![])]);
     }
 }

@@ -64,8 +64,8 @@ pub(super) fn check_certificates(examined: &ClusterFacts) -> Vec<Finding> {
     for (name, own) in examined.member_reports() {
         if let Some(why) = &own.status.certificate_failure {
             let problem =
-                format!("{name} could not load its new certificate files and is still using the old ones: {why}");
-            let advice = "fix the files. The member reloads them within a second, without a restart";
+                format!("{name} is still using its old certificate because it cannot load the new one ({why})");
+            let advice = "replace the file with a valid one. The member loads it within a second, without a restart";
             findings
                 .push(Finding::new(Level::Soon, "certificate-files", problem).with_members([name]).with_advice(advice));
         }
@@ -104,7 +104,7 @@ pub(super) fn advice_for_tls_failure(failure: &str) -> Option<&'static str> {
             "does not trust the authority",
             "use a client certificate issued by a CA in the member's --tls-client-ca file, or add your CA to that file",
         ),
-        ("is not trusted here", "pass the CA that issued the member's certificate with --ca"),
+        ("is not trusted", "run doctor again with `--ca FILE`, where FILE is the certificate of the member's CA"),
     ];
     REMEDIES.iter().find(|(phrase, _)| failure.contains(phrase)).map(|(_, remedy)| *remedy)
 }
@@ -151,27 +151,30 @@ pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
             "authentication is off, so anyone who can reach {} can read and change all data",
             join_with_and(&open)
         );
-        let advice = "enable authentication, or require client certificates with --tls-client-ca";
+        let advice = "either require client certificates with --tls-client-ca, or enable authentication:";
         let finding = Finding::new(Level::Soon, "authentication", problem).with_members(open).with_advice(advice);
         findings.push(finding.with_command("tenure auth enable"));
     }
     if !examined.operators.is_empty() {
-        let subject = match examined.operators.len() {
-            1 => format!("user {} has", join_with_and(&examined.operators)),
-            _ => format!("users {} have", join_with_and(&examined.operators)),
-        };
-        let problem = format!("{subject} the role `operator`, which can be used to gain full control of the cluster");
-        let advice = "that role allows adding a member, which receives all data. For users who do not need to add members, \
-                      replace that role with `on-call`. To see a user's current roles, run:";
-        findings.push(
-            Finding::new(Level::Note, "operators", problem).with_advice(advice).with_command("tenure user show NAME"),
+        let names = join_with_and(&examined.operators);
+        let (users, have, need) =
+            if examined.operators.len() == 1 { ("user", "has", "needs") } else { ("users", "have", "need") };
+        let problem = format!(
+            "{users} {names} {have} the `operator` role. An operator could gain root access to the store by adding their \
+             own server as a member"
         );
+        let advice = format!(
+            "unless {names} {need} to add members, assign the more limited `on-call` role instead, with `tenure user \
+             roles`. To see each user's current roles, run:"
+        );
+        let finding = Finding::new(Level::Note, "operators", problem);
+        findings.push(finding.with_advice(advice).with_command("tenure user ls"));
     }
     if !plain.is_empty() {
         let problem =
             format!("TLS is off on {}, so clients send passwords and tokens unencrypted", join_with_and(&plain));
         let advice = "set --tls-cert and --tls-key on each member. With `--tls-mode allow`, clients can switch to TLS \
-                      one at a time";
+                      one at a time. To create a certificate, run:";
         let finding = Finding::new(Level::Soon, "tls", problem).with_members(plain).with_advice(advice);
         findings.push(finding.with_command("tenure cert issue --server NAME --san HOST"));
     }
@@ -188,7 +191,7 @@ pub(super) fn check_secret_files(examined: &ClusterFacts) -> Vec<Finding> {
             let problem =
                 format!("the secret file {file} (--{setting}) on {name} is readable by every user of that host");
             let finding = Finding::new(Level::Soon, "secret-file", problem).with_members([name]).with_advice(
-                "restrict the file's permissions on that host. If someone else may have read the secret, replace it",
+                "replace the secret if someone else may have read it, and restrict the file's permissions on that host:",
             );
             findings.push(finding.with_command(format!("chmod o-r {}", quote(file.as_bytes()))));
         }
@@ -215,14 +218,15 @@ pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
     let members: Vec<&str> = leads.iter().map(|(_, name)| *name).collect();
     let lead = format_rough_duration(lead_ms);
     let problem = format!(
-        "writes are being timestamped {lead} ahead of the system clock on {}. Reading by time (`--at TIME`) therefore \
-         returns the data as it was {lead} before TIME",
+        "new writes are timestamped {lead} ahead of the clock on {}, probably because a member's clock was set too far \
+         forward. If you use `--at TIME` to read or restore the data as of a given time, you will get older data than \
+         you expect",
         join_with_and(&members)
     );
     // Log time runs at least 90 % as fast as the leader's clock.
     let advice = format!(
-        "a member's clock is probably wrong, or was earlier, so check NTP on every member. The timestamps then return \
-         to normal over about {}. Until then, use a timestamp from `tenure log` as the value of `--at`",
+        "check NTP on every member. Once the clocks are correct, the timestamps will adjust gradually over about {}. In \
+         the meantime, find the last write that you want to include in `tenure log`, and pass its timestamp to `--at`",
         format_rough_duration(lead_ms.saturating_mul(10))
     );
     vec![Finding::new(Level::Soon, "log-time", problem).with_members(members).with_advice(advice)]
@@ -259,9 +263,13 @@ fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
             "see \"Encrypt\" in docs/backups.md".to_owned(),
         )
     } else {
-        let advice =
-            format!("check that {name} can reach {} and has permission to write to it", own.setting("backup-to"));
-        (format!("the continuous backup is failing: {why}"), advice)
+        let location = own.setting("backup-to");
+        let advice = if location.contains("://") {
+            format!("check that {name} can reach {location} and has permission to write to it")
+        } else {
+            format!("check that {location} is a directory, and that {name} can write to it")
+        };
+        (format!("continuous backup is failing: {why}"), advice)
     };
     Finding::new(Level::Soon, "backup-behind", problem).with_members([name]).with_advice(advice)
 }
@@ -305,7 +313,7 @@ fn check_missing_backups(examined: &ClusterFacts) -> Option<Finding> {
         return None;
     }
     let oldest = examined.member_reports().map(|(_, own)| own.status.uptime_ms).max().unwrap_or(0);
-    let advice = "set --backup-to on all members for continuous backups, or schedule `tenure snapshot save`";
+    let advice = "set --backup-to on all members for continuous backups, or save a snapshot regularly:";
     let (level, problem) = if oldest < to_millis(BACKUP_GRACE_PERIOD) {
         (Level::Note, "no backups are configured".to_owned())
     } else {
@@ -349,13 +357,14 @@ pub(super) fn check_settings_match(examined: &ClusterFacts) -> Vec<Finding> {
         let each: Vec<String> =
             values.iter().map(|(value, names)| format!("{} on {}", shown(value), join_with_and(names))).collect();
         let problem = format!("the setting --{} differs between members: {}", key.name, each.join(", "));
-        let advice = if key.live {
-            "only the current leader's value applies. Set the same value in each member's configuration file, and then \
-             send SIGHUP to reload it. To see a member's current value, run:"
+        let remedy = if key.live {
+            "only the leader's value is in effect. Set the same value in each member's configuration file, and send \
+             SIGHUP to reload it"
         } else {
-            "the value that applies depends on which member handles a request or is the leader. Set the same value on \
-             all members, and restart them one at a time"
+            "the cluster may behave differently depending on which member handles a request. Set the same value on all \
+             members, and restart them one at a time"
         };
+        let advice = format!("{remedy}. To see a member's settings, run:");
         let finding = Finding::new(Level::Soon, "settings", problem).with_advice(advice);
         findings.push(finding.with_command("tenure config show --endpoints URL"));
     }

@@ -1,5 +1,6 @@
 //! Checks for scarce resources: quota, disk space, memory, disk latency, open files, and watchers that do not keep up.
 
+use super::connectivity::format_replace_command;
 use super::maintenance::format_rough_duration;
 use crate::node::config::parse;
 use crate::node::doctor::facts::{ClusterFacts, MemberReport};
@@ -42,16 +43,21 @@ fn check_quota(own: &MemberReport, has_full_disk: bool) -> Option<Finding> {
     if !is_full && share < QUOTA_PERCENT {
         return None;
     }
-    let (level, outcome) = if is_full {
-        (Level::Now, "Writes that add data are refused")
+    let (used, quota) = (format_size(used), format_size(quota));
+    let (level, problem) = if is_full {
+        let problem = format!(
+            "a write did not fit in the store's quota of {quota} ({used} is in use). Writes that add data are \
+             refused until there is more space"
+        );
+        (Level::Now, problem)
     } else {
-        (Level::Soon, "At 100%, writes that add data will be refused")
+        let problem = format!(
+            "the store uses {used} of its {quota} quota ({share}%). When it is full, writes that add data will be refused"
+        );
+        (Level::Soon, problem)
     };
-    let problem =
-        format!("the store uses {} of its {} quota ({share}%). {outcome}", format_size(used), format_size(quota));
-    let advice = "delete keys that you no longer need (`tenure top` shows the largest prefixes) and compact the \
-                  history. Alternatively, raise quota-bytes in each member's configuration file, and send SIGHUP to \
-                  reload it";
+    let advice = "to raise the quota, increase quota-bytes in each member's configuration file and send SIGHUP. To free \
+                  space instead, delete keys (`tenure top` shows the largest prefixes) and then compact the history:";
     Some(Finding::new(level, "quota", problem).with_advice(advice).with_command("tenure compact --keep 1h"))
 }
 
@@ -78,7 +84,7 @@ pub(super) fn check_namespace_limits(examined: &ClusterFacts) -> Vec<Finding> {
             };
             let problem = format!("namespace {namespace} uses {amount} ({}%). {outcome}", percent(used, limit));
             let finding = Finding::new(level, "namespace-limit", problem)
-                .with_advice(format!("ask its users to {advice}, or raise the limit"))
+                .with_advice(format!("ask its users to {advice}, or raise the limit:"))
                 .with_command(format!("tenure ns set {namespace} --max-{what} N"));
             // Only a member that has applied a refused write knows of it, so the most urgent report counts.
             let known = findings.entry(labels).or_insert_with(|| finding.clone());
@@ -105,22 +111,14 @@ fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {
         return None;
     }
     let (level, outcome) = if own.has_alarm("storage-full") && free < reserve.saturating_mul(2) {
-        (Level::Now, "Writes that add data are refused until space is freed")
+        (Level::Now, "Writes that add data are refused until space is freed".to_owned())
     } else if free < reserve || own.has_alarm("disk-low") {
-        (
-            Level::Now,
-            "The member will exit if the disk fills up. Writes are refused if a majority of the voters fall below the \
-             minimum",
-        )
+        (Level::Now, "The member will exit if the disk fills up".to_owned())
     } else {
-        (Level::Soon, "Writes that add data may be refused if free space falls below the minimum")
+        (Level::Soon, format!("The cluster may refuse new data if less than {} is free", format_size(reserve)))
     };
-    let problem = format!(
-        "{name} is low on disk space: {} of {} is free, and the configured minimum is {}. {outcome}",
-        format_size(free),
-        format_size(total),
-        format_size(reserve)
-    );
+    let problem =
+        format!("{name} is low on disk space: {} of {} is free. {outcome}", format_size(free), format_size(total));
     let advice = "free up disk space, or move the data directory to a larger disk";
     Some(Finding::new(level, "disk", problem).with_members([name]).with_advice(advice))
 }
@@ -192,13 +190,19 @@ pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn check_damaged_values(examined: &ClusterFacts) -> Vec<Finding> {
     let report = |(name, _): (&str, &MemberReport)| {
         let problem = format!(
-            "{name} has a damaged value file. It cannot send snapshots to other members, and will not start again if \
-             it stops"
+            "a data file on {name} is damaged (see the member's log for the file name). {name} cannot send snapshots to \
+             other members, and will not start again if it stops"
         );
-        let advice = "replace the member with `tenure member replace`. If it is the only member, keep it running, \
-                      save the readable data with `tenure export`, and restore a backup. Its log names the damaged \
-                      file";
-        Finding::new(Level::Now, "values-damaged", problem).with_members([name]).with_advice(advice)
+        let finding = Finding::new(Level::Now, "values-damaged", problem).with_members([name]);
+        if examined.members.len() == 1 {
+            return finding.with_advice(
+                "do not stop it, because it is the only member. Save the data that is still readable with `tenure \
+                 export`. Then restore a backup into a new data directory, and import the saved data there",
+            );
+        }
+        finding
+            .with_advice("replace the member, so that it gets a fresh copy of the data from the others:")
+            .with_command(format_replace_command(name))
     };
     examined.member_reports().filter(|(_, own)| own.has_alarm("values-damaged")).map(report).collect()
 }
@@ -222,8 +226,8 @@ pub(super) fn check_watch_lag(examined: &ClusterFacts) -> Vec<Finding> {
             return None;
         }
         let problem = format!("a watch on {name} is {after} revisions behind because its client reads too slowly");
-        let advice = "find the client with `tenure top`, and speed up its event handling or narrow its watch. If its \
-                      unread events are compacted, the watch fails with an error";
+        let advice = "make the client handle events faster, or watch fewer keys. The watch will fail if the events \
+                      that it has not read yet are compacted. To find the client, run:";
         Some(
             Finding::new(Level::Soon, "watch-lag", problem)
                 .with_members([name])
@@ -276,9 +280,8 @@ pub(super) fn check_rejected_requests(examined: &ClusterFacts) -> Vec<Finding> {
         }
         let requests = format_count(after - before, "request");
         let problem = format!("{name} is overloaded: it refused {requests} with status 429 in the last second");
-        let advice = "the requests in flight exceed the admission-bytes limit. Find the busiest clients with `tenure top`. If \
-                      the host has spare memory, raise admission-bytes in the member's configuration file, and send \
-                      SIGHUP to reload it";
+        let advice = "reduce the load. If the host has spare memory, you can instead raise admission-bytes in the \
+                      member's configuration file and send SIGHUP to reload it. To find the busiest clients, run:";
         Some(
             Finding::new(Level::Soon, "refused", problem)
                 .with_members([name])

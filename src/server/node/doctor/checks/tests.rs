@@ -134,6 +134,12 @@ fn unreachable_or_diverging_members_are_reported() {
         (|all| report_mut(all, 3).status.leader = None, Level::Now, "cut-off", "n3 responds to clients"),
         (|all| report_mut(all, 2).status.alarms = vec!["corrupt".to_owned()], Level::Now, "corrupt", "n2"),
         (
+            |all| report_mut(all, 2).status.alarms = vec!["namespace-stopped".to_owned()],
+            Level::Now,
+            "namespace-stopped",
+            "one of the namespaces",
+        ),
+        (
             |all| all.silent_endpoints.push(SilentEndpoint { url: "http://x:1".into(), reason: "refused".into() }),
             Level::Now,
             "endpoint",
@@ -149,8 +155,9 @@ fn unreachable_or_diverging_members_are_reported() {
             |all| report_mut(all, 3).clock.ahead_ms -= 90_040,
             Level::Soon,
             "clock",
-            "n3 is 1m 30s behind the other members",
+            "n3 is 90 seconds behind the other members",
         ),
+        (|all| report_mut(all, 3).clock.ahead_ms += 1_290, Level::Soon, "clock", "n3 is 1.2 seconds ahead of"),
         (
             |all| all.members[0].info.version = Some("0.1.0".to_owned()),
             Level::Soon,
@@ -194,7 +201,7 @@ fn scarce_resources_are_reported() {
             |all| report_mut(all, 2).status.disk_free_bytes = Some(100 << 20),
             Level::Now,
             "disk",
-            "if a majority of the voters",
+            "will exit if the disk fills up",
         ),
         (
             |all| set_memory_percent(report_mut(all, 2), 80),
@@ -475,7 +482,7 @@ fn a_wildcard_client_url_gets_the_peer_host() {
 fn voters_and_learners_are_counted() {
     let even = run_checks(&healthy_cluster(4));
     assert_eq!(levels_and_checks(&even), [(Level::Soon, "even-voters")]);
-    assert!(even[0].problem.contains("1 failure, the same as with 3 voters"), "{}", even[0].problem);
+    assert!(even[0].problem.contains("1 failure, which is no more than it would with 3 voters"), "{}", even[0].problem);
     let mut learning = healthy_cluster(4);
     learning.members[3].info.role = "learner".to_owned();
     let ready = run_checks(&learning);

@@ -21,17 +21,17 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
                 ..=1 => "the cluster has only one voting member, so it is unavailable whenever that member is down",
                 _ => "group 0 has only one voter, so its namespaces are unavailable whenever that member is down",
             };
-            let advice = "add two members so that the cluster survives the loss of one";
+            let advice = "add two members so that the cluster survives the loss of one. For each new member, run:";
             let command = "tenure member add NAME http://HOST:2380";
             findings.push(Finding::new(Level::Note, "single", problem).with_advice(advice).with_command(command));
         }
         count if count % 2 == 0 => {
             let (tolerated, fewer) = (format_count((count - 1) / 2, "failure"), format_count(count - 1, "voter"));
             let problem = format!(
-                "the cluster has an even number of voters ({count}). It tolerates {tolerated}, the same as with \
-                 {fewer}"
+                "the cluster has an even number of voters ({count}). It tolerates {tolerated}, which is no more than it \
+                 would with {fewer}"
             );
-            let advice = "add or remove a voter to get an odd number";
+            let advice = "add or remove a voter to get an odd number. To add one, run:";
             let command = "tenure member add NAME http://HOST:2380";
             // Autopilot leaves an even number, because taking a vote away would gain nothing.
             let level = if is_autopilot(examined, "on") { Level::Note } else { Level::Soon };
@@ -56,7 +56,7 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
     for learner in member_names(examined.members.iter().filter(is_ready)) {
         let problem = format!("{learner} has caught up with the leader but is still a learner, so it does not vote");
         let command = format!("tenure member promote {}", quote(learner.as_bytes()));
-        let advice = "promote it to a voter, unless you want it to remain a learner";
+        let advice = "if you want it to vote, promote it:";
         findings.push(
             Finding::new(Level::Note, "learner", problem)
                 .with_members([learner])
