@@ -1,8 +1,8 @@
 //! How much memory this process uses, and how much it may. Both are read from `/proc`, the cgroup's files and the
 //! resource limits, and are unknown on systems without `/proc`. This module must not know what the memory is needed for.
 
-use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::{Registry, Unit};
+use super::sampled::register_gauges;
+use prometheus_client::registry::Registry;
 use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::path::Path;
@@ -106,28 +106,15 @@ fn parse_kib_line(text: &str, name: &str) -> Option<u64> {
     line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
-/// The metrics of the latest `MemoryUse`. Both are 0 while no limit is known.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct MemoryGauges {
-    used: Gauge,
-    limit: Gauge,
-}
-
-impl MemoryGauges {
-    pub(super) fn register(registry: &mut Registry) -> Self {
-        let gauges = Self::default();
-        let help = "Memory that counts towards the member's limit";
-        registry.register_with_unit("memory_used", help, Unit::Bytes, gauges.used.clone());
-        let help = "The member's memory limit, or 0 if it has none";
-        registry.register_with_unit("memory_limit", help, Unit::Bytes, gauges.limit.clone());
-        gauges
-    }
-
-    pub(crate) fn set(&self, memory: Option<MemoryUse>) {
-        let to_gauge = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-        self.used.set(memory.map_or(0, |memory| to_gauge(memory.used_bytes)));
-        self.limit.set(memory.map_or(0, |memory| to_gauge(memory.limit_bytes)));
-    }
+/// Registers the gauges of the latest measurement. Both are 0 while no limit is known.
+pub(crate) fn register(registry: &mut Registry, sample: impl Fn() -> Option<MemoryUse> + Send + Sync + 'static) {
+    register_gauges(registry, move || {
+        let (used, limit) = sample().map_or((0, 0), |memory| (memory.used_bytes, memory.limit_bytes));
+        [
+            ("tenure_memory_used_bytes", "Memory that counts towards the member's limit", used),
+            ("tenure_memory_limit_bytes", "The member's memory limit, or 0 if it has none", limit),
+        ]
+    });
 }
 
 /// Returns the lowest limit of the process's cgroup and its parents, in version 1 or 2.

@@ -1,7 +1,6 @@
 //! Every metric of a node, with its name and what it counts.
 
 use super::SECONDS;
-use super::memory::MemoryGauges;
 use super::peers::PeerMetrics;
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge, histogram::Histogram, info::Info};
 use prometheus_client::registry::{Registry, Unit};
@@ -48,7 +47,6 @@ pub struct Metrics {
     pub lease_lateness: Histogram,
     pub disk_free: Gauge,
     pub disk_reserve: Gauge,
-    pub(crate) memory: MemoryGauges,
     pub peers: PeerMetrics,
 }
 
@@ -112,7 +110,6 @@ impl Metrics {
         registry.register_with_unit("disk_free", help, Unit::Bytes, disk_free.clone());
         let help = "Free room below which growth is refused";
         registry.register_with_unit("disk_reserve", help, Unit::Bytes, disk_reserve.clone());
-        let memory = MemoryGauges::register(registry);
         let peers = PeerMetrics::default();
         let help = "Bytes of messages to other members";
         registry.register_with_unit("peer_sent", help, Unit::Bytes, peers.sent_bytes.clone());
@@ -174,7 +171,6 @@ impl Metrics {
             lease_lateness,
             disk_free,
             disk_reserve,
-            memory,
             peers,
         }
     }

@@ -151,7 +151,7 @@ pub(in crate::node) fn start_background_tasks(
     tasks.spawn_until_stop("groups", supervisor.run());
     start_autopilot(node, raft, &service);
     reception.accept_rejoins(service.clone());
-    let watch = memory_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect.clone());
+    let watch = memory_watch::run(service.clone(), tasks.clone(), in_effect.clone());
     tasks.spawn_until_stop("memory watch", watch);
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
     tasks.spawn_until_stop("disk watch", watch);
@@ -256,6 +256,8 @@ pub(in crate::node) fn build_api_state(
 fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Service, consensus: &Consensus) {
     let Node { config, metrics, .. } = node;
     telemetry::process::register(registry);
+    let measured = service.clone();
+    telemetry::memory::register(registry, move || measured.memory().latest_use());
     let timed = service.clone();
     telemetry::member::register_log_time_ahead(registry, move || timed.health().log_time_ahead().as_secs());
     let secrets = config.list_secret_files();

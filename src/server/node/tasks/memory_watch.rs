@@ -5,7 +5,6 @@
 use crate::env::TaskSet;
 use crate::node::config::Settings;
 use crate::service::Service;
-use crate::telemetry::Metrics;
 use crate::telemetry::memory::MemoryLimits;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -18,12 +17,7 @@ const CLOSE_BYTES: u64 = 256 << 20;
 const MEASUREMENTS_PER_READ: u32 = 20;
 
 /// Measures until stopped.
-pub(in crate::node) async fn run(
-    service: Service,
-    metrics: Metrics,
-    tasks: TaskSet,
-    mut settings: watch::Receiver<Settings>,
-) {
+pub(in crate::node) async fn run(service: Service, tasks: TaskSet, mut settings: watch::Receiver<Settings>) {
     let mut logged_bytes = None;
     loop {
         let configured = settings.borrow_and_update().memory_limit;
@@ -33,7 +27,6 @@ pub(in crate::node) async fn run(
         }
         for _ in 0..MEASUREMENTS_PER_READ {
             let memory = limits.measure_use();
-            metrics.memory.set(memory);
             service.memory().note_use(memory);
             let is_close = memory.is_some_and(|memory| memory.free_bytes() < CLOSE_BYTES);
             tokio::time::sleep(if is_close { CLOSE_INTERVAL } else { INTERVAL }).await;

@@ -101,14 +101,19 @@ impl Memory<'_> {
         self.service.groups().list_running().iter().chain([self.service]).map(estimate_replica).sum()
     }
 
+    /// Returns the latest measurement, or `None` if the member has no limit.
+    pub(crate) fn latest_use(self) -> Option<MemoryUse> {
+        *self.state.latest.lock()
+    }
+
     /// Returns whether the operator should be warned.
     pub(in crate::service) fn is_near_limit(self) -> bool {
-        self.state.latest.lock().is_some_and(|memory| memory.percent() >= WARN_PERCENT)
+        self.latest_use().is_some_and(|memory| memory.percent() >= WARN_PERCENT)
     }
 
     /// Returns how much the member can grow before it is low on memory, or `None` if it has no limit.
     pub(crate) fn growth_bytes(self) -> Option<u64> {
-        let MemoryUse { used_bytes, limit_bytes } = (*self.state.latest.lock())?;
+        let MemoryUse { used_bytes, limit_bytes } = self.latest_use()?;
         Some((limit_bytes / 100 * STOP_PERCENT).saturating_sub(used_bytes))
     }
 
