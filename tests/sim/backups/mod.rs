@@ -89,8 +89,15 @@ struct Run {
     setup: Arc<BackupSetup>,
     /// The last one is the present. Each of the others ended when the disks were rolled back.
     histories: Vec<History>,
-    /// Copies of the bucket, each with what a status said of it.
-    claims: Vec<(Place, Vec<Restorable>)>,
+    claims: Vec<Claim>,
+}
+
+/// A copy of the bucket, and what a status said of it.
+struct Claim {
+    place: Place,
+    statuses: Vec<Restorable>,
+    /// Retention may have deleted earlier moments between the status and the copy.
+    kept_since_ms: u64,
 }
 
 pub(crate) fn run_seed(seed: u64) -> Report {
@@ -206,7 +213,7 @@ impl Run {
 
     fn record_status(&mut self) {
         let place = self.setup.bucket.copy();
-        self.claims.push((place.clone(), checks::read_status(&self.setup, &place)));
+        self.claims.push(Claim { statuses: checks::read_status(&self.setup, &place), place, kept_since_ms: 0 });
     }
 
     /// Records what `/v1/backups` says. Its periods may reach into the present.
@@ -222,7 +229,9 @@ impl Run {
             }
         }));
         self.wait_for("healing: a member answers", HEALING_TIMEOUT_US, |run| run.world.have_clients_ended());
-        self.claims.push((self.setup.bucket.copy(), std::mem::take(&mut answer.lock())));
+        let age_ms = u64::try_from(self.setup.retention.age.as_millis()).unwrap();
+        let (place, statuses) = (self.setup.bucket.copy(), std::mem::take(&mut *answer.lock()));
+        self.claims.push(Claim { place, statuses, kept_since_ms: self.newest_log_time().saturating_sub(age_ms) });
     }
 
     /// Returns how many moments were restored.
