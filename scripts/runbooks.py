@@ -233,7 +233,6 @@ class Cluster:
             self.await_ready(name)
 
     def add_others(self) -> None:
-        wait_until("n1 has its key", lambda: "now identify this member by its key" in Path("n1/log").read_text())
         wait_until("n1 has its address", lambda: f"{self.hosts['n1']}:2380" in self.tenure("member ls"))
         self.add_members(*list(self.hosts)[1:])
 
@@ -337,7 +336,7 @@ def lost_disk(cluster: Cluster) -> None:
     if cluster.has_groups:
         cluster.tenure("group leader 1 n3")
     cluster.destroy("n3")
-    cluster.await_finding("n3 is unreachable")
+    cluster.await_finding("group 1 on n3 is down" if cluster.has_groups else "n3 is unreachable")
     with cluster.spawn("member replace n3") as replace:
         assert replace.stdout
         cluster.start("n3", next(line for line in replace.stdout if line.startswith("  tenure serve")))
@@ -371,6 +370,7 @@ def lost_quorum(cluster: Cluster) -> None:
         cluster.tenure("--ns two snapshot restore two.snap --confirm two")
         cluster.issue_tokens("two")
         cluster.placement = dict.fromkeys(cluster.placement, 0)
+    wait_until("n1 has its key", lambda: "now identify this member by its key" in Path("n1/log").read_text())
     cluster.add_others()
 
 
