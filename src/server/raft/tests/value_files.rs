@@ -157,7 +157,11 @@ fn assert_snapshots_are_whole(disk: &SimDisk, what: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn power_cut_after_any_operation_leaves_whole_snapshots_and_every_write() {
     let prepared = SimDisk::new();
-    start_with_values(&prepared, 20).await.stop().await;
+    let node = start_with_values(&prepared, 20).await;
+    // Wait for the purge and the log's last mark, so that slow and fast runs start from the same files.
+    eventually("the log is purged", || node.consensus.state().purged.is_some()).await;
+    tokio::time::sleep(Duration::from_millis(3 * crate::model::limits::WAL_IDLE_MARK_MS)).await;
+    node.stop().await;
     let (mut has_finished, mut cuts) = (false, 0);
     while !has_finished {
         // The threads' operations interleave differently each time, so several runs go at once.

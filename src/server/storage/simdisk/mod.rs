@@ -83,7 +83,7 @@ struct Inode {
 #[derive(Debug, Clone)]
 enum DirChange {
     Link(PathBuf, u64),
-    Rename(PathBuf, PathBuf),
+    Rename { from: PathBuf, to: PathBuf, node: u64 },
     Unlink(PathBuf),
 }
 
@@ -299,7 +299,7 @@ impl State {
 impl DirChange {
     fn parent_dir(&self) -> Option<&Path> {
         match self {
-            Self::Link(path, _) | Self::Unlink(path) | Self::Rename(_, path) => path.parent(),
+            Self::Link(path, _) | Self::Unlink(path) | Self::Rename { to: path, .. } => path.parent(),
         }
     }
 
@@ -309,8 +309,10 @@ impl DirChange {
             Self::Link(path, node) => {
                 names.insert(path, node);
             }
-            Self::Rename(from, to) => {
-                if let Some(node) = names.remove(&from) {
+            Self::Rename { from, to, node } => {
+                // If the file's creation was lost, `from` may still name an earlier file, which was never renamed.
+                if names.get(&from) == Some(&node) {
+                    names.remove(&from);
                     names.insert(to, node);
                 }
             }
@@ -442,11 +444,9 @@ impl Disk for SimDisk {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut state = self.state.lock();
         state.require_parent_dir(to)?;
-        if !state.names.contains_key(from) {
-            return Err(not_found_error(from));
-        }
+        let node = *state.names.get(from).ok_or_else(|| not_found_error(from))?;
         state.begin_operation(Operation::Rename, to)?;
-        let change = DirChange::Rename(from.to_owned(), to.to_owned());
+        let change = DirChange::Rename { from: from.to_owned(), to: to.to_owned(), node };
         change.clone().apply(&mut state.names);
         state.unsynced_dir_changes.push(change);
         Ok(())

@@ -69,6 +69,28 @@ fn crash_can_keep_all_unsynced_state() {
 }
 
 #[test]
+fn rename_that_survives_a_crash_never_moves_an_earlier_file_of_the_same_name() {
+    let (disk, old) = disk_with_file("a");
+    old.write_at(b"old", 0).unwrap();
+    old.sync_data().unwrap();
+    disk.sync_dir(Path::new("/d")).unwrap();
+    disk.remove(&test_path("a")).unwrap();
+    let new = disk.create(&test_path("a")).unwrap();
+    new.write_at(b"new", 0).unwrap();
+    new.sync_data().unwrap();
+    disk.rename(&test_path("a"), &test_path("b")).unwrap();
+    let outcomes = (0..64).map(|seed| {
+        let crashed = disk.fork();
+        crashed.crash(Survivors::Seeded(seed));
+        let read =
+            |name| crashed.contents(&test_path(name)).map_or("-".into(), |bytes| String::from_utf8(bytes).unwrap());
+        format!("a: {}, b: {}", read("a"), read("b"))
+    });
+    let expected = ["a: -, b: -", "a: -, b: new", "a: new, b: -", "a: old, b: -"];
+    assert_eq!(outcomes.collect::<BTreeSet<_>>(), expected.map(String::from).into());
+}
+
+#[test]
 fn data_of_a_failed_sync_is_lost_even_if_the_next_sync_succeeds() {
     let (disk, file) = disk_with_file("a");
     disk.sync_dir(Path::new("/d")).unwrap();

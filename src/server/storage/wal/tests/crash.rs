@@ -153,6 +153,34 @@ fn state_recovered_after_a_process_kill_survives_a_power_cut() {
     }
 }
 
+/// A restart replaces the spare segment with a new file of the same name.
+#[test]
+fn log_recovers_from_a_crash_soon_after_a_restart() {
+    let stopped = SimDisk::new();
+    let mut first = Driver::open(&stopped, SEGMENT_BYTES, None).unwrap();
+    first.queue_and_write(&mixed_calls());
+    first.wal.close();
+    stopped.crash(Survivors::Everything);
+    for cut in 0.. {
+        let disk = stopped.fork();
+        let mut driver = Driver::open(&disk, SEGMENT_BYTES, None).unwrap();
+        let last_operation = disk.operation_count() + cut;
+        disk.cut_power_after(last_operation);
+        driver.serial = first.serial;
+        driver.queue_and_write(&[Call::Append(vec![1000; 3])]);
+        driver.wal.close_without_flushing();
+        for seed in 0..32 {
+            let copy = disk.fork();
+            copy.crash(Survivors::Seeded(seed));
+            let checked = reopen_and_check_recovered(&driver, &copy, SEGMENT_BYTES, None);
+            assert_eq!(checked, Ok(()), "a power cut after {cut} operations, seed {seed}");
+        }
+        if disk.operation_count() < last_operation {
+            break;
+        }
+    }
+}
+
 #[test]
 fn threaded_writer_keeps_acknowledged_writes_across_crashes() {
     let total = count_disk_operations(&mixed_calls());
