@@ -26,6 +26,8 @@ class MovingCluster(Cluster):
         self.move_lock = asyncio.Lock()
         await super().start(leader)
         await self.create("/v1/groups", "1", {"members": self.holders})
+        if leader and leader in self.holders:
+            await self.transfer_group_leadership(leader)
         await self.create("/v1/namespaces", NAMESPACE, {"name": NAMESPACE, "group": 1})
         self.mover = asyncio.create_task(self.keep_moving())
 
@@ -43,6 +45,13 @@ class MovingCluster(Cluster):
                 return
             await self.post(MEMBERS[0], path, body)
         raise ScenarioError(f"{path}/{name} cannot be created")
+
+    async def transfer_group_leadership(self, leader: str) -> None:
+        """A scenario that names its leader relies on it for the group that serves the programs."""
+        async for _ in poll(interval=RETRY_DELAY):
+            if (await self.post(leader, "/v1/groups/1/leader", {"to": leader})).status == 200:
+                return
+        raise ScenarioError(f"{leader} has not become the leader of group 1")
 
     async def keep_moving(self) -> None:
         for pause in itertools.cycle(PAUSES):

@@ -9,6 +9,7 @@ import contextlib
 import os
 import re
 import socket
+import struct
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -20,6 +21,12 @@ REQUEST_LINE = re.compile(rb"([A-Z]+ /\S*) HTTP/1\.1\r\n")
 STATUS_LINE = re.compile(rb"HTTP/1\.1 (\d{3})")
 CONNECTION_FAULTS = ("refuse", "stall")
 REQUEST_FAULTS = ("delay", "drop-answer", "withhold-answer")
+# From sock_diag(7), which also defines the layout of the messages.
+NETLINK_SOCK_DIAG = 4
+SOCK_DIAG_BY_FAMILY = 20
+NLM_F_REQUEST = 1
+NETLINK_HEADER = struct.Struct("=IHHII")
+INODE_OFFSET = NETLINK_HEADER.size + 68
 
 # A filter gets each chunk before it is forwarded, and an empty one at the end. It may wait, or raise `ConnectionError`.
 Filter = Callable[[bytes], Awaitable[None]]
@@ -194,9 +201,20 @@ class ClientNetwork:
 
 
 def find_socket_name(local_port: int, remote_port: int) -> str | None:
-    """Returns the target of this connection's link in `/proc/PID/fd`."""
-    row = re.search(rf":{local_port:04X} \w+:{remote_port:04X}(?: +\S+){{6}} +(\d+)", Path("/proc/net/tcp").read_text())
-    return f"socket:[{row[1]}]" if row else None
+    """Returns the target of this connection's link in `/proc/PID/fd`.
+
+    It asks the kernel for the one socket. On a busy machine, reading `/proc/net/tcp` outlasts an election timeout.
+    """
+    address, any_interface, no_cookie, all_states = socket.inet_aton(HOST), 0, -1, -1
+    socket_id = struct.pack("!HH16s16sIq", local_port, remote_port, address, address, any_interface, no_cookie)
+    request = struct.pack("=BBxxi", socket.AF_INET, socket.IPPROTO_TCP, all_states) + socket_id
+    header = NETLINK_HEADER.pack(NETLINK_HEADER.size + len(request), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, 0, 0)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, NETLINK_SOCK_DIAG) as kernel:
+        kernel.send(header + request)
+        answer = kernel.recv(4096)
+    if NETLINK_HEADER.unpack_from(answer)[1] != SOCK_DIAG_BY_FAMILY:
+        return None
+    return f"socket:[{struct.unpack_from('=I', answer, INODE_OFFSET)[0]}]"
 
 
 def has_open_file(pid: int, name: str) -> bool:
@@ -208,7 +226,7 @@ def has_open_file(pid: int, name: str) -> bool:
 
 
 class PeerNetwork:
-    """The proxies between members. Their traffic is encrypted, so the caller is looked up in `/proc`."""
+    """The proxies between members. Their traffic is encrypted, so the caller is found by its socket."""
 
     def __init__(self, members: dict[str, Port]) -> None:
         self.proxies = {name: self.make_proxy(name, port) for name, port in members.items()}
@@ -218,7 +236,7 @@ class PeerNetwork:
 
     def find_caller(self, port: int, member: str) -> str | None:
         name = find_socket_name(port, self.proxies[member].port.number)
-        return next((caller for caller, pid in list(self.pids.items()) if name and has_open_file(pid, name)), None)
+        return next((caller for caller, pid in self.pids.items() if name and has_open_file(pid, name)), None)
 
     def make_proxy(self, member: str, target: Port) -> Proxy:
         def make_filters(port: int) -> tuple[Filter, Filter]:
@@ -230,8 +248,7 @@ class PeerNetwork:
                 if fault.is_healed:
                     return
                 if member not in fault.members:
-                    # The lookup is slow. On the event loop it would time out the healthy members' connections.
-                    caller = caller or await asyncio.to_thread(self.find_caller, port, member)
+                    caller = caller or self.find_caller(port, member)
                     if not caller:
                         raise ConnectionError
                     if caller not in fault.members:
