@@ -64,6 +64,20 @@ impl SimBucket {
         tenure::internal::place_in_store(Arc::new(self.objects.fork()), "sim://copy")
     }
 
+    /// Returns the objects as they are now, for `copy_over`.
+    pub(super) fn save_objects(&self) -> InMemory {
+        self.objects.fork()
+    }
+
+    /// Like `copy`, but also has those of the `earlier` objects that have been deleted since.
+    pub(super) fn copy_over(&self, earlier: InMemory) -> Place {
+        for path in self.list_names().into_iter().map(Path::from) {
+            let copy = async { earlier.put(&path, self.objects.get(&path).await?.bytes().await?.into()).await };
+            copy.now_or_never().unwrap().unwrap();
+        }
+        tenure::internal::place_in_store(Arc::new(earlier), "sim://copy")
+    }
+
     pub(super) fn list_names(&self) -> Vec<String> {
         let listed = self.objects.list(None).map_ok(|object| object.location.to_string());
         listed.try_collect().now_or_never().unwrap().unwrap()

@@ -49,7 +49,7 @@ pub(super) fn restore(
 /// Restores some of the moments after `since_ms` that a status lists. Faults show most often at the ends of a period.
 pub(super) fn check_moments(
     setup: &BackupSetup,
-    Claim { place, statuses, kept_since_ms }: &Claim,
+    Claim { place, statuses }: &Claim,
     histories: &[History],
     since_ms: u64,
     rng: &mut Rng,
@@ -65,7 +65,7 @@ pub(super) fn check_moments(
     }
     rng.shuffle(&mut moments);
     moments.extend(rng.pick(&newest));
-    moments.retain(|(_, at_ms)| *at_ms > since_ms.max(*kept_since_ms));
+    moments.retain(|(_, at_ms)| *at_ms > since_ms);
     let mut checked = 0;
     for (status, at_ms) in moments.into_iter().rev().take(MOMENTS) {
         let wrong = |what: String| format!("restorable: {at_ms} of {status:?}: {what}");

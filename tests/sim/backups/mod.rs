@@ -92,12 +92,10 @@ struct Run {
     claims: Vec<Claim>,
 }
 
-/// A copy of the bucket, and what a status said of it.
+/// The restorable periods that a status has listed, and a copy of the bucket from that time.
 struct Claim {
     place: Place,
     statuses: Vec<Restorable>,
-    /// Retention may have deleted earlier moments between the status and the copy.
-    kept_since_ms: u64,
 }
 
 pub(crate) fn run_seed(seed: u64) -> Report {
@@ -213,13 +211,15 @@ impl Run {
 
     fn record_status(&mut self) {
         let place = self.setup.bucket.copy();
-        self.claims.push(Claim { statuses: checks::read_status(&self.setup, &place), place, kept_since_ms: 0 });
+        self.claims.push(Claim { statuses: checks::read_status(&self.setup, &place), place });
     }
 
     /// Records what `/v1/backups` says. Its periods may reach into the present.
     fn record_status_of_member(&mut self) {
         let (client, answer) = (self.world.new_client("status"), Arc::new(Mutex::new(Vec::new())));
         let statuses = answer.clone();
+        // Retention may delete an image after the member has listed it, and before the bucket is copied.
+        let earlier = self.setup.bucket.save_objects();
         self.world.spawn_client(Box::pin(async move {
             let ask = |home: MemberHandles| async move { read_restorable(&home.service).await };
             if let CallOutcome::Response(status) =
@@ -229,9 +229,8 @@ impl Run {
             }
         }));
         self.wait_for("healing: a member answers", HEALING_TIMEOUT_US, |run| run.world.have_clients_ended());
-        let age_ms = u64::try_from(self.setup.retention.age.as_millis()).unwrap();
-        let (place, statuses) = (self.setup.bucket.copy(), std::mem::take(&mut *answer.lock()));
-        self.claims.push(Claim { place, statuses, kept_since_ms: self.newest_log_time().saturating_sub(age_ms) });
+        let statuses = std::mem::take(&mut *answer.lock());
+        self.claims.push(Claim { place: self.setup.bucket.copy_over(earlier), statuses });
     }
 
     /// Returns how many moments were restored.
