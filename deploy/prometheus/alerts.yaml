@@ -288,8 +288,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a damaged value file"
           description: >-
-            The member cannot send snapshots to other members, and will not start again if it stops. Replace it. Its
-            log names the damaged file.
+            The member cannot send snapshots to other members, and will not start again if it stops. Its log names the
+            damaged file. Run `tenure doctor` for the next steps.
 
       - alert: TenureAutopilotBlocked
         expr: tenure_alarm{alarm="autopilot-blocked"} == 1

@@ -2,7 +2,7 @@
 //! error says what to do.
 
 use super::eventually;
-use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys};
+use super::server::{LaunchConfig, Server, assert_writes_present, put_numbered_keys};
 use std::path::Path;
 use std::time::Duration;
 
@@ -90,10 +90,9 @@ fn a_damaged_newest_snapshot_is_replaced_by_the_older_one_and_the_log() {
     server.stop();
 }
 
-#[test]
-fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file() {
-    let scratch = tempfile::tempdir().unwrap();
-    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=64KiB"]);
+/// Starts a member, and writes until both of its snapshots need its first value file. Also returns the writes.
+fn start_with_value_files(scratch: &Path) -> (LaunchConfig, Server, Vec<(String, String, i64)>) {
+    let setup = LaunchConfig::new(&scratch.join("data"), scratch, &["--snapshot-bytes=64KiB"]);
     let server = setup.start();
     let (mut acknowledged, mut round) = (Vec::new(), 0);
     eventually("several value files", Duration::from_secs(60), || {
@@ -101,6 +100,13 @@ fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file()
         acknowledged.extend(put_numbered_keys(&mut setup.client(), &format!("round/{round}"), 20, 8_000));
         (setup.list_files("snapshot", ".values").len() >= 6).then_some(())
     });
+    (setup, server, acknowledged)
+}
+
+#[test]
+fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (setup, server, acknowledged) = start_with_value_files(scratch.path());
     server.kill();
     let file = setup.list_files("snapshot", ".values").remove(0);
     flip_bit(&file, 1_000);
@@ -111,4 +117,22 @@ fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file()
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &acknowledged);
     server.stop();
+}
+
+#[test]
+fn read_of_a_damaged_value_ends_the_member_and_names_the_file() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (setup, server, acknowledged) = start_with_value_files(scratch.path());
+    // A restart empties the caches.
+    server.stop();
+    let mut server = setup.start();
+    let file = setup.list_files("snapshot", ".values").remove(0);
+    flip_bit(&file, 1_000);
+    for (key, value, _) in &acknowledged {
+        let Ok(answer) = setup.client().get(&format!("/v1/kv/{key}")) else { break };
+        assert!(answer.status != 200 || answer.body == value.as_bytes(), "VIOLATION: {key} is served damaged");
+    }
+    assert_eq!(server.wait_for_exit(Duration::from_secs(30)).code(), Some(74));
+    let (said, name) = (setup.output(), file.file_name().unwrap().to_string_lossy());
+    assert!(said.lines().any(|line| line.contains("exiting") && line.contains(&*name)), "no file is named:\n{said}");
 }

@@ -1,5 +1,5 @@
-//! Ends the process on a storage fault. The fault is logged once and never retried. Acknowledged writes are in the log,
-//! and the next start rebuilds everything else.
+//! Ends the process on a storage fault. The fault is logged once and never retried. The next start rebuilds the state
+//! from the log and the snapshots, unless those are what is damaged.
 
 use crate::model::Fault;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub(super) fn build_fault_handler() -> FaultHandler {
     Arc::new(move |fault| {
         // Log only the first fault. The process is already exiting after that.
         if !called.swap(true, Ordering::SeqCst) {
-            tracing::error!(%fault, "storage fault: exiting; no acknowledged write is lost");
+            tracing::error!(%fault, "storage fault: exiting");
         }
         exit_process();
     })

@@ -93,13 +93,17 @@ fn explain_failure(error: RestoreError) -> CliError {
     let hint = match error {
         RestoreError::NotEmpty { .. } => "name a directory that does not exist yet",
         RestoreError::BadSnapshot(_) => {
-            "try the directory of another member, or a backup with `tenure snapshot restore`"
+            "run this command on another member's data directory, or restore a backup with `tenure snapshot restore`"
         }
         RestoreError::Identity(_) | RestoreError::Io(_) => {
             "--data-dir must be the data directory of a member, and that member must be stopped"
         }
     };
-    CliError::Failed { message: error.to_string(), hint: Some(hint.to_owned()), code: OTHER }
+    let message = match error {
+        RestoreError::BadSnapshot(cause) => format!("the data directory is too damaged to recover ({cause})"),
+        other => other.to_string(),
+    };
+    CliError::Failed { message, hint: Some(hint.to_owned()), code: OTHER }
 }
 
 fn warn_if_stopped_early(source: &Source) {

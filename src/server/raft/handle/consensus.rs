@@ -86,8 +86,9 @@ pub enum StartError {
     AppliedBeyondLog { snapshot: u64, last: u64 },
     #[error(
         "the log begins at entry {first}, but no valid snapshot reaches that far: the \
-         entries before it are lost on this member\nhint: the lines above name the damaged files. Replace this member with \
-         `tenure member replace`, or restore a backup if it has no peers"
+         entries before it are lost on this member\nhint: the lines above name the damaged files. If the cluster has other \
+         members, replace this one with `tenure member replace NAME`. Otherwise, move its data directory away, and restore a \
+         backup with `tenure snapshot restore FILE --name NAME --data-dir DIR`"
     )]
     LogBeginsTooLate { first: u64, snapshot: Option<u64> },
 }

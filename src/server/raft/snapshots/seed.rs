@@ -126,7 +126,7 @@ fn replay_until_restore(wal: &Wal, machine: &mut Machines) -> Result<Option<Rest
     let mut next = machine.applied().map_or(0, |at| at.index + 1);
     let (Some(first), Some(last)) = (wal.first_index(), wal.last_index()) else { return Ok(None) };
     if next < first {
-        let detail = format!("it begins at entry {first}, and what comes before reaches only to entry {next}");
+        let detail = format!("the entries before {first} are gone, and no intact snapshot covers them");
         return Err(Fault::corrupt("the log", detail));
     }
     while next <= last {

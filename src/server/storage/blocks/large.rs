@@ -127,6 +127,14 @@ impl Shared {
         Ok(Some(Destination { number, engine }))
     }
 
+    /// Reports a damaged block to the value file that holds it. Returns `None` if it is in no such file.
+    pub(super) fn report_damaged_value_block(&self, id: u64) -> Option<Fault> {
+        let files = &self.state.lock().engines.generations.files;
+        // A file keeps the slots of blocks that were copied to a later file.
+        let mut newest_first = files.iter().rev().filter_map(|generation| generation.file.as_ref());
+        newest_first.find_map(|engine| Some(engine.file.report_damaged_block(engine.find_slot(id)?)))
+    }
+
     pub(super) fn close_value_file_if_full(&self) {
         let engines = &mut self.state.lock().engines;
         let (Some(settings), Some(open)) = (&engines.file_settings, engines.generations.find_open_file()) else {

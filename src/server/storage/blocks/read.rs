@@ -145,7 +145,7 @@ impl Shared {
         if engine.is_crowded() {
             self.work_available.notify_one();
         }
-        let block = Block::open(bytes)?;
+        let block = Block::open(bytes).map_err(|fault| self.report_damaged_value_block(located.id).unwrap_or(fault))?;
         if block.first_place() != located.first {
             return Err(Fault::corrupt("the engine", format!("another block is stored at {:?}", located.first)));
         }

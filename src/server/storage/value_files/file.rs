@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// the log's syncs have to wait for that.
 const SYNC_INTERVAL_BYTES: u64 = 2 * SYNC_STEP_BYTES;
 const READ_BACK_BYTES: u64 = 256 << 10;
+const CHECKSUM_MISMATCH: &str = "do not match their checksum";
 
 pub(crate) struct ValueFile {
     files: Arc<ValueFiles>,
@@ -63,6 +64,11 @@ impl ValueFile {
         let fault = Fault::corrupt(self.display_name(), format!("the values at byte {offset} {detail}"));
         self.files.note_damage(self.number, &fault);
         fault
+    }
+
+    /// Records that the block in `slot` has failed its own checks, and returns a fault that names this file.
+    pub(crate) fn report_damaged_block(&self, slot: Slot) -> Fault {
+        self.report_damage(slot.offset, CHECKSUM_MISMATCH)
     }
 
     /// Appends encoded blocks with one write, and returns their slots. They are not durable yet.
@@ -163,7 +169,7 @@ impl ValueFile {
         while let Some(length) = parse_slot_length(&bytes).filter(|length| *length as usize <= bytes.len()) {
             let encoded = bytes.split_to(length as usize).slice(LENGTH_BYTES as usize..);
             let checksum = encoded.last_chunk().map_or(0, |checksum| u32::from_le_bytes(*checksum));
-            let block = Block::open(encoded).map_err(|_| self.report_damage(offset, "do not match their checksum"))?;
+            let block = Block::open(encoded).map_err(|_| self.report_damage(offset, CHECKSUM_MISMATCH))?;
             blocks.push(StoredBlock { slot: Slot { offset, length, checksum }, block });
             offset += u64::from(length);
         }

@@ -190,14 +190,14 @@ pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn check_damaged_values(examined: &ClusterFacts) -> Vec<Finding> {
     let report = |(name, _): (&str, &MemberReport)| {
         let problem = format!(
-            "a data file on {name} is damaged (see the member's log for the file name). {name} cannot send snapshots to \
-             other members, and will not start again if it stops"
+            "a data file on {name} is damaged, so the member will not start again if it stops. Its log names the file"
         );
         let finding = Finding::new(Level::Now, "values-damaged", problem).with_members([name]);
         if examined.members.len() == 1 {
             return finding.with_advice(
-                "do not stop it, because it is the only member. Save the data that is still readable with `tenure \
-                 export`. Then restore a backup into a new data directory, and import the saved data there",
+                "it is the only member, so keep it running and stop its clients. Do not export everything at once: the \
+                 member exits for good when it reads a damaged value. Follow \"Damaged files on the only member\" in the \
+                 manual (docs/on-call.md)",
             );
         }
         finding
