@@ -188,6 +188,7 @@ async fn damaged_namespace_is_named_and_the_advised_restore_repairs_it() {
         assert!(run(line).assert_exit_code(0).stderr.contains("namespace team is damaged"), "{line}");
     }
     run("--ns other put k v").assert_exit_code(0);
+    assert!(run("--ns team export").assert_exit_code(0).stdout.contains(r#""key":"k""#), "the advised export works");
 
     let command = finding["command"].as_str().unwrap().replace("FILE", &snapshot);
     run(command.strip_prefix("tenure ").unwrap()).assert_exit_code(0);
@@ -216,12 +217,24 @@ fn run_cli_as_user(node: &Node, user: &str, arguments: &[&str]) -> CommandOutput
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn status_says_which_namespace_it_counts() {
+    let node = start_node_with_auth().await;
+    let run = |user, line: &str| run_cli_as_user(&node, user, &line.split(' ').collect::<Vec<_>>()).assert_exit_code(0);
+    run("root:rootpw", "ns add team");
+    run("root:rootpw", "--ns team user add tim:timpw --role reader");
+    for (user, scope) in [("root:rootpw", "for the default namespace"), ("tim:timpw", "for your namespace, team")] {
+        let notes = run(user, "--ns team status").stderr;
+        assert!(notes.contains(scope) && notes.matches("REVISION").count() == 1, "{notes}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn doctor_names_the_required_role_to_unauthorized_users() {
     let node = start_node_with_auth().await;
     for refused in [run_tenure(&node.url(), &["doctor"]), run_cli_as_user(&node, "ann:annpw", &["doctor"])] {
         let refused = refused.assert_exit_code(6);
         assert!(
-            refused.stderr.contains("the role `on-call` or `root`") && refused.stdout.is_empty(),
+            refused.stderr.contains("the role `on-call`, `operator` or `root`") && refused.stdout.is_empty(),
             "{}",
             refused.stderr
         );

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const AUTH: &str = "/v1/auth";
 const LOGIN: &str = "/v1/auth/login";
-pub(super) const WHOAMI: &str = "/v1/auth/whoami";
+pub(in crate::commands) const WHOAMI: &str = "/v1/auth/whoami";
 const ROOT: &str = "root";
 const PASSWORD_OPTIONS_HINT: &str = "--password-file FILE, or as NAME:PASSWORD";
 /// Lifetime of the login that `auth enable` creates for root.

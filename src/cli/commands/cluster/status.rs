@@ -3,6 +3,7 @@
 use super::own_member::OwnMember;
 use crate::args::{Compact, Hash, Status};
 use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration, is_redirect};
+use crate::commands::access::auth::WHOAMI;
 use crate::commands::access::tokens::fetch_or_null;
 use crate::commands::listing::array_items;
 use crate::exit::{self, CliError};
@@ -92,8 +93,7 @@ pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<
             _ => print_replies_as_json(session, mode, &answers)?,
         }
         if answers.iter().all(|reply| reply.answer.is_ok()) && args.watch.is_none() {
-            note_other_namespaces(session).await;
-            super::groups::note_other_groups(session).await?;
+            note_scope(session).await?;
         }
         match args.watch {
             None => return fail_on_first_error(answers),
@@ -105,11 +105,24 @@ pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<
     }
 }
 
-/// Says that the table counts only the default namespace, if that could mislead.
-async fn note_other_namespaces(session: &Session) {
+/// Says what the table describes, if that could mislead. A user of a namespace gets that namespace's status.
+async fn note_scope(session: &mut Session) -> Result<(), CliError> {
     if session.mode != Mode::Human {
-        return;
+        return Ok(());
     }
+    if !session.client.credentials().is_anonymous() {
+        let caller = fetch_or_null(session, &Request::new(Method::Get, WHOAMI)).await;
+        if let Some(name) = caller["user_namespace"].as_str().filter(|name| *name != "default") {
+            session.out.flush()?;
+            print_note(&format!("REVISION and KEYS are for your namespace, {name}"));
+            return Ok(());
+        }
+    }
+    note_other_namespaces(session).await;
+    super::groups::note_other_groups(session).await
+}
+
+async fn note_other_namespaces(session: &Session) {
     let mut has_others = session.client.namespace().is_some_and(|name| name != "default");
     // Scripts that poll the status are spared the extra request.
     if !has_others && session.out.is_terminal() {

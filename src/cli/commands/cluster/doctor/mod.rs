@@ -16,8 +16,8 @@ use crate::session::Session;
 use crate::session::destination::qualify_cluster_commands;
 use owo_colors::Style;
 
-const PERMISSION_HINT: &str = "with authentication on, reading the members' settings requires a cluster user with \
-    the role `on-call` or `root`: pass --user NAME";
+const PERMISSION_HINT: &str = "check that --user names a cluster-wide user with the role `on-call`, `operator` or \
+    `root`. Users that belong to a namespace cannot run doctor";
 
 pub(crate) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;

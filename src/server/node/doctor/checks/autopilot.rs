@@ -71,17 +71,32 @@ fn check_credentials(examined: &ClusterFacts) -> Option<Finding> {
     };
     let lacking: Vec<&str> =
         examined.member_reports().filter(|(_, own)| is_lacking(own)).map(|(name, _)| name).collect();
-    let problem = "no cluster secret is set, so a member that loses its disk cannot rejoin automatically";
-    let finding = Finding::new(Level::Note, "autopilot-no-secret", problem);
-    let advice = "generate one secret (`openssl rand -hex 32`), and copy it to a file on every member. Then restart the \
-                  members one at a time with `--cluster-secret-file FILE`";
-    (!lacking.is_empty()).then(|| finding.with_members(lacking).with_advice(advice))
+    if lacking.is_empty() {
+        return None;
+    }
+    let effect = "so a member that loses its disk cannot rejoin automatically";
+    let (problem, first_step) =
+        match examined.member_reports().find(|(_, own)| !own.setting("cluster-secret-file").is_empty()) {
+            Some((holder, _)) => (
+                format!("the cluster secret is not set on {}, {effect}", join_with_and(&lacking)),
+                format!("copy the secret file from {holder} to each member that lacks it"),
+            ),
+            None => (
+                format!("no cluster secret is set, {effect}"),
+                "generate one secret (`openssl rand -hex 32`), and copy it to a file on each of the members".to_owned(),
+            ),
+        };
+    let advice = format!(
+        "{first_step}. Make the file readable only by the user that runs Tenure. Then restart those members one at a \
+         time with `--cluster-secret-file FILE`"
+    );
+    Some(Finding::new(Level::Note, "autopilot-no-secret", problem).with_members(lacking).with_advice(advice))
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::run_checks;
-    use super::super::tests::{healthy_cluster, make_unreachable, report_mut};
+    use super::super::tests::{healthy_cluster, make_unreachable, report_mut, set_setting};
     use super::{join_startable_members, parse_lost_name};
 
     #[test]
@@ -90,6 +105,17 @@ mod tests {
         assert_eq!(parse_lost_name("n2-lost-city"), None);
         assert_eq!(join_startable_members(&["n2-lost-00af", "n3"]).as_deref(), Some("n3"));
         assert_eq!(join_startable_members(&["n2-lost-00af"]), None);
+    }
+
+    #[test]
+    fn second_secret_is_not_advised_once_a_member_has_one() {
+        let mut examined = healthy_cluster(3);
+        (1..=3).for_each(|at| report_mut(&mut examined, at).status.autopilot = Some("on".to_owned()));
+        assert!(run_checks(&examined)[0].advice.starts_with("generate one secret"));
+        set_setting(report_mut(&mut examined, 2), "cluster-secret-file", "/etc/tenure/secret");
+        let finding = run_checks(&examined).into_iter().find(|found| found.check == "autopilot-no-secret").unwrap();
+        assert!(finding.advice.starts_with("copy the secret file from n2"), "{finding:?}");
+        assert_eq!(finding.members, ["n1", "n3"]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::LAG_ENTRIES_MAX;
 use super::autopilot::{advise_on_lost_identity, is_autopilot, join_startable_members, parse_lost_name};
-use super::groups::{describe_outage, name_group_0, name_groups_on};
+use super::groups::{describe_outage, name_group_0, name_groups_on, name_leaderless_groups_on};
 use super::maintenance::{advice_for_tls_failure, format_rough_duration};
 use crate::model::quote;
 use crate::node::doctor::facts::{ClockOffset, ClusterFacts, MemberFacts, MemberReport};
@@ -14,6 +14,7 @@ const CLOCK_SKEW_MS_MAX: i64 = 500;
 /// An upgrade does not explain leader changes that come more often than this and exceed `ELECTIONS_AT_START`.
 const MINUTES_PER_ELECTION_MIN: u64 = 10;
 const ELECTIONS_AT_START: f64 = 5.0;
+const RESTART_ADVICE: &str = "start it again. If it is running, check its log and its network";
 
 fn quorum_size(examined: &ClusterFacts) -> usize {
     examined.voters().count() / 2 + 1
@@ -241,15 +242,19 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
         return Some(Finding::new(Level::Now, "unreachable", problem).with_members([name]).with_advice(advice));
     }
     let problem = format!("{problem}. {}", describe_failure_tolerance(examined));
+    let finding = Finding::new(Level::Now, "unreachable", problem).with_members([name]);
     let (next_step, command) = if is_autopilot(examined, "on") {
         ("To see what autopilot will do if it stays down, run:", "tenure autopilot plan".to_owned())
+    } else if let Some(groups) = name_leaderless_groups_on(examined, name) {
+        let advice = format!(
+            "{RESTART_ADVICE}. Do not replace it now, because there is no leader in {groups}. If its disk is lost, follow \
+             \"Lost group\" in the manual (docs/on-call.md)"
+        );
+        return Some(finding.with_advice(advice));
     } else {
         ("If its disk is lost, replace the member:", format_replace_command(name))
     };
-    let advice = format!("start it again, or check its host and network. {next_step}");
-    Some(
-        Finding::new(Level::Now, "unreachable", problem).with_members([name]).with_advice(advice).with_command(command),
-    )
+    Some(finding.with_advice(format!("{RESTART_ADVICE}. {next_step}")).with_command(command))
 }
 
 /// Returns the end of a sentence that says where a member was contacted, and why that failed.
@@ -306,7 +311,11 @@ pub(super) fn check_corrupt_members(examined: &ClusterFacts) -> Vec<Finding> {
 
 /// Reports namespaces that have become read-only because their data is damaged.
 pub(super) fn check_stopped_namespaces(examined: &ClusterFacts) -> Vec<Finding> {
-    let finding = |problem: String, advice: &str, name: &str| {
+    let finding = |problem: String, first_step: &str, name: &str| {
+        let advice = format!(
+            "{first_step}. A restore discards all later writes, so first save the keys with `tenure --ns {name} export \
+             --file {name}.ndjson`. To restore a snapshot file, run:"
+        );
         Finding::new(Level::Now, "namespace-stopped", problem)
             .with_advice(advice)
             .with_command(format!("tenure --ns {name} snapshot restore FILE --confirm {name}"))
@@ -317,11 +326,11 @@ pub(super) fn check_stopped_namespaces(examined: &ClusterFacts) -> Vec<Finding> 
     // Members before 0.4.0 raise the alarm, but do not name the namespace.
     if names.is_empty() && examined.member_reports().any(|(_, own)| own.has_alarm("namespace-stopped")) {
         let problem = "the data in one of the namespaces is damaged, so that namespace is now read-only".to_owned();
-        return vec![finding(problem, "find its name with `tenure ns ls`, and restore it from a backup:", "NAME")];
+        return vec![finding(problem, "run `tenure ns ls` to see which one, and restore it from a backup", "NAME")];
     }
     let report = |name| {
         let problem = format!("the data in namespace {name} is damaged, so the namespace is now read-only");
-        finding(problem, "restore it from a backup. If you have a snapshot file, run:", name)
+        finding(problem, "restore it from a backup", name)
     };
     names.into_iter().map(report).collect()
 }

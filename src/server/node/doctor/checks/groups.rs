@@ -148,6 +148,11 @@ pub(super) fn name_groups_on(examined: &ClusterFacts, member: &String) -> Option
     name_groups(examined, |group| group.members.contains(member) || has_replica(group))
 }
 
+/// Like `name_groups_on`, but only those groups that have lost their leader.
+pub(super) fn name_leaderless_groups_on(examined: &ClusterFacts, member: &String) -> Option<String> {
+    name_groups(examined, |group| group.leader.is_none() && group.state != "forming" && group.members.contains(member))
+}
+
 /// Says what it means that group 0 has no leader.
 pub(super) fn describe_outage(examined: &ClusterFacts) -> String {
     match name_groups(examined, |group| group.leader.is_some() && group.namespaces > 0) {
@@ -169,6 +174,8 @@ fn find_move(examined: &ClusterFacts) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::run_checks;
+    use super::super::tests::{healthy_cluster, make_unreachable};
     use super::*;
     use crate::node::doctor::Metrics;
     use crate::node::doctor::facts::{Known, MemberFacts, MemberReport};
@@ -198,6 +205,18 @@ mod tests {
         assert_eq!(check_groups(&facts)[0].check, "not-examined");
         let group = json!({"id": 1, "state": "ready", "namespaces": 1, "members": ["n4", "n5"], "replicas": []});
         assert_eq!(check_lag(&facts, &serde_json::from_value(group).unwrap()).unwrap().members, ["n5"]);
+    }
+
+    #[test]
+    fn replacing_a_member_is_not_advised_while_its_group_has_no_leader() {
+        let mut examined = healthy_cluster(3);
+        make_unreachable(&mut examined, 3);
+        for (leader, command) in [(None, ""), (Some("n2"), "tenure member replace n3")] {
+            let group = json!({"id": 1, "state": "ready", "leader": leader, "namespaces": 1, "members": ["n2", "n3"], "replicas": []});
+            examined.groups = vec![serde_json::from_value(group).unwrap()];
+            let findings = run_checks(&examined);
+            assert_eq!(findings.iter().find(|found| found.check == "unreachable").unwrap().command, command);
+        }
     }
 
     #[test]

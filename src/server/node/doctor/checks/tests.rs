@@ -87,7 +87,7 @@ pub(super) fn report_mut(examined: &mut ClusterFacts, at: usize) -> &mut MemberR
     examined.members[at - 1].report.as_mut().unwrap()
 }
 
-fn set_setting(own: &mut MemberReport, name: &str, value: &str) {
+pub(super) fn set_setting(own: &mut MemberReport, name: &str, value: &str) {
     own.settings.get_mut(name).unwrap().value = Some(value.to_owned());
     own.settings.get_mut(name).unwrap().source = "flag".to_owned();
 }
