@@ -131,7 +131,7 @@ pub(crate) enum LaterMutant {
     ReplicaRemovedEarly,
     /// Autopilot makes a member a leader that has only just started.
     LeaderSentToStartingMember,
-    /// Revoking a lease in a namespace other than `default` finds that namespace's data damaged.
+    /// Revoking a lease marks its namespace as damaged, unless that is `default`. Tests use it to cause that state.
     RevokeDamagesNamespace,
 }
 

@@ -494,7 +494,7 @@ async fn discover_signals_a_process_and_keeps_the_file_if_too_few_instances() {
     let running = bench.spawn_command(&[&arguments[..], &["1", "--signal", "HUP", "--pid-file", paths[2]]].concat());
     // The process to signal does not exist yet.
     running.wait_for_output("; retrying").await;
-    // It ends with the directory, so that a failed test does not leave it holding the output open.
+    // The script exits once its pid file is deleted. After a failure, it would otherwise keep the test's output open.
     let script = format!(
         "trap 'echo told >>{0}' HUP; echo $$ >{1}.new; mv {1}.new {1}; while [ -e {1} ]; do sleep 0.02; done",
         told.display(),

@@ -233,13 +233,6 @@ impl NamespaceTable<'_> {
         self.core.table_view().has_namespace_hosts()
     }
 
-    /// Whether any namespace of this group has become read-only because it was found damaged.
-    pub(super) fn is_any_damaged(self) -> bool {
-        let readers = self.core.parts().consensus.readers();
-        readers.has_multiple_namespaces()
-            && readers.ids().into_iter().filter_map(|id| readers.get(id)).any(|reader| reader.view().is_stopped())
-    }
-
     /// The limits of this handle's namespace.
     pub(crate) fn own_limits(self) -> NamespaceLimits {
         self.core.view().namespace_limits()

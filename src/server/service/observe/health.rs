@@ -247,8 +247,11 @@ impl<'a> Health<'a> {
         if !self.service.autopilot().list_blockers().is_empty() {
             alarms.push(AUTOPILOT_BLOCKED);
         }
-        let is_any_damaged = || replicas.iter().any(|replica| replica.namespace_table().is_any_damaged());
-        let is_stopped = if self.core.is_default() { is_any_damaged() } else { self.core.view().is_stopped() };
+        let is_stopped = if self.core.is_default() {
+            !self.list_stopped_namespaces().is_empty()
+        } else {
+            self.core.view().is_stopped()
+        };
         if is_stopped {
             alarms.push(NAMESPACE_STOPPED);
         }
