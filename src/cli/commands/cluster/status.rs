@@ -93,7 +93,7 @@ pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<
             _ => print_replies_as_json(session, mode, &answers)?,
         }
         if answers.iter().all(|reply| reply.answer.is_ok()) && args.watch.is_none() {
-            note_scope(session).await?;
+            note_scope(session, &answers).await?;
         }
         match args.watch {
             None => return fail_on_first_error(answers),
@@ -106,11 +106,14 @@ pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<
 }
 
 /// Says what the table describes, if that could mislead. A user of a namespace gets that namespace's status.
-async fn note_scope(session: &mut Session) -> Result<(), CliError> {
+async fn note_scope(session: &mut Session, answers: &[Reply]) -> Result<(), CliError> {
     if session.mode != Mode::Human {
         return Ok(());
     }
-    if !session.client.credentials().is_anonymous() {
+    // Without a leader, the lookup would only time out.
+    let knows_leader = |answer: &Answer| answer.json::<Facts>().is_ok_and(|facts| facts.leader.is_some());
+    if !session.client.credentials().is_anonymous() && answers.iter().flat_map(|reply| &reply.answer).all(knows_leader)
+    {
         let caller = fetch_or_null(session, &Request::new(Method::Get, WHOAMI)).await;
         if let Some(name) = caller["user_namespace"].as_str().filter(|name| *name != "default") {
             session.out.flush()?;
