@@ -23,8 +23,11 @@ export async function eventually(check, ms = 30_000) {
   }
 }
 
-/** Ports below the range that the system gives to outgoing connections. Each process has its own 20, as a rule. */
-let nextPort = 10_000 + (process.pid % 500) * 20;
+/**
+ * Ports below the range that the system gives to outgoing connections, and above 10080, the highest that browsers and
+ * `fetch` refuse. Each process has its own 20, as a rule.
+ */
+let nextPort = 10_100 + (process.pid % 500) * 20;
 
 export async function freePort() {
   for (;;) {
@@ -76,7 +79,11 @@ export async function startCluster({ size = 1, flags = () => [] } = {}) {
   }
 
   members.forEach(launch);
-  await Promise.all(members.map(waitUntilReady));
+  await Promise.all(members.map(waitUntilReady)).catch((error) => {
+    // Running members would keep this process alive.
+    killAll();
+    throw error;
+  });
   return {
     members,
     directory,
