@@ -193,7 +193,9 @@ for member in "${members[@]}"; do curl -fs "http://$member/metrics"; done | sed 
         if (labels != "" || !(name in seen)) seen[name] = labels
     }
     END { for (name in type) print name, type[name], seen[name] }' | sort >"$made/there"
+# Only a damaged namespace has tenure_namespace_stopped. The tests of `tenure doctor` cover it.
 sed -nE 's/^\| `((tenure|etcd|grpc|process)_[a-z_]+)` \| ([a-z]+) \|([^|]*)\|.*/\1 \3\4/p' docs/metrics.md |
+    grep -v '^tenure_namespace_stopped ' |
     sed -e 's/[`]//g' -e 's/, /,/g' -e 's/ *$//' | sort >"$made/told"
 sed -i 's/ *$//' "$made/there"
 while read -r line; do complain "not in the table: $line"; done < <(comm -13 "$made/told" "$made/there")
