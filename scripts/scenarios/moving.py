@@ -47,7 +47,7 @@ class MovingCluster(Cluster):
         raise ScenarioError(f"{path}/{name} cannot be created")
 
     async def transfer_group_leadership(self, leader: str) -> None:
-        """A scenario that names its leader relies on it for the group that serves the programs."""
+        """Makes the scenario's leader lead group 1 too, so that a fault at another member causes no election."""
         async for _ in poll(interval=RETRY_DELAY):
             if (await self.post(leader, "/v1/groups/1/leader", {"to": leader})).status == 200:
                 return

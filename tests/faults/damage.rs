@@ -90,7 +90,8 @@ fn a_damaged_newest_snapshot_is_replaced_by_the_older_one_and_the_log() {
     server.stop();
 }
 
-/// Starts a member, and writes until both of its snapshots need its first value file. Also returns the writes.
+/// Starts a member, and writes large values until both of its snapshots refer to the first value file. Returns the
+/// acknowledged writes too.
 fn start_with_value_files(scratch: &Path) -> (LaunchConfig, Server, Vec<(String, String, i64)>) {
     let setup = LaunchConfig::new(&scratch.join("data"), scratch, &["--snapshot-bytes=64KiB"]);
     let server = setup.start();
@@ -123,7 +124,7 @@ fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file()
 fn read_of_a_damaged_value_ends_the_member_and_names_the_file() {
     let scratch = tempfile::tempdir().unwrap();
     let (setup, server, acknowledged) = start_with_value_files(scratch.path());
-    // A restart empties the caches.
+    // Restart the member, so that it has to read the values from the file and not from its caches.
     server.stop();
     let mut server = setup.start();
     let file = setup.list_files("snapshot", ".values").remove(0);

@@ -1,5 +1,5 @@
 //! Ends the process on a storage fault. The fault is logged once and never retried. The next start rebuilds the state
-//! from the log and the snapshots, unless those are what is damaged.
+//! from the log and the snapshots, and fails if they are damaged.
 
 use crate::model::Fault;
 use std::sync::Arc;

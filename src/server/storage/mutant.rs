@@ -131,7 +131,7 @@ pub(crate) enum LaterMutant {
     ReplicaRemovedEarly,
     /// Autopilot makes a member a leader that has only just started.
     LeaderSentToStartingMember,
-    /// Revoking a lease marks its namespace as damaged, unless that is `default`. Tests use it to cause that state.
+    /// Revoking a lease damages its namespace, except in `default`. It lets a test create a damaged namespace.
     RevokeDamagesNamespace,
 }
 

@@ -64,13 +64,13 @@ impl SimBucket {
         tenure::internal::place_in_store(Arc::new(self.objects.fork()), "sim://copy")
     }
 
-    /// Returns the objects as they are now, for `copy_over`.
-    pub(super) fn save_objects(&self) -> InMemory {
+    /// Returns a copy of the current objects, which later deletions do not affect.
+    pub(super) fn copy_objects(&self) -> InMemory {
         self.objects.fork()
     }
 
-    /// Like `copy`, but also has those of the `earlier` objects that have been deleted since.
-    pub(super) fn copy_over(&self, earlier: InMemory) -> Place {
+    /// Returns a location with the current objects, plus any objects in `earlier` that have since been deleted.
+    pub(super) fn copy_including_deleted(&self, earlier: InMemory) -> Place {
         for path in self.list_names().into_iter().map(Path::from) {
             let copy = async { earlier.put(&path, self.objects.get(&path).await?.bytes().await?.into()).await };
             copy.now_or_never().unwrap().unwrap();

@@ -219,7 +219,7 @@ impl Run {
         let (client, answer) = (self.world.new_client("status"), Arc::new(Mutex::new(Vec::new())));
         let statuses = answer.clone();
         // Retention may delete an image after the member has listed it, and before the bucket is copied.
-        let earlier = self.setup.bucket.save_objects();
+        let earlier = self.setup.bucket.copy_objects();
         self.world.spawn_client(Box::pin(async move {
             let ask = |home: MemberHandles| async move { read_restorable(&home.service).await };
             if let CallOutcome::Response(status) =
@@ -230,7 +230,7 @@ impl Run {
         }));
         self.wait_for("healing: a member answers", HEALING_TIMEOUT_US, |run| run.world.have_clients_ended());
         let statuses = std::mem::take(&mut *answer.lock());
-        self.claims.push(Claim { place: self.setup.bucket.copy_over(earlier), statuses });
+        self.claims.push(Claim { place: self.setup.bucket.copy_including_deleted(earlier), statuses });
     }
 
     /// Returns how many moments were restored.

@@ -93,7 +93,7 @@ pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<
             _ => print_replies_as_json(session, mode, &answers)?,
         }
         if answers.iter().all(|reply| reply.answer.is_ok()) && args.watch.is_none() {
-            note_scope(session, &answers).await?;
+            print_scope_notes(session, &answers).await?;
         }
         match args.watch {
             None => return fail_on_first_error(answers),
@@ -105,12 +105,12 @@ pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<
     }
 }
 
-/// Says what the table describes, if that could mislead. A user of a namespace gets that namespace's status.
-async fn note_scope(session: &mut Session, answers: &[Reply]) -> Result<(), CliError> {
+/// Says which namespace and group the table covers. For a user of a namespace, the server reports that namespace.
+async fn print_scope_notes(session: &mut Session, answers: &[Reply]) -> Result<(), CliError> {
     if session.mode != Mode::Human {
         return Ok(());
     }
-    // Without a leader, the lookup would only time out.
+    // Looking up the user's namespace needs a leader. Without one, it would wait for seconds and then fail.
     let knows_leader = |answer: &Answer| answer.json::<Facts>().is_ok_and(|facts| facts.leader.is_some());
     if !session.client.credentials().is_anonymous() && answers.iter().flat_map(|reply| &reply.answer).all(knows_leader)
     {
@@ -125,6 +125,7 @@ async fn note_scope(session: &mut Session, answers: &[Reply]) -> Result<(), CliE
     super::groups::note_other_groups(session).await
 }
 
+/// Says that the table counts only the default namespace, if there are others.
 async fn note_other_namespaces(session: &Session) {
     let mut has_others = session.client.namespace().is_some_and(|name| name != "default");
     // Scripts that poll the status are spared the extra request.

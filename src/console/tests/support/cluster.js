@@ -80,7 +80,7 @@ export async function startCluster({ size = 1, flags = () => [] } = {}) {
 
   members.forEach(launch);
   await Promise.all(members.map(waitUntilReady)).catch((error) => {
-    // Running members would keep this process alive.
+    // Node does not exit while its child processes run, so a failed start would hang the tests.
     killAll();
     throw error;
   });

@@ -130,7 +130,7 @@ impl Shared {
     /// Reports a damaged block to the value file that holds it. Returns `None` if it is in no such file.
     pub(super) fn report_damaged_value_block(&self, id: u64) -> Option<Fault> {
         let files = &self.state.lock().engines.generations.files;
-        // A file keeps the slots of blocks that were copied to a later file.
+        // A block that was copied to a newer file is still listed in the older one, so search the newest first.
         let mut newest_first = files.iter().rev().filter_map(|generation| generation.file.as_ref());
         newest_first.find_map(|engine| Some(engine.file.report_damaged_block(engine.find_slot(id)?)))
     }

@@ -310,7 +310,8 @@ impl DirChange {
                 names.insert(path, node);
             }
             Self::Rename { from, to, node } => {
-                // If the file's creation was lost, `from` may still name an earlier file, which was never renamed.
+                // The crash may have undone this file's creation. `from` can then be an older file with the same name,
+                // which must stay where it is.
                 if names.get(&from) == Some(&node) {
                     names.remove(&from);
                     names.insert(to, node);

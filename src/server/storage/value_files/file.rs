@@ -66,7 +66,7 @@ impl ValueFile {
         fault
     }
 
-    /// Records that the block in `slot` has failed its own checks, and returns a fault that names this file.
+    /// Marks this file as damaged because the block in `slot` cannot be decoded. Returns a fault with the file name.
     pub(crate) fn report_damaged_block(&self, slot: Slot) -> Fault {
         self.report_damage(slot.offset, CHECKSUM_MISMATCH)
     }

@@ -148,7 +148,7 @@ pub(super) fn name_groups_on(examined: &ClusterFacts, member: &String) -> Option
     name_groups(examined, |group| group.members.contains(member) || has_replica(group))
 }
 
-/// Like `name_groups_on`, but only those groups that have lost their leader.
+/// Names the groups of this member that have lost their leader, as in "groups 1 and 2".
 pub(super) fn name_leaderless_groups_on(examined: &ClusterFacts, member: &String) -> Option<String> {
     name_groups(examined, |group| group.leader.is_none() && group.state != "forming" && group.members.contains(member))
 }

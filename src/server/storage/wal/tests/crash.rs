@@ -153,7 +153,8 @@ fn state_recovered_after_a_process_kill_survives_a_power_cut() {
     }
 }
 
-/// A restart replaces the spare segment with a new file of the same name.
+/// A restart deletes the preallocated next segment and creates it again. A crash must not make the old, empty file
+/// part of the log.
 #[test]
 fn log_recovers_from_a_crash_soon_after_a_restart() {
     let stopped = SimDisk::new();
