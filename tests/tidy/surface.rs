@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::process::Command;
 
 /// The release whose public items are recorded in `RELEASED_ITEMS`.
-const RELEASE_DIR: &str = "tests/released/0.3.0";
+const RELEASE_DIR: &str = "tests/released/0.4.0";
 const RELEASED_ITEMS: &str = "public-items.txt";
 
 const SERVER: &str = "tenure";
@@ -23,18 +23,6 @@ const CRATES: &[(&str, &str)] = &[
     ("src/server/", SERVER),
     ("src/clients/rust/src/", CLIENT_LIBRARY),
     ("src/support/dial/", "tenure_dial"),
-];
-
-/// Where the files of the release in `RELEASE_DIR` are today. The first match counts.
-const MOVED_SINCE_RELEASE: &[(&str, &str)] = &[
-    ("src/cli/", "src/cli/"),
-    ("src/client/", "src/cli/client/"),
-    ("src/program.rs", "src/cli/lib.rs"),
-    ("src/clients/", "src/clients/"),
-    ("src/dial/", "src/support/dial/"),
-    ("src/generated/", "src/support/generated/"),
-    ("src/histograms/", "src/support/histograms/"),
-    ("src/", "src/server/"),
 ];
 
 /// The files of the hidden modules. That of the command line is inline.
@@ -382,10 +370,7 @@ fn record_released_items() {
     let folder = project_root().join(RELEASE_DIR);
     let commit = fs::read_to_string(folder.join("commit")).expect("the released commit");
     let paths = git(&["ls-tree", "-r", "--name-only", commit.trim(), "src"]);
-    let load = |path: &str| {
-        let (old, new) = MOVED_SINCE_RELEASE.iter().find(|(old, _)| path.starts_with(old)).expect("a file in src");
-        Source::new(&path.replacen(old, new, 1), &git(&["show", &format!("{}:{path}", commit.trim())]))
-    };
+    let load = |path: &str| Source::new(path, &git(&["show", &format!("{}:{path}", commit.trim())]));
     let sources: Vec<Source> = paths.lines().filter(|path| path.ends_with(".rs")).map(load).collect();
     fs::write(folder.join(RELEASED_ITEMS), format_items(&list_public_items(&sources))).expect("a writable folder");
 }

@@ -140,7 +140,8 @@ pub(crate) async fn send_as_root(node: &Node, request: &str) -> Value {
     let (method, target, body) = (parts.next().unwrap(), parts.next().unwrap(), parts.next().unwrap_or_default());
     let mut call = build_root_request(node, &method, &target);
     if body.starts_with('{') {
-        let kind = if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
+        let is_merge_patch = method == "PATCH" && target.starts_with("/v1/kv/");
+        let kind = if is_merge_patch { "application/merge-patch+json" } else { "application/json" };
         call = call.header("content-type", kind);
     }
     let answer = call.body(body).send().await.unwrap();

@@ -74,6 +74,7 @@ fn find_removed_flags(released: &FlagsByCommand, current: &FlagsByCommand) -> Ve
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn every_released_flag_is_still_accepted() {
     let mut current = FlagsByCommand::new();
     for release in Release::list_all() {

@@ -19,6 +19,10 @@ use std::time::Duration;
 const VOLATILE_FIELDS: &[&str] =
     &["header", "remaining_ms", "expires_at", "hash", "applied_index", "authRevision", "client_url"];
 
+/// The fields of autopilot's status that are stored. The others describe the running members.
+const AUTOPILOT_SETTINGS: &[&str] =
+    &["state", "voters", "groups", "replicas", "dead_after_ms", "stable_after_ms", "bandwidth"];
+
 /// Requests that create root and ann with passwords, and the keys that the tests look up by name.
 const SETUP_REQUESTS: &[&str] = &[
     r#"POST /v3/auth/user/add {"name":"root","password":"rootpw"}"#,
@@ -31,6 +35,8 @@ const SETUP_REQUESTS: &[&str] = &[
     "PUT /v1/kv/app/k1 v1",
     "PUT /v1/kv/svc/web up",
     "POST /v1/counters/hits?add=42",
+    r#"POST /v1/namespaces {"name":"large"}"#,
+    "PUT /v1/kv/color?ns=large grey",
 ];
 
 /// Requests that store some of every kind of data. `@` stands for the half's name, and `#` for its digit. Except for
@@ -86,7 +92,12 @@ const SAMPLE_DATA_REQUESTS: &[&str] = &[
     r#"POST /v1/namespaces {"name":"@-gone"}"#,
     "DELETE /v1/namespaces/@-gone?confirm=@-gone",
     "PUT /v1/kv/_tenure/guards/@/guarded/ @",
-    "POST /v1/compact?keep_revisions=80",
+    r#"PUT /v1/kv/_tenure/schemas/@/checked/ {"properties":{"pool":{"type":"integer"}}}"#,
+    "PUT /v1/kv/@/checked/pool 5",
+    "PUT /v1/kv/_tenure/secrets/@/*password*",
+    "PUT /v1/kv/@/db-password hunter#",
+    r#"PUT /v1/guests/@?ns=@ {"roles":["reader"]}"#,
+    "POST /v1/compact?keep_revisions=30",
 ];
 
 /// Requests that add a second group, with one namespace that has moved there and one that was created there.
@@ -98,10 +109,30 @@ const GROUP_REQUESTS: &[&str] = &[
     "PUT /v1/kv/color?ns=placed red",
 ];
 
+/// With no groups to place, autopilot leaves the recorded data alone.
+const AUTOPILOT_REQUEST: &str =
+    r#"PATCH /v1/autopilot {"state":"on","voters":3,"groups":0,"dead_after":"30m","stable_after":"2m"}"#;
+
+/// Value files are used from half of this size on. Each half of the data stays below it, so no snapshot becomes due.
+const SNAPSHOT_FLAG: &str = "--snapshot-bytes=256KiB";
+
+/// Writes 160 KiB of large values, some of which replace others. They have a namespace of their own, because a watch
+/// that passes them would need several pages.
+async fn write_large_values(node: &Node, half: &str) {
+    for number in 0..10 {
+        let value = format!("{half} {number}.").repeat(4096)[..16 << 10].to_owned();
+        send_as_root(node, &format!("PUT /v1/kv/{half}/{}?ns=large {value}", number % 8)).await;
+    }
+}
+
 async fn write_sample_data(node: &Node, half: &str, digit: &str) {
     for request in SAMPLE_DATA_REQUESTS {
         send_as_root(node, &request.replace('@', half).replace('#', digit)).await;
     }
+    write_large_values(node, half).await;
+    let explained =
+        build_root_request(node, "PUT", "/v1/kv/explained").header("tenure-message", half).body(digit.to_owned());
+    assert!(explained.send().await.unwrap().status().is_success());
     let lock = send_as_root(node, &format!("POST /v1/locks/{half}?ttl=300d&owner=ci")).await;
     let fence = format!("{half}={}", lock["token"]);
     let fenced = build_root_request(node, "PUT", &format!("/v1/kv/{half}/guarded/fenced"))
@@ -132,8 +163,10 @@ async fn query_all_contents(node: &Node, namespaces: &[&str]) -> RecordedRespons
     let compacted = &at["compacted_revision"];
     let mut requests: Vec<String> =
         ["hash", "leases", "locks", "semaphores", "elections", "history/hits", "roles", "tokens"]
+            .into_iter()
+            .chain(["history/explained", "history/early/0?ns=large", "kv?prefix=&ns=large", "schemas", "autopilot"])
             .map(|what| format!("GET /v1/{what}"))
-            .into();
+            .collect();
     for prefix in ["", "_tenure/"] {
         requests.push(format!("GET /v1/kv?prefix={prefix}&limit=1000"));
         if *compacted != at["revision"] {
@@ -145,7 +178,8 @@ async fn query_all_contents(node: &Node, namespaces: &[&str]) -> RecordedRespons
     }
     for namespace in namespaces {
         requests.push(format!("GET /v1/namespaces/{namespace}"));
-        requests.extend(["history/color", "locks", "users"].map(|what| format!("GET /v1/{what}?ns={namespace}")));
+        requests
+            .extend(["history/color", "locks", "users", "guests"].map(|what| format!("GET /v1/{what}?ns={namespace}")));
     }
     requests.push("POST /v3/auth/status {}".to_owned());
     for (kind, list) in [("user", "users"), ("role", "roles")] {
@@ -162,6 +196,9 @@ async fn query_all_contents(node: &Node, namespaces: &[&str]) -> RecordedRespons
         assert_ne!(answer["more"], true, "{request} has more than one page");
         replace_long_strings_with_digests(&mut answer);
         drop_volatile_fields(&mut answer);
+        if request == "GET /v1/autopilot" {
+            answer.as_object_mut().unwrap().retain(|name, _| AUTOPILOT_SETTINGS.contains(&name.as_str()));
+        }
         contents.insert(request, answer);
     }
     contents
@@ -175,7 +212,7 @@ async fn record_what_this_version_writes() {
     let release = Release::new(&version);
     assert!(!release.file_path("data").exists(), "{release:?} is there already");
     let data = TempDataDir::new();
-    let mut node = Node::start_with(&data, SERVER_FLAGS).await;
+    let mut node = Node::start_with(&data, &[SERVER_FLAGS, &[SNAPSHOT_FLAG]].concat()).await;
     for request in SETUP_REQUESTS {
         send_as_root(&node, request).await;
     }
@@ -183,20 +220,24 @@ async fn record_what_this_version_writes() {
     for request in GROUP_REQUESTS {
         send_as_root(&node, request).await;
     }
+    send_as_root(&node, AUTOPILOT_REQUEST).await;
     // The download also leaves a snapshot in the data directory.
     let backup = download_backup(&node).await;
     write_sample_data(&node, "late", "2").await;
     assert!(increment_with_idempotency_key(&node).await.status().is_success());
-    let held = query_all_contents(&node, &["early", "placed", "late"]).await;
+    let held = query_all_contents(&node, &["early", "placed", "large", "late"]).await;
     let hash = send_as_root(&node, "GET /v1/hash").await["hash"].take();
     let document = build_root_request(&node, "GET", "/openapi.yaml").send().await.unwrap().bytes().await.unwrap();
     assert!(node.stop().await.success());
+    let mut snapshot_files = std::fs::read_dir(data.path().join("snapshot")).unwrap().map(|file| file.unwrap().path());
+    assert!(snapshot_files.any(|path| path.extension().is_some_and(|end| end == "values")), "no value file");
     release.pack_data_dir(&data);
     std::fs::write(release.file_path("backup.snap"), backup).unwrap();
     let node = Node::start_with(&restore_into_new_dir(&release.backup_path()), SERVER_FLAGS).await;
-    let mut from_backup = query_all_contents(&node, &["early", "placed"]).await;
-    // Tokens are not promised to survive a restore.
+    let mut from_backup = query_all_contents(&node, &["early", "placed", "large"]).await;
+    // Tokens are not promised to survive a restore, and a restore onto a running cluster keeps that cluster's autopilot.
     from_backup.remove("GET /v1/tokens");
+    from_backup.remove("GET /v1/autopilot");
     let sections = json!({"hash": hash, "data": held, "restored": from_backup});
     std::fs::write(release.file_path("contents.json"), format!("{sections:#}\n")).unwrap();
     std::fs::write(release.file_path("openapi.yaml"), document).unwrap();
