@@ -48,7 +48,7 @@ pub use read::{
     Authorized, Credentials, LeaseInfo, NamedTokenInfo, NarrowRight, Reader, Stats, TokenInfo, TokenLife, UserInfo,
     View,
 };
-pub(crate) use state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_MAX};
+pub(crate) use state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_MAX};
 pub use state::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
 pub use trim::{TrimStep, Trimmed};
 pub use writer::{LeaseChange, Machine, Options};

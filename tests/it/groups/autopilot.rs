@@ -30,7 +30,7 @@ impl Pilot {
         // A busy machine must not cause elections.
         let cluster = Cluster::start(members, &[&[&*flag, "--election-timeout=1s..2s"], arguments].concat()).await;
         let pilot = Self { api: Api::new(&cluster.client_address(0)), cluster, secret };
-        let is_due = async || pilot.api.get("/v1/status").await["feature_level"] == 5;
+        let is_due = async || pilot.api.get("/v1/status").await["feature_level"].as_u64() >= Some(5);
         eventually("the feature level allows autopilot", TIMEOUT, is_due).await;
         pilot.configure(settings).await;
         pilot.wait_until_settled(members).await;

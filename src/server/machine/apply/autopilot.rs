@@ -3,11 +3,16 @@
 //! Invariant: a step that changes a group is recorded in the same entry. It must not know why a step was chosen.
 
 use super::groups::{add_group, remove_group, set_members};
+use crate::machine::state::scalars::FEATURE_LEVEL_0_5;
 use crate::model::Rejection;
 use crate::model::group::GroupTable;
-use crate::model::group::autopilot::{AutopilotCommand, AutopilotTable, GroupChange, RECENT_STEPS_MAX};
+use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable, GroupChange, RECENT_STEPS_MAX};
 
-pub(super) fn apply_autopilot_command(table: &mut GroupTable, command: AutopilotCommand) -> Result<(), Rejection> {
+pub(super) fn apply_autopilot_command(
+    table: &mut GroupTable,
+    command: AutopilotCommand,
+    feature_level: u32,
+) -> Result<(), Rejection> {
     let mut autopilot = table.autopilot.take().unwrap_or_default();
     match command {
         AutopilotCommand::RecordMembers { version, .. } | AutopilotCommand::ChangeGroup { version, .. }
@@ -15,7 +20,19 @@ pub(super) fn apply_autopilot_command(table: &mut GroupTable, command: Autopilot
         {
             return Err(Rejection::ChangeInProgress);
         }
-        AutopilotCommand::Configure(patch) => autopilot.settings = autopilot.settings.with_patch(patch)?,
+        AutopilotCommand::Configure(patch) => {
+            autopilot.settings = autopilot.settings.with_patch(patch)?;
+            autopilot.has_chosen_mode |= patch.mode.is_some() && feature_level >= FEATURE_LEVEL_0_5;
+        }
+        AutopilotCommand::TurnOnUnlessChosen if feature_level < FEATURE_LEVEL_0_5 => {
+            return Err(Rejection::upgrade_needed());
+        }
+        AutopilotCommand::TurnOnUnlessChosen => {
+            if !autopilot.has_chosen_mode && autopilot.settings.mode == AutopilotMode::Off {
+                autopilot.settings.mode = AutopilotMode::On;
+            }
+            autopilot.has_chosen_mode = true;
+        }
         AutopilotCommand::SetDeparture { member, departure: Some(departure) } => {
             autopilot.departures.insert(member, departure);
         }
@@ -50,4 +67,44 @@ fn change_group(table: &mut GroupTable, autopilot: &mut AutopilotTable, change: 
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::state::scalars::FEATURE_LEVEL_0_4;
+    use crate::model::codec;
+    use crate::model::group::autopilot::AutopilotPatch;
+    use AutopilotCommand::TurnOnUnlessChosen;
+    use AutopilotMode::{Off, On, Paused};
+
+    fn configure(mode: Option<AutopilotMode>) -> AutopilotCommand {
+        AutopilotCommand::Configure(AutopilotPatch { mode, groups: Some(2), ..AutopilotPatch::default() })
+    }
+
+    #[test]
+    fn only_a_chosen_mode_keeps_autopilot_from_being_turned_on() {
+        for (commands, expected) in [
+            (vec![TurnOnUnlessChosen], On),
+            (vec![configure(None), TurnOnUnlessChosen], On),
+            (vec![configure(Some(Off)), configure(None), TurnOnUnlessChosen], Off),
+            (vec![configure(Some(On)), configure(Some(Paused)), TurnOnUnlessChosen], Paused),
+            (vec![TurnOnUnlessChosen, configure(Some(Off)), TurnOnUnlessChosen], Off),
+        ] {
+            let mut table = GroupTable::default();
+            for command in commands.clone() {
+                apply_autopilot_command(&mut table, command, FEATURE_LEVEL_0_5).unwrap();
+                table = codec::decode("the table", &codec::encode(&table).unwrap()).unwrap();
+            }
+            assert_eq!(table.autopilot_mode(), expected, "{commands:?}");
+        }
+    }
+
+    #[test]
+    fn table_keeps_the_format_of_level_5_at_that_level() {
+        let mut table = GroupTable::default();
+        apply_autopilot_command(&mut table, configure(Some(Off)), FEATURE_LEVEL_0_4).unwrap();
+        assert_eq!(codec::encode(&table).unwrap()[0], 5);
+        assert!(apply_autopilot_command(&mut table, TurnOnUnlessChosen, FEATURE_LEVEL_0_4).is_err());
+    }
 }

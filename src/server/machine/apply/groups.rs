@@ -89,9 +89,9 @@ impl Machine {
                 }
                 Ok(GROUP_0)
             })?,
-            GroupCommand::Autopilot(command) => {
-                namespaces.change_groups(sum, |table| apply_autopilot_command(table, command).map(|()| GROUP_0))?
-            }
+            GroupCommand::Autopilot(command) => namespaces.change_groups(sum, |table| {
+                apply_autopilot_command(table, command, numbers.feature_level).map(|()| GROUP_0)
+            })?,
             GroupCommand::AdvanceTime => namespaces.groups().own_group,
             GroupCommand::FinishMove { id } => namespaces.change_groups(sum, |table| finish_move(table, id))?,
             GroupCommand::UndoMove { id } => namespaces.change_groups(sum, |table| {

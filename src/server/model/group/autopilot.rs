@@ -5,6 +5,7 @@
 
 use super::{GROUPS_MAX, GroupId};
 use crate::model::Rejection;
+use crate::model::codec::Since;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -26,6 +27,9 @@ pub(crate) struct AutopilotTable {
     pub(crate) departures: BTreeMap<u64, Departure>,
     /// Newest first.
     pub(crate) recent_steps: VecDeque<StepRecord>,
+    /// Whether autopilot has been turned on or off at feature level 6 or later. A change of other settings does not count.
+    #[serde(with = "Since::<6>")]
+    pub(crate) has_chosen_mode: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,6 +177,8 @@ pub(crate) enum AutopilotCommand {
         group: GroupId,
         members: BTreeSet<u64>,
     },
+    /// Turns autopilot on, unless its mode has been chosen already. It needs feature level 6.
+    TurnOnUnlessChosen,
 }
 
 #[cfg(test)]

@@ -12,11 +12,12 @@ pub(super) const KEY_FILE: &str = "peer.key";
 pub(super) const PEERS_FILE: &str = "peers";
 pub(in crate::node) const RESTORE_MARK: &str = "RESTORED";
 pub(super) const DEPARTED_MARK: &str = "DEPARTED";
+pub(super) const AUTOPILOT_MARK: &str = "AUTOPILOT";
 pub(in crate::node) const GROUPS_DIR: &str = "group";
 
 const GROUP_AND_WORLD_BITS: u32 = 0o077;
 const DIRS: [&str; 5] = ["wal", "snapshot", "state", "tls", GROUPS_DIR];
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "IDENTITY",
     "IDENTITY.tmp",
     "LOCK",
@@ -25,6 +26,7 @@ const FILES: [&str; 8] = [
     PEERS_FILE,
     RESTORE_MARK,
     DEPARTED_MARK,
+    AUTOPILOT_MARK,
 ];
 /// What `mkfs` leaves in the root of a volume.
 const LOST_AND_FOUND: &str = "lost+found";

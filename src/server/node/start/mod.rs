@@ -9,7 +9,7 @@ pub(super) mod wiring;
 use super::config::{Forming, Settings};
 use super::data_dir::identity::{DataDir, Identity};
 use super::data_dir::stores::{self, Stores};
-use super::data_dir::{departure, member_key};
+use super::data_dir::{autopilot_mark, departure, member_key};
 use super::error::{NodeError, RECOVERY_TIMEOUT, io_error, setting_error};
 use super::fatal;
 use super::join::client::FormingClient;
@@ -233,8 +233,6 @@ pub(super) struct RunningRaft {
     pub(super) lessor: Arc<Lessor>,
     pub(super) hubs: Hubs,
     pub(super) identity: Identity,
-    /// Whether this start founded the cluster.
-    pub(super) has_founded: bool,
     /// Whether this start founded a cluster of one.
     pub(super) founds_alone: bool,
 }
@@ -279,9 +277,12 @@ pub(super) async fn start_raft(
     transport.set_identity(me, met.parse_introduction());
     history.set(consensus.reader());
     tasks.spawn("watch hub", hubs.default_hub().clone().run());
-    let has_founded = members.is_some();
     let founds_alone = members.as_ref().is_some_and(|members| members.len() == 1);
     if let Some(members) = members.filter(|_| !has_log) {
+        if config.starts_autopilot {
+            let action = format!("write to {}", config.data_dir.display());
+            autopilot_mark::create(&config.data_dir).map_err(io_error(action, "--data-dir"))?;
+        }
         consensus.membership().bootstrap(members).await?;
     }
     let groups = Groups::new(consensus.clone());
@@ -300,7 +301,7 @@ pub(super) async fn start_raft(
     if (founds_alone || consensus.roster().list().len() == 1) && !consensus.wait_recovered(RECOVERY_TIMEOUT).await {
         return Err(NodeError::NotRecovered);
     }
-    Ok(RunningRaft { consensus, groups, transport, snapshots, lessor, hubs, identity, has_founded, founds_alone })
+    Ok(RunningRaft { consensus, groups, transport, snapshots, lessor, hubs, identity, founds_alone })
 }
 
 pub(super) fn build_machine_options(config: &Settings) -> machine::Options {

@@ -5,6 +5,7 @@ use super::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
 use crate::api;
 use crate::env::TaskSet;
 use crate::node::config::secret_files::is_world_readable;
+use crate::node::data_dir::autopilot_mark;
 use crate::node::data_dir::loose_files::DataDirFiles;
 use crate::node::data_dir::replica_dirs::ReplicaDirs;
 use crate::node::join::wrong_cluster;
@@ -149,7 +150,7 @@ pub(in crate::node) fn start_background_tasks(
     service.erasure().set_files(Arc::new(loose_files));
     let supervisor = build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe(), backups);
     tasks.spawn_until_stop("groups", supervisor.run());
-    start_autopilot(node, raft, &service);
+    start_autopilot(node, &service);
     reception.accept_rejoins(service.clone());
     let watch = memory_watch::run(service.clone(), tasks.clone(), in_effect.clone());
     tasks.spawn_until_stop("memory watch", watch);
@@ -181,12 +182,17 @@ pub(in crate::node) fn start_background_tasks(
     BackgroundTasks { disconnect, audit_tasks: auditing, reload }
 }
 
-fn start_autopilot(Node { config, tasks, .. }: &Node, raft: &RunningRaft, service: &Service) {
+fn start_autopilot(Node { config, tasks, .. }: &Node, service: &Service) {
     let (pilot, zone) = (service.clone(), config.zone.clone());
     tasks.spawn_until_stop("autopilot", async move { pilot.autopilot().run(zone).await });
-    if config.starts_autopilot && raft.has_founded {
-        let founder = service.clone();
-        tasks.spawn_until_stop("autopilot switch", async move { founder.autopilot().turn_on_in_new_cluster().await });
+    if config.starts_autopilot && autopilot_mark::exists(&config.data_dir) {
+        let (founder, data_dir) = (service.clone(), config.data_dir.clone());
+        tasks.spawn_until_stop("autopilot switch", async move {
+            founder.autopilot().turn_on_in_new_cluster().await;
+            if let Err(error) = autopilot_mark::remove(&data_dir) {
+                tracing::warn!(%error, "could not remove the file AUTOPILOT; the next start will retry");
+            }
+        });
     }
 }
 

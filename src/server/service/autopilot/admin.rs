@@ -4,7 +4,7 @@
 //! caller's rights. It must not know which steps follow.
 
 use super::steps::STEP_TIMEOUT;
-use crate::machine::FEATURE_LEVEL_0_4;
+use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
 use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotPatch, Departure};
 use crate::model::{Failure, Rejection, RejectionKind};
 use crate::service::{Autopilot, Context};
@@ -37,12 +37,24 @@ impl Autopilot<'_> {
         Ok(())
     }
 
-    /// Turns autopilot on in a cluster that this member has just created, unless an operator is quicker.
+    /// Turns autopilot on in a cluster that this member has created, unless an operator has turned it on or off first.
+    /// Returns once either is committed.
     pub(crate) async fn turn_on_in_new_cluster(self) {
-        let patch = AutopilotPatch { mode: Some(AutopilotMode::On), ..AutopilotPatch::default() };
-        while self.core.group_table().autopilot.is_none() {
-            if self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_4 {
-                self.configure(&Context::system(STEP_TIMEOUT), patch).await.ok();
+        let turn_on =
+            AutopilotCommand::Configure(AutopilotPatch { mode: Some(AutopilotMode::On), ..Default::default() });
+        loop {
+            let command = match self.core.cluster_view().feature_level() {
+                FEATURE_LEVEL_0_5.. => Some(AutopilotCommand::TurnOnUnlessChosen),
+                // With a member of 0.4.0, the table does not say whether an operator's change included the mode.
+                FEATURE_LEVEL_0_4 if self.core.group_table().autopilot.is_some() => return,
+                FEATURE_LEVEL_0_4 => Some(turn_on.clone()),
+                _ => None,
+            };
+            if let Some(command) = command
+                && self.propose(command, STEP_TIMEOUT).await.is_ok()
+            {
+                tracing::info!(state = self.mode().name(), "applied --autopilot to the new cluster");
+                return;
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
