@@ -1,18 +1,20 @@
 #!/bin/sh
-# Positive controls: debug builds have known bugs that TENURE_MUTANT selects, and the tests must catch each one.
+# Positive controls: with the feature planted-bugs, the server has known bugs that TENURE_MUTANT selects, and the tests must catch each one.
 # A bug that survives, or a control that did not run, fails the script.
 # Needs root for the power cuts and strace for the failing syncs.
 set -eu
 cd "$(dirname "$0")/.."
 export TENURE_LONG=1 TENURE_FAULTS_REQUIRED=1 TENURE_FAULT_CUTS=15 RUST_BACKTRACE=0 RUST_TEST_THREADS=2
 log=$(mktemp)
-trap 'rm -f "$log"' EXIT
+features=--features=tenure-server/planted-bugs
+# The build replaces target/debug/tenure, so put the one without bugs back.
+trap 'rm -f "$log"; cargo build --quiet' EXIT
 
 # run BUG TEST-ARGUMENTS…: with that bug planted; "" is none.
 run() {
     bug=$1
     shift
-    env TENURE_MUTANT="$bug" cargo test --quiet "$@" >"$log" 2>&1
+    env TENURE_MUTANT="$bug" cargo test --quiet "$features" "$@" >"$log" 2>&1
 }
 
 fail() {
@@ -56,7 +58,10 @@ simulated() {
     echo "caught: $1 by the simulation${2:+ ($2)}, $(grep -o 'in seeds .*' "$log")"
 }
 
-cargo test --quiet --no-run
+cargo test --quiet "$features" --no-run --lib --test it --test faults --test sim
+# This test needs a bug to damage a namespace.
+run "" --test it -- --ignored damaged_namespace_is_named || fail "the damaged namespace is not repaired"
+grep -q 'test result: ok. 1 passed' "$log" || fail "the test of a damaged namespace did not run"
 planted storage::wal::tests::mutants:: 4
 planted raft::tests::order::apply_waits_for_the_log_on_this_disk 1
 planted raft::tests::order::publication_waits_for_the_log_on_this_disk 1

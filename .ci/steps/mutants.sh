@@ -10,5 +10,6 @@ prepare() {
 }
 
 check() {
+    cargo clippy --locked --quiet --lib --features tenure-server/planted-bugs -- -D warnings
     scripts/mutants.sh
 }

@@ -1,7 +1,7 @@
 //! Known bugs that a test run can switch on, as positive controls that prove the checks find them.
 //!
-//! They exist only in debug builds. In other builds `active` is a constant `None`, so every planted bug is compiled
-//! away. It must not know what the code that plants a bug does.
+//! Only `scripts/mutants.sh` builds with the feature `planted-bugs`. Without it, nothing reads `TENURE_MUTANT` and no bug
+//! can be switched on. It must not know what the code that plants a bug does.
 
 /// One planted bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub enum Mutant {
     AppliesToNeighbour,
 }
 
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 impl Mutant {
     const ALL: &[Self] = &[
         Self::NoFsyncOnAppend,
@@ -135,6 +135,7 @@ pub(crate) enum LaterMutant {
     RevokeDamagesNamespace,
 }
 
+#[cfg(feature = "planted-bugs")]
 impl LaterMutant {
     const ALL: &[Self] = &[
         Self::BlankReplicaKeepsNumber,
@@ -160,13 +161,23 @@ impl LaterMutant {
         Self::ALL.iter().copied().find(|mutant| format!("{mutant:?}") == name)
     }
 
-    /// Returns whether this process was started with this bug. That is never so in a release build.
+    /// Returns whether this process was started with this bug.
     pub(crate) fn is_active(self) -> bool {
         static ACTIVE: std::sync::OnceLock<Option<LaterMutant>> = std::sync::OnceLock::new();
-        cfg!(debug_assertions) && *ACTIVE.get_or_init(|| Self::from_name(&read_selected_name()?)) == Some(self)
+        *ACTIVE.get_or_init(|| Self::from_name(&read_selected_name()?)) == Some(self)
     }
 }
 
+#[cfg(not(feature = "planted-bugs"))]
+impl LaterMutant {
+    /// No bug is planted in this build.
+    #[expect(clippy::unused_self, reason = "the same call in both builds")]
+    pub(crate) const fn is_active(self) -> bool {
+        false
+    }
+}
+
+#[cfg(feature = "planted-bugs")]
 fn read_selected_name() -> Option<String> {
     std::env::var("TENURE_MUTANT").ok().filter(|name| !name.is_empty())
 }
@@ -175,7 +186,7 @@ fn read_selected_name() -> Option<String> {
 ///
 /// # Panics
 /// If the name is unknown. Otherwise a mistyped name would look like a check that missed the bug.
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 #[must_use]
 pub fn active() -> Option<Mutant> {
     static ACTIVE: std::sync::OnceLock<Option<Mutant>> = std::sync::OnceLock::new();
@@ -188,7 +199,7 @@ pub fn active() -> Option<Mutant> {
 }
 
 /// No bug is planted in this build.
-#[cfg(not(debug_assertions))]
+#[cfg(not(feature = "planted-bugs"))]
 #[must_use]
 pub const fn active() -> Option<Mutant> {
     None

@@ -13,7 +13,7 @@ pub(super) mod restore;
 
 use crate::machine::state::auth::PortableAuth;
 use crate::machine::state::idempotency;
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 use crate::machine::state::leases;
 use crate::machine::state::leases::{Lease, label_bytes};
 use crate::machine::state::root::{Limits, Root};
@@ -23,7 +23,7 @@ use crate::machine::writer::Machine;
 use crate::model::group::GroupTable;
 use crate::model::{Fault, LeaseId, LeaseLabel, LogPosition, Revision, codec};
 use crate::storage::blocks::{BlockExport, BlockStore, Pin};
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 use crate::storage::mutant::{self, Mutant};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -190,11 +190,11 @@ impl Image {
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         let forgetful = apply_snapshot_mutants(&self.root);
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         let root = &forgetful;
-        #[cfg(not(debug_assertions))]
+        #[cfg(not(feature = "planted-bugs"))]
         let root = &*self.root;
         let header = Header {
             numbers: root.numbers,
@@ -254,7 +254,7 @@ impl Image {
 }
 
 /// Injected bugs for tests: drops a part of the state and adjusts the hash to match.
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 fn apply_snapshot_mutants(root: &Root) -> Root {
     let mut root = root.clone();
     if mutant::is_active(Mutant::SnapshotForgetsRequests) {

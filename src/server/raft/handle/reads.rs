@@ -8,7 +8,7 @@ use crate::raft::link::read_index::{FollowerReadIndex, Requester};
 use crate::raft::state::applier::Progress;
 use crate::storage::mutant::{self, Mutant};
 use std::sync::Arc;
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -24,7 +24,7 @@ pub struct Reads {
     barrier: Barrier,
     /// The barrier used while another member leads.
     remote_barrier: Barrier,
-    #[cfg(debug_assertions)]
+    #[cfg(feature = "planted-bugs")]
     lease_until_ms: AtomicU64,
 }
 
@@ -39,7 +39,7 @@ impl Reads {
                 &replica.request_tasks,
             ),
             replica,
-            #[cfg(debug_assertions)]
+            #[cfg(feature = "planted-bugs")]
             lease_until_ms: AtomicU64::new(0),
         }
     }
@@ -49,11 +49,11 @@ impl Reads {
         if self.replica.link.is_leader_and_sole_voter() || mutant::is_active(Mutant::LocalReads) {
             return Ok(());
         }
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         if mutant::is_active(Mutant::LeaseReadsOnWallClock) {
             return self.wait_with_wall_clock_lease(timeout).await;
         }
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         if mutant::is_active(Mutant::LateAnswersConfirm) && self.replica.link.is_leader() {
             let confirmed = tokio::time::timeout(timeout, self.replica.link.confirm_by_any_answer()).await;
             return confirmed.unwrap_or(Err(Failure::not_proposed(Why::Timeout)));
@@ -63,7 +63,7 @@ impl Reads {
     }
 
     /// A planted bug: a leader lease that is measured by the wall clock.
-    #[cfg(debug_assertions)]
+    #[cfg(feature = "planted-bugs")]
     async fn wait_with_wall_clock_lease(&self, timeout: Duration) -> Result<(), Failure> {
         let wall_ms = self.replica.clock().wall_ms();
         let (leads, until_ms) = (self.replica.link.is_leader(), self.lease_until_ms.load(Ordering::SeqCst));

@@ -229,7 +229,7 @@ impl Link {
     }
 
     /// A planted bug: uses openraft's own leadership confirmation, which accepts late responses.
-    #[cfg(debug_assertions)]
+    #[cfg(feature = "planted-bugs")]
     pub(crate) async fn confirm_by_any_answer(&self) -> Result<(), Failure> {
         let confirmed = self.raft.get_read_log_id(openraft::ReadPolicy::ReadIndex).await;
         let (read, _) = confirmed.map_err(|_| no_leader_error())?;

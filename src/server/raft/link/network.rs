@@ -14,7 +14,7 @@ use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError};
 use crate::raft::protocol::types::{LogId, Member, MemberId, Types, Vote};
 use crate::raft::protocol::wire::{self, Portable};
 use crate::raft::snapshots::stored::SnapshotHandle;
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 use crate::storage::mutant::{self, Mutant};
 use crate::telemetry::peers::{PeerCalls, PeerMetrics};
 use bytes::Bytes;
@@ -247,7 +247,7 @@ impl NetStreamAppend<Types> for Client {
                 Box::pin(input.then(move |beat| this.send_heartbeat(beat, option.hard_ttl())));
             return Box::pin(std::future::ready(Ok(answers)));
         }
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         let (input, sent) = track_sent_appends(input);
         // Entries that have been purged in the meantime can no longer be sent.
         let log = self.log.clone();
@@ -278,7 +278,7 @@ impl NetStreamAppend<Types> for Client {
                 let result = wire::decode("peer's answer", &answer.map_err(map_transport_error)?);
                 check_append_result(acknowledged, result.map_err(map_codec_error)?)
             });
-            #[cfg(debug_assertions)]
+            #[cfg(feature = "planted-bugs")]
             if mutant::is_active(Mutant::AckBeforeQuorum) {
                 let answers: RaftStream<'s, _> = Box::pin(ack_appends_on_send(sent, answers));
                 return Ok(answers);
@@ -295,10 +295,10 @@ impl NetStreamAppend<Types> for Client {
 }
 
 /// For a planted bug: receives the last log id of each append as soon as it is sent.
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 type SentLogIds = tokio::sync::mpsc::Receiver<Option<crate::raft::protocol::types::LogId>>;
 
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 fn track_sent_appends<S>(
     input: S,
 ) -> (impl futures_util::Stream<Item = AppendEntriesRequest<Types>> + Unpin, SentLogIds)
@@ -315,7 +315,7 @@ where
 }
 
 /// For a planted bug: acknowledges appends as soon as they are sent, and discards the peer's real responses.
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 fn ack_appends_on_send<'s>(
     sent: SentLogIds,
     answers: impl futures_util::Stream<Item = Result<StreamAppendResult<Types>, RPCError<Types>>> + Send + 's,

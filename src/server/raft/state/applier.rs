@@ -93,7 +93,10 @@ pub(crate) struct Applier {
     /// A loaded backup, ready for a log entry to activate it.
     pub(crate) prepared: Mutex<PreparedBackup>,
     pub(crate) flush_tracker: Arc<FlushTracker>,
-    #[cfg_attr(not(any(test, debug_assertions)), expect(dead_code, reason = "no bug is planted in this build"))]
+    #[cfg_attr(
+        not(any(test, feature = "planted-bugs")),
+        expect(dead_code, reason = "no bug is planted in this build")
+    )]
     mutant: Option<Mutant>,
     /// The block store under the machine.
     store: ArcSwap<BlockStore>,
@@ -149,12 +152,12 @@ impl Applier {
         }
     }
 
-    #[cfg(any(test, debug_assertions))]
+    #[cfg(any(test, feature = "planted-bugs"))]
     pub(crate) fn active_mutant(&self) -> Option<Mutant> {
         self.mutant
     }
 
-    #[cfg(not(any(test, debug_assertions)))]
+    #[cfg(not(any(test, feature = "planted-bugs")))]
     #[expect(clippy::unused_self, reason = "the same call in both builds")]
     pub(crate) const fn active_mutant(&self) -> Option<Mutant> {
         None

@@ -391,7 +391,7 @@ impl WatchStream {
             changes.push(Change { events: events.clone(), previous });
         }
         drop(view);
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         if mutant::is_active(Mutant::WatchSplitsRevision) {
             changes = changes.into_iter().flat_map(split_in_half).collect();
         }
@@ -480,7 +480,7 @@ async fn next_watch_item(service: &Service, watcher: &mut Watcher, ticks: &mut O
 }
 
 /// Splits a revision in two, for the planted bug `WatchSplitsRevision`.
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 fn split_in_half(change: Change) -> Vec<Change> {
     let Change { events: RevisionEvents { revision, stamp, events }, previous } = change;
     let middle = events.len() / 2;

@@ -123,12 +123,12 @@ impl WalOptions {
         u32::try_from(self.segment_bytes.clamp(1 << 10, 1 << 30)).unwrap_or(1 << 30)
     }
 
-    #[cfg(any(test, debug_assertions))]
+    #[cfg(any(test, feature = "planted-bugs"))]
     fn active_mutant(&self) -> Option<Mutant> {
         self.mutant
     }
 
-    #[cfg(not(any(test, debug_assertions)))]
+    #[cfg(not(any(test, feature = "planted-bugs")))]
     #[expect(clippy::unused_self, reason = "the same call in both builds")]
     const fn active_mutant(&self) -> Option<Mutant> {
         None
