@@ -1,6 +1,9 @@
 //! The resource use of a run: the members' CPU time and memory, from their metrics, and our own CPU time.
 
-use crate::client::{Client, Method, Request};
+use crate::client::{Client, Endpoint, Method, Request};
+use crate::internal::{INSTALL_COMMAND, IS_OPTIMISED, UNOPTIMISED_LABEL};
+use crate::session::print_note;
+use futures_util::future::join_all;
 
 /// Ticks per second of `/proc/…/stat`: Linux fixes it at 100 for user space.
 const TICKS_PER_S: f64 = 100.0;
@@ -14,16 +17,34 @@ pub(super) struct ResourceUsage {
 }
 
 pub(super) async fn sample_usage(client: &Client) -> ResourceUsage {
-    let request = Request::new(Method::Get, "/metrics");
     let (mut cpu, mut rss) = (Some(0.0), Some(0.0));
     for endpoint in client.endpoints() {
-        let text = client.send_to(endpoint, &request).await.map(|answer| answer.body).unwrap_or_default();
-        let text = String::from_utf8_lossy(&text);
+        let text = fetch_metrics(client, endpoint).await;
         let add = |sum: Option<f64>, name: &str| Some(sum? + find_metric_value(&text, name)?);
         cpu = add(cpu, "process_cpu_seconds_total");
         rss = add(rss, "process_resident_memory_bytes");
     }
     ResourceUsage { server_cpu_s: cpu, server_rss_bytes: rss, own_cpu_s: own_cpu_seconds() }
+}
+
+/// Says so if this program or a member is not optimised, because the figures then mean little.
+pub(super) async fn warn_if_unoptimised(client: &Client) {
+    let pages = join_all(client.endpoints().iter().map(|endpoint| fetch_metrics(client, endpoint))).await;
+    let subject = match (IS_OPTIMISED, pages.iter().any(|page| page.contains(UNOPTIMISED_LABEL))) {
+        (true, false) => return,
+        (true, true) => "the server is",
+        (false, false) => "this program is",
+        (false, true) => "this program and the server are",
+    };
+    print_note(&format!(
+        "note: {subject} not optimised, so expect slow figures. For a fast build, run `{INSTALL_COMMAND}`"
+    ));
+}
+
+/// Returns an empty page if the member does not answer.
+async fn fetch_metrics(client: &Client, endpoint: &Endpoint) -> String {
+    let answer = client.send_to(endpoint, &Request::new(Method::Get, "/metrics")).await;
+    answer.map(|answer| String::from_utf8_lossy(&answer.body).into_owned()).unwrap_or_default()
 }
 
 /// Returns the value of an unlabelled metric from Prometheus text.

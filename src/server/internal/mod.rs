@@ -17,6 +17,7 @@ pub use crate::node::start::backup_tasks::{BackupTarget, start_backup_tasks};
 pub use crate::schema::{Schema, Violations};
 pub use crate::service::auth::jwt::device::ProofKey;
 pub use crate::service::auth::tokens::locate_token;
+pub use crate::telemetry::build::{INSTALL_COMMAND, IS_OPTIMISED, UNOPTIMISED_LABEL};
 pub use crate::telemetry::memory::has_tight_address_limit;
 
 use crate::backup::{Place, StoreHandle};

@@ -2,7 +2,7 @@
 
 use super::SECONDS;
 use super::peers::PeerMetrics;
-use prometheus_client::metrics::{counter::Counter, gauge::Gauge, histogram::Histogram, info::Info};
+use prometheus_client::metrics::{counter::Counter, gauge::Gauge, histogram::Histogram};
 use prometheus_client::registry::{Registry, Unit};
 use std::sync::atomic::AtomicU64;
 
@@ -115,7 +115,7 @@ impl Metrics {
         registry.register_with_unit("peer_sent", help, Unit::Bytes, peers.sent_bytes.clone());
         let help = "Bytes of messages from other members";
         registry.register_with_unit("peer_received", help, Unit::Bytes, peers.received_bytes.clone());
-        registry.register("build", "The release that runs", Info::new([("version", env!("CARGO_PKG_VERSION"))]));
+        registry.register("build", "The release that runs", super::build::new_info_metric());
         let wal_stall = Gauge::<f64, AtomicU64>::default();
         let help = "How long the log's disk has not answered; 0 below two election timeouts";
         registry.register_with_unit("wal_stall", help, Unit::Seconds, wal_stall.clone());

@@ -2,6 +2,7 @@
 //! `watch`, `peers`, `member`, `certificates`). Each node has its own registry, so that several nodes in one process do
 //! not share counters. It must not know business types.
 
+pub(crate) mod build;
 pub mod certificates;
 pub mod etcd;
 pub(crate) mod groups;

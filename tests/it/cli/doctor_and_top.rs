@@ -39,6 +39,7 @@ async fn doctor_reports_healthy_then_unreachable_member_then_lost_quorum() {
     let first = cluster.client_address(0);
     let (told, found) = run_doctor(&first);
     assert!(found.iter().all(|(level, _)| level == "note"), "{told}");
+    assert_eq!(has_finding(&found, "note", "unoptimised"), cfg!(debug_assertions), "{told}");
     let members = told["members"].as_array().unwrap();
     assert!(members.len() == 3 && members.iter().all(|member| member["examined"] == true), "{told}");
     let text = run_tenure(&first, &["doctor"]).assert_exit_code(0).stdout;

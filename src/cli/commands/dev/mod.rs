@@ -11,6 +11,7 @@ mod sockets;
 use crate::args::Dev;
 use crate::env::TaskSet;
 use crate::exit::CliError;
+use crate::internal::{INSTALL_COMMAND, IS_OPTIMISED};
 use crate::output::Printer;
 use crate::session::print_note;
 use links::PeerProxy;
@@ -111,6 +112,9 @@ fn start_cluster_and_prompt(
     members.lock().start_all()?;
     members.lock().wait_until_ready()?;
     out.print_lines(members.lock().startup_banner())?;
+    if !IS_OPTIMISED {
+        out.print_line(format!("this build is not optimised. For a fast one, run `{INSTALL_COMMAND}`"))?;
+    }
     out.print_lines(HELP)?;
     out.flush()?;
     let asks = std::io::stdin().is_terminal();

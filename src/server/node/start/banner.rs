@@ -5,6 +5,7 @@ use crate::net::tls::{ClientAuth, format_unix_seconds};
 use crate::node::config::{Settings, TlsMode};
 use crate::raft::Consensus;
 use crate::service::Service;
+use crate::telemetry::build::{INSTALL_COMMAND, IS_OPTIMISED};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -52,6 +53,7 @@ pub(in crate::node) fn print_banner(
             "level": "INFO",
             "message": "serving",
             "version": env!("CARGO_PKG_VERSION"),
+            "optimised": IS_OPTIMISED,
             "name": *status.name,
             "role": role,
             "revision": status.revision,
@@ -71,11 +73,15 @@ pub(in crate::node) fn print_banner(
         };
         let guard = if is_caught_up { guard } else { "auth not known yet" };
         let tls = if matches!(mode, Some(TlsMode::Allow | TlsMode::Prefer)) { "TLS optional" } else { tls };
+        let note = match IS_OPTIMISED {
+            true => String::new(),
+            false => format!("\n  note   this build is not optimised. For a fast one, run `{INSTALL_COMMAND}`"),
+        };
         format!(
             "tenure {}  member {}  {state}   data {}   {tls}, {guard}{place}\n  \
              REST   {rest}       API  {scheme}://{address}/openapi.yaml\n  \
              try    curl{option} -X PUT {url}/v1/kv/hello -d world\n  \
-             open   {console} in a browser for the console",
+             open   {console} in a browser for the console{note}",
             env!("CARGO_PKG_VERSION"),
             status.name,
             config.data_dir.display(),

@@ -5,6 +5,7 @@ use crate::model::quote;
 use crate::node::config::{KEYS, parse};
 use crate::node::doctor::facts::{Certificate, ClusterFacts, MemberReport};
 use crate::node::doctor::finding::{Finding, Level, format_count, join_with_and};
+use crate::telemetry::build::{INSTALL_COMMAND, UNOPTIMISED_LABEL};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -399,4 +400,22 @@ pub(super) fn check_panics_and_audit_loss(examined: &ClusterFacts) -> Vec<Findin
         }
     }
     findings
+}
+
+/// Reports the members that were built with the `dev` profile.
+pub(super) fn check_unoptimised_builds(examined: &ClusterFacts) -> Vec<Finding> {
+    let is_unoptimised = |own: &MemberReport| own.metrics_after.sum("tenure_build_info", &[UNOPTIMISED_LABEL]) > 0.0;
+    let names: Vec<&str> =
+        examined.member_reports().filter(|(_, own)| is_unoptimised(own)).map(|(name, _)| name).collect();
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let problem = format!("the build on {} is not optimised, so it is several times slower", join_with_and(&names));
+    let advice = "that is enough for trying Tenure. For production or a benchmark, run this in your checkout, and restart with the program that it installs:";
+    vec![
+        Finding::new(Level::Note, "unoptimised", problem)
+            .with_members(names)
+            .with_advice(advice)
+            .with_command(INSTALL_COMMAND),
+    ]
 }

@@ -51,6 +51,7 @@ const CHECKS: &[Check] = &[
     connectivity::check_versions,
     voters::check_voters_and_learners,
     maintenance::check_panics_and_audit_loss,
+    maintenance::check_unoptimised_builds,
 ];
 
 /// Runs all checks and returns the findings, most urgent first.

@@ -448,6 +448,18 @@ fn full_disks_are_not_blamed_on_the_quota() {
 }
 
 #[test]
+fn unoptimised_members_are_named_in_one_note() {
+    let mut all = healthy_cluster(3);
+    let page = |labels: &str| Metrics::parse(&format!("tenure_build_info{{version=\"0.5.0\"{labels}}} 1\n"));
+    for (member, labels) in [(1, ",optimised=\"false\""), (2, ""), (3, ",optimised=\"false\"")] {
+        report_mut(&mut all, member).metrics_after = page(labels);
+    }
+    let findings = super::maintenance::check_unoptimised_builds(&all);
+    assert_eq!(levels_and_checks(&findings), [(Level::Note, "unoptimised")]);
+    assert_eq!(findings[0].members, ["n1", "n3"]);
+}
+
+#[test]
 fn wiping_a_foreign_store_is_advised_only_if_it_displaces_a_lost_member() {
     let advice = |all: &ClusterFacts| {
         let first = run_checks(all).remove(0);
