@@ -74,8 +74,7 @@ install_c_compiler() {
     install_program cc gcc || { echo 'Rust needs a C compiler to link: install gcc' >&2; return 1; }
 }
 
-# Builds TENURE_BIN and the Rust client's examples. Asking for the examples selects the same features of the
-# dependencies as `cargo test`, so that both share one build.
+# Builds TENURE_BIN and the Rust client's examples.
 build_binary() {
     [ ! -e "$RUN_DIR/binary-is-built" ] || return 0
     install_c_compiler

@@ -55,7 +55,7 @@ done
 root=$(dirname "$(dirname "$(readlink -f "$0")")")
 cd "$root"
 if [ -z "${TENURE_BIN:-}" ]; then
-    cargo build --quiet --locked --profile dist --bin tenure
+    cargo build --quiet --locked --profile dist --package tenure
     export TENURE_BIN=${CARGO_TARGET_DIR:-$root/target}/dist/tenure
 fi
 if [ -n "$large" ] && [ -z "$against_etcd" ]; then

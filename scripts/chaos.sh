@@ -62,7 +62,7 @@ target=${CARGO_TARGET_DIR:-$root/target}
 if [ -n "${TENURE_BIN:-}" ]; then
     export TENURE_TEST_BINARY=$TENURE_BIN
 elif [ "$mode" = long ] && [ -z "$debug" ]; then
-    cargo build --quiet --locked --release --bin tenure
+    cargo build --quiet --locked --release --package tenure
     export TENURE_TEST_BINARY=$target/release/tenure
 fi
 cargo test --quiet --locked --test chaos --no-run

@@ -34,8 +34,10 @@ if [ -n "$fix" ]; then
 else
     step cargo fmt --all --check
 fi
-step cargo test --quiet --locked --test tidy --test generated
+step cargo test --quiet --locked --test tidy
+step cargo test --quiet --locked --package tenure-generated
 step cargo clippy --quiet --locked --all-targets -- -D warnings
+step cargo clippy --quiet --locked --test chaos -- -D warnings
 step cargo test --quiet --locked --lib
 for script in scripts/*.sh .ci/run .ci/*.sh .ci/steps/*.sh; do
     bash -n "$script"

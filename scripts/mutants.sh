@@ -33,9 +33,9 @@ planted() {
 # caught BUG TEST [TEST-PROGRAM]
 # Bugs planted in the real binary: the test passes without, and fails with, for a broken promise.
 caught() {
-    run "" --test "${3:-faults}" "$2" || fail "$2 fails without any planted bug"
+    run "" --test "${3:-faults}" -- --include-ignored "$2" || fail "$2 fails without any planted bug"
     grep -q 'test result: ok. [1-9]' "$log" || fail "$2 did not run"
-    if run "$1" --test "${3:-faults}" "$2"; then fail "$1 survived $2"; fi
+    if run "$1" --test "${3:-faults}" -- --include-ignored "$2"; then fail "$1 survived $2"; fi
     grep -q VIOLATION "$log" || fail "$1 failed $2 for another reason"
     echo "caught: $1 by $2"
 }

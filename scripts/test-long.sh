@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs what `cargo test` leaves out: the tests marked as slow, and the long form of every campaign and random test.
+# Runs the tests marked as slow or heavy, and the long form of every campaign and random test.
 set -uo pipefail
 
 usage() {
@@ -31,14 +31,14 @@ run() {
     TENURE_LONG=1 cargo test --locked --no-fail-fast "$@" || failed="$failed $suite"
 }
 
-# The tests skipped by name are not ignored for being slow. They measure, record, need Go, or are started by another
-# test.
+# The tests skipped by name are not ignored for being slow. They measure, record, need Go or a planted bug, or are
+# started by another test.
 for suite in "$@"; do
     case $suite in
         unit) run --lib -- --include-ignored --skip machine::tests::cost::of_ --skip ::speed:: \
             --skip a_long_flood --skip ::isolated_closed_engine ;;
         it)
-            run --test it -- --ignored --skip released::record:: --skip ::measure_
+            run --test it -- --ignored --skip released::record:: --skip ::measure_ --skip damaged_namespace_is_named
             # Only the modules that read their size from `settings` have a long form.
             mapfile -t modules < <(grep -rlE 'settings::.*(size|short_or_long)' tests/it |
                 sed -E 's|^tests/it/||; s|(/mod)?\.rs$|/|; s|/|::|g')

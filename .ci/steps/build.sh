@@ -7,5 +7,6 @@ prepare() {
 
 check() {
     cargo test --locked --no-run
+    cargo test --locked --no-run --test chaos
     build_binary
 }

@@ -13,7 +13,7 @@ RELEASES=(0.2.0 0.3.0 0.4.0)
 # document_libraries SOURCES DIR: writes one JSON file for each library of the sources to DIR.
 document_libraries() {
     local target=$TOOLS/semver/target packages=() package
-    for package in tenure tenure-server tenure-client tenure-dial; do
+    for package in tenure tenure-commands tenure-server tenure-client tenure-dial; do
         if grep -qx "name = \"$package\"" "$1/Cargo.lock"; then packages+=(--package "$package"); fi
     done
     # All versions share a target directory, because they share most dependencies. It is not the usual one, because

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The README's test command: all suites, with the short form of each campaign.
+# The README's test command.
 
 prepare() {
     install_c_compiler

@@ -58,7 +58,7 @@ def build(release: Release, profile: str, compiler_flag: str | None = None) -> P
         subprocess.run(["rustup", "target", "add", release.triple], check=True, cwd=release.root)
     if not shutil.which("musl-gcc"):
         raise Missing("musl-gcc is missing: `apt-get install musl-tools`, or your system's package of musl")
-    command = ["cargo", "build", "--locked", "--bin=tenure", f"--profile={profile}", f"--target={release.triple}"]
+    command = ["cargo", "build", "--locked", "--package=tenure", f"--profile={profile}", f"--target={release.triple}"]
     settings = f"CARGO_PROFILE_{profile.upper().replace('-', '_')}"
     variables = {f"{settings}_STRIP": "symbols", f"{settings}_DEBUG": "false"}
     if compiler_flag:

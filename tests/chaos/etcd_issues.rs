@@ -2,12 +2,12 @@
 //! easiest to test with real processes. (#17247, #17780, #18667 and #19179 are in the state machine and watch tests.)
 
 use super::fleet::Fleet;
-use super::proxy::LinkRule;
-use super::{eventually, lock_test_machine};
+use super::{eventually_blocking, lock_test_machine};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tenure_test_support::http::Client;
+use tenure_test_support::proxy::LinkRule;
 
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
 
@@ -187,7 +187,9 @@ fn issues_20418_and_7331_leader_pauses_cause_no_stale_reads() {
         std::thread::sleep(Duration::from_millis(350 + 150 * round));
         fleet.resume(leader);
         let target = floor.load(Ordering::SeqCst) + 3;
-        eventually("writes go on", RECOVERY_TIMEOUT, || (floor.load(Ordering::SeqCst) >= target).then_some(()));
+        eventually_blocking("writes go on", RECOVERY_TIMEOUT, || {
+            (floor.load(Ordering::SeqCst) >= target).then_some(())
+        });
     }
     over.store(true, Ordering::SeqCst);
     let written = writer.join().unwrap();
@@ -221,7 +223,7 @@ fn issues_15247_12528_and_20615_paused_leader_expires_and_renews_no_lease() {
         fleet.request(slot, "POST", &target, Duration::from_secs(2)).map(|answer| answer.status)
     };
     fleet.pause(leader);
-    eventually("another leads", RECOVERY_TIMEOUT, || {
+    eventually_blocking("another leads", RECOVERY_TIMEOUT, || {
         let status = fleet.get_json(other, "/v1/status")?;
         (status["term"].as_u64() > Some(term) && status["leader"].is_string()).then_some(())
     });
@@ -270,7 +272,7 @@ fn a_partial_partition_does_not_stop_the_cluster() {
             // Write through any member that is the leader or can reach it.
             let slot = (leader + number) % 3;
             let target = format!("/v1/kv/k/{round}/{number}?timeout=2s");
-            eventually("written through some member", Duration::from_secs(15), || {
+            eventually_blocking("written through some member", Duration::from_secs(15), || {
                 let through = |slot: usize| {
                     let mut client = fleet.client(slot, Duration::from_secs(4));
                     let headers = [("idempotency-key", target.as_str())];

@@ -5,12 +5,13 @@
 //! `TENURE_HAND_OVERS=30`, with a release binary in `TENURE_TEST_BINARY`).
 
 use super::fleet::{Fleet, View};
-use super::{env_number, eventually, lock_test_machine};
+use super::{env_number, eventually_blocking, lock_test_machine};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tenure_test_support::http::{Client, RequestError, Response};
+use tenure_test_support::wait::check_duration;
 
 /// How long writes may stall after the leader has died.
 const FAILOVER_STALL_MAX: Duration = Duration::from_millis(1_500);
@@ -53,7 +54,7 @@ impl Writers {
 
     fn wait_for_more_writes(&self, more: u64) {
         let before = self.count.load(Ordering::SeqCst);
-        eventually("writes are acknowledged", GIVE_UP_AFTER, || {
+        eventually_blocking("writes are acknowledged", GIVE_UP_AFTER, || {
             (self.count.load(Ordering::SeqCst) >= before + more).then_some(())
         });
     }
@@ -114,7 +115,7 @@ fn assert_keys_exist(fleet: &Fleet, slot: usize, tag: &str, keys: &[String]) {
     let mut cursor = String::new();
     loop {
         let target = format!("/v1/kv?prefix={tag}/&keys_only&limit=10000{cursor}");
-        let page = eventually("the keys are listed", GIVE_UP_AFTER, || fleet.get_json(slot, &target));
+        let page = eventually_blocking("the keys are listed", GIVE_UP_AFTER, || fleet.get_json(slot, &target));
         let items = page["items"].as_array().expect("items").iter();
         there.extend(items.map(|item| item["key"].as_str().expect("a text key").to_owned()));
         match page["next"].as_str() {
@@ -228,7 +229,7 @@ fn a_rolling_restart_under_load_fails_no_write() {
     );
     assert!(writes.failed.is_empty(), "{:?}", writes.failed);
     // A graceful stop is not an outage: rejected or interrupted requests succeed at once on another member.
-    assert!(writes.slowest < Duration::from_secs(3), "{:?}: {:?}", writes.slowest, writes.retried);
+    check_duration("the slowest write", writes.slowest, Duration::from_secs(3));
     for slot in 0..3 {
         assert_keys_exist(&fleet, slot, "rolling", &writes.keys);
     }
@@ -274,7 +275,7 @@ fn partitioned_leader_serves_no_stale_linearizable_read() {
         .filter(|number| **number != numbers[leader])
         .flat_map(|number| [(numbers[leader], *number), (*number, numbers[leader])])
         .collect();
-    fleet.net.set_link_rule(&cut, super::proxy::LinkRule::Hold);
+    fleet.net.set_link_rule(&cut, tenure_test_support::proxy::LinkRule::Hold);
     // Keep reading from the old leader while the others elect a new one and write.
     let address = fleet.view.address(leader);
     let (over, stale) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
@@ -294,12 +295,13 @@ fn partitioned_leader_serves_no_stale_linearizable_read() {
             })
         })
         .collect();
-    let written =
-        eventually("the others go on", Duration::from_secs(20), || put(&fleet, other, "new").map(|_| Instant::now()));
+    let written = eventually_blocking("the others go on", Duration::from_secs(20), || {
+        put(&fleet, other, "new").map(|_| Instant::now())
+    });
     std::thread::sleep(Duration::from_secs(2));
     assert!(fleet.net.affected_bytes() > 0, "the cut held nothing back");
     fleet.net.heal();
-    eventually("the former leader reads again", Duration::from_secs(20), || {
+    eventually_blocking("the former leader reads again", Duration::from_secs(20), || {
         let answer = fleet.request(leader, "GET", "/v1/kv/k?timeout=1s", Duration::from_secs(5))?;
         (answer.status == 200 && answer.body == b"new").then_some(())
     });

@@ -1,14 +1,12 @@
 //! The members under test: real processes in numbered slots, each with its own disk where possible. Every connection
 //! between them goes through `Net`. Only the nemesis changes the fleet, and clients see it through `View`.
 
-use super::eventually;
-use super::proxy::{MEMBERS_MAX, MemberProxy, Net, bind_listener};
-use rustix::process::{Pid, Signal, kill_process};
+use super::eventually_blocking;
+use rustix::process::Signal;
 use serde_json::Value;
-use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -16,7 +14,10 @@ use tempfile::TempDir;
 use tenure_test_support::http::{Client, Response};
 use tenure_test_support::mount::Mount;
 use tenure_test_support::ports::free_port;
+use tenure_test_support::process::{ServerProcess, binary_path, print_log_tail, read_log, read_log_tail};
+use tenure_test_support::proxy::{MemberProxy, Net};
 use tenure_test_support::skip::find_faketime;
+use tenure_test_support::wait::poll_for;
 
 const DISK_BYTES: u64 = 1 << 30;
 pub(crate) const READY_WITHIN: Duration = Duration::from_secs(60);
@@ -45,18 +46,17 @@ impl View {
 struct Member {
     /// The member's number. Its name is `n` followed by this number.
     number: usize,
-    child: Option<Child>,
+    /// It comes before `mount`, so that it has ended before its disk is unmounted.
+    process: Option<ServerProcess>,
     client: SocketAddr,
     peer: SocketAddr,
-    /// The advertised peer URL.
-    url: String,
     bootstrap_flags: Vec<String>,
     /// The file that holds its wall-clock offset, if libfaketime is available.
     clock: Option<PathBuf>,
     output: PathBuf,
     data: PathBuf,
     mount: Option<Mount>,
-    _proxy: MemberProxy,
+    proxy: MemberProxy,
 }
 
 #[derive(Debug)]
@@ -76,10 +76,6 @@ pub(crate) struct Fleet {
     with_disks: bool,
     with_clocks: bool,
     scratch: TempDir,
-}
-
-pub(crate) fn binary_path() -> PathBuf {
-    std::env::var_os("TENURE_TEST_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_tenure").into(), PathBuf::from)
 }
 
 impl Fleet {
@@ -113,7 +109,7 @@ impl Fleet {
     /// Transfers leadership to the member in `slot`. `path` names the leader of the cluster or of a group.
     pub(crate) fn make_leader(&self, path: &str, slot: usize) {
         let target = format!("{path}?to={}", self.name(slot));
-        eventually(&target, READY_WITHIN, || {
+        eventually_blocking(&target, READY_WITHIN, || {
             self.request(slot, "POST", &target, Duration::from_secs(8)).filter(|answer| answer.status == 200)
         });
     }
@@ -133,7 +129,7 @@ impl Fleet {
         let mut fleet = Self {
             members: Vec::new(),
             view: Arc::new(view),
-            net: Net::new(),
+            net: Net::default(),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
             binary,
             released: None,
@@ -148,7 +144,7 @@ impl Fleet {
             let member = fleet.allocate_member(Vec::new());
             fleet.members.push(member);
         }
-        let named = |member: &Member| format!("n{}={}", member.number, member.url);
+        let named = |member: &Member| format!("n{}={}", member.number, member.proxy.url);
         let all: Vec<String> = fleet.members.iter().map(named).collect();
         for member in &mut fleet.members {
             member.bootstrap_flags = vec!["--initial-cluster".to_owned(), all.join(",")];
@@ -161,10 +157,8 @@ impl Fleet {
     fn allocate_member(&mut self, forming: Vec<String>) -> Member {
         self.last_member_number += 1;
         let number = self.last_member_number;
-        assert!(number < MEMBERS_MAX, "too many members for one run");
         let at = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let (client, peer, door) = (at(free_port()), at(free_port()), bind_listener(free_port()));
-        let url = format!("http://{}", door.local_addr().unwrap());
+        let (client, peer) = (at(free_port()), at(free_port()));
         let mount = if self.with_disks {
             match Mount::new(DISK_BYTES) {
                 Ok(mount) => Some(mount),
@@ -188,20 +182,8 @@ impl Fleet {
         if let Some(clock) = &clock {
             std::fs::write(clock, "+0").expect("the clock's file");
         }
-        let door = self.net.start_proxy(number, door, peer);
-        Member {
-            number,
-            child: None,
-            client,
-            peer,
-            url,
-            bootstrap_flags: forming,
-            clock,
-            output,
-            data,
-            mount,
-            _proxy: door,
-        }
+        let proxy = self.net.start_proxy(number, peer);
+        Member { number, process: None, client, peer, bootstrap_flags: forming, clock, output, data, mount, proxy }
     }
 
     pub(crate) fn member_count(&self) -> usize {
@@ -225,11 +207,11 @@ impl Fleet {
     /// Returns the day and hour on a member's wall clock. Reads them from the line that it logs on SIGHUP.
     pub(crate) fn read_wall_clock_hour(&self, slot: usize) -> Option<String> {
         let output = &self.members[slot].output;
-        let before = read_file_lossy(output).len();
-        self.signal(slot, Signal::HUP);
+        let before = read_log(output).len();
+        self.process(slot).signal(Signal::HUP);
         let deadline = Instant::now() + Duration::from_secs(2);
         while Instant::now() < deadline {
-            let new = read_file_lossy(output).split_off(before);
+            let new = read_log(output).split_off(before);
             let stamp = new.lines().find(|line| line.contains('Z')).and_then(|line| line.get(..13));
             if stamp.is_some() && new.ends_with('\n') {
                 return stamp.map(str::to_owned);
@@ -252,17 +234,16 @@ impl Fleet {
     }
 
     pub(crate) fn is_running(&mut self, slot: usize) -> bool {
-        let child = self.members[slot].child.as_mut();
-        child.is_some_and(|child| child.try_wait().expect("the child can be asked").is_none())
+        self.members[slot].process.as_mut().is_some_and(ServerProcess::is_running)
     }
 
     /// Starts a member's process without waiting for it.
     pub(crate) fn launch(&mut self, slot: usize) {
         let (flags, member) = (self.flags.clone(), &mut self.members[slot]);
-        assert!(member.child.is_none(), "n{} runs already", member.number);
+        assert!(member.process.is_none(), "n{} runs already", member.number);
         let released = self.released.as_ref().filter(|_| slot.is_multiple_of(2));
         spawn_member(released.unwrap_or(&self.binary), member, &flags);
-        self.net.set_member_pid(member.number, member.child.as_ref().map(Child::id));
+        self.net.set_member_pid(member.number, member.process.as_ref().map(ServerProcess::pid));
         self.last_generation += 1;
         *self.view.slots[slot].0.lock().unwrap() = member.client;
         self.view.slots[slot].1.store(self.last_generation, Ordering::SeqCst);
@@ -284,21 +265,10 @@ impl Fleet {
     /// Waits until every member knows a leader and answers linearizable reads. The error names a member that does not.
     pub(crate) fn wait_until_ready(&mut self, within: Duration) -> Result<(), String> {
         let deadline = Instant::now() + within;
-        for slot in 0..self.member_count() {
-            while self.request(slot, "GET", "/readyz", Duration::from_secs(3)).is_none_or(|answer| answer.status != 200)
-            {
-                if !self.is_running(slot) {
-                    return Err(format!("{} has ended:\n{}", self.name(slot), self.log_tail(slot)));
-                }
-                if Instant::now() > deadline {
-                    return Err(format!(
-                        "{} is not ready within {within:?}:\n{}",
-                        self.name(slot),
-                        self.log_tail(slot)
-                    ));
-                }
-                std::thread::sleep(Duration::from_millis(20));
-            }
+        for Member { number, process, .. } in &mut self.members {
+            let process = process.as_mut().ok_or_else(|| format!("n{number} is not running"))?;
+            let left = deadline.saturating_duration_since(Instant::now());
+            process.wait_until_ready(left).map_err(|problem| format!("n{number} {problem}"))?;
         }
         Ok(())
     }
@@ -322,62 +292,42 @@ impl Fleet {
 
     /// Waits for a leader, and returns its slot and term.
     pub(crate) fn wait_for_leader(&mut self) -> (usize, u64) {
-        eventually("a leader is known", READY_WITHIN, || self.find_leader_and_term())
+        eventually_blocking("a leader is known", READY_WITHIN, || self.find_leader_and_term())
     }
 
-    fn signal(&self, slot: usize, signal: Signal) {
-        let child = self.members[slot].child.as_ref().expect("it runs");
-        kill_process(Pid::from_child(child), signal).expect("the child is there");
+    fn process(&self, slot: usize) -> &ServerProcess {
+        self.members[slot].process.as_ref().expect("it runs")
     }
 
     /// Sends SIGKILL. Returns whether the member was still running.
     pub(crate) fn kill(&mut self, slot: usize) -> bool {
-        let running = self.is_running(slot);
-        let member = &mut self.members[slot];
-        let Some(mut child) = member.child.take() else { return false };
-        self.net.set_member_pid(member.number, None);
-        let _already_gone = child.kill();
-        child.wait().expect("the child can be waited for");
-        running
+        self.net.set_member_pid(self.members[slot].number, None);
+        self.members[slot].process.take().is_some_and(|mut process| process.kill())
     }
 
     /// Sends SIGSTOP and waits until every thread has stopped.
     pub(crate) fn pause(&self, slot: usize) {
-        self.signal(slot, Signal::STOP);
-        let tasks = self.proc_task_dir(slot);
-        eventually("all threads are stopped", Duration::from_secs(20), || {
-            read_thread_states(&tasks).iter().all(|state| matches!(state, 'T' | 'Z' | 'X')).then_some(())
-        });
+        self.process(slot).pause();
     }
 
     pub(crate) fn resume(&self, slot: usize) {
-        self.signal(slot, Signal::CONT);
+        self.process(slot).resume();
     }
 
-    fn proc_task_dir(&self, slot: usize) -> PathBuf {
-        let child = self.members[slot].child.as_ref().expect("it runs");
-        format!("/proc/{}/task", child.id()).into()
-    }
-
-    /// Returns whether a thread is in uninterruptible disk sleep.
     pub(crate) fn is_blocked_on_disk(&self, slot: usize) -> bool {
-        read_thread_states(&self.proc_task_dir(slot)).contains(&'D')
+        self.process(slot).is_blocked_on_disk()
     }
 
     /// Sends SIGTERM and waits for the process to exit.
     pub(crate) fn terminate(&mut self, slot: usize) -> ExitStatus {
-        self.signal(slot, Signal::TERM);
+        self.process(slot).signal(Signal::TERM);
         self.wait_for_exit(slot)
     }
 
     /// Waits for the process to exit by itself.
     pub(crate) fn wait_for_exit(&mut self, slot: usize) -> ExitStatus {
-        let member = &mut self.members[slot];
-        let mut child = member.child.take().expect("it runs");
-        let status = eventually("the member ends", Duration::from_secs(30), || {
-            child.try_wait().expect("the child can be waited for")
-        });
-        self.net.set_member_pid(member.number, None);
+        let status = self.members[slot].process.take().expect("it runs").wait_for_exit(Duration::from_secs(30));
+        self.net.set_member_pid(self.members[slot].number, None);
         status
     }
 
@@ -399,28 +349,18 @@ impl Fleet {
 
     /// Replaces a member: a new one joins and is promoted, then the old one is removed and exits.
     pub(crate) fn replace_member(&mut self, slot: usize) -> Result<(), String> {
-        let seeds: Vec<String> = self.members.iter().map(|member| member.url.clone()).collect();
+        let seeds: Vec<String> = self.members.iter().map(|member| member.proxy.url.clone()).collect();
         let mut newcomer = self.allocate_member(vec!["--join".to_owned(), seeds.join(",")]);
         spawn_member(&self.binary, &mut newcomer, &self.flags);
-        self.net.set_member_pid(newcomer.number, newcomer.child.as_ref().map(Child::id));
-        let swapped = self.promote_new_and_remove_old(slot, &newcomer);
-        if swapped.is_err() {
-            kill_member(&mut newcomer);
-            return swapped;
-        }
+        self.net.set_member_pid(newcomer.number, newcomer.process.as_ref().map(ServerProcess::pid));
+        self.promote_new_and_remove_old(slot, &newcomer)?;
         let mut old = std::mem::replace(&mut self.members[slot], newcomer);
         self.last_generation += 1;
         *self.view.slots[slot].0.lock().unwrap() = self.members[slot].client;
         self.view.slots[slot].1.store(self.last_generation, Ordering::SeqCst);
-        let gone = old.child.as_mut().is_none_or(|child| {
-            let deadline = Instant::now() + Duration::from_secs(10);
-            while Instant::now() < deadline && child.try_wait().expect("the child can be asked").is_none() {
-                std::thread::sleep(Duration::from_millis(20));
-            }
-            child.try_wait().expect("the child can be asked").is_some()
-        });
-        let number = old.number;
-        kill_member(&mut old);
+        let has_ended =
+            |mut process: ServerProcess| poll_for(Duration::from_secs(10), || process.exit_status()).is_some();
+        let (gone, number) = (old.process.take().is_none_or(has_ended), old.number);
         self.net.set_member_pid(number, None);
         if gone { Ok(()) } else { Err(format!("n{number} was removed and does not end")) }
     }
@@ -428,7 +368,7 @@ impl Fleet {
     fn promote_new_and_remove_old(&mut self, slot: usize, newcomer: &Member) -> Result<(), String> {
         let patience = Duration::from_secs(40);
         let mut there = Client::new(newcomer.client, Duration::from_secs(3));
-        eventually("the newcomer answers", Duration::from_secs(40), || {
+        eventually_blocking("the newcomer answers", Duration::from_secs(40), || {
             there.get("/readyz").is_ok_and(|answer| answer.status == 200).then_some(())
         });
         let other = (slot + 1) % self.member_count();
@@ -457,7 +397,7 @@ impl Fleet {
     pub(crate) fn put(&self, slot: usize, key: &str, value: &str) -> i64 {
         let headers = [("idempotency-key", key)];
         let target = format!("/v1/kv/{key}?timeout=2s");
-        eventually(&format!("{key} is written"), READY_WITHIN, || {
+        eventually_blocking(&format!("{key} is written"), READY_WITHIN, || {
             let mut client = self.client(slot, Duration::from_secs(4));
             let answer = client.request("PUT", &target, &headers, value.as_bytes()).ok()?;
             (answer.status < 300).then(|| answer.json()["revision"].as_i64().expect("a revision"))
@@ -466,7 +406,7 @@ impl Fleet {
 
     /// Retries a linearizable read until it is answered.
     pub(crate) fn get(&self, slot: usize, key: &str) -> Option<String> {
-        eventually(&format!("{key} is read"), READY_WITHIN, || {
+        eventually_blocking(&format!("{key} is read"), READY_WITHIN, || {
             let answer = self.request(slot, "GET", &format!("/v1/kv/{key}?timeout=2s"), Duration::from_secs(4))?;
             match answer.status {
                 200 => Some(Some(String::from_utf8_lossy(&answer.body).into_owned())),
@@ -478,7 +418,7 @@ impl Fleet {
 
     /// Waits until these members have the same applied index, and asserts that their hashes match.
     pub(crate) fn assert_same_state_hash(&self, slots: &[usize]) {
-        eventually("the members are level", READY_WITHIN, || {
+        eventually_blocking("the members are level", READY_WITHIN, || {
             let hashes: Vec<Value> =
                 slots.iter().map(|slot| self.get_json(*slot, "/v1/hash")).collect::<Option<_>>()?;
             let level = hashes.iter().all(|hash| hash["applied_index"] == hashes[0]["applied_index"]);
@@ -492,19 +432,17 @@ impl Fleet {
 
     /// Starts a member that must refuse to start, and returns its output.
     pub(crate) fn launch_expecting_failure(&mut self, slot: usize) -> String {
-        let before = read_file_lossy(&self.members[slot].output).len();
+        let before = read_log(&self.members[slot].output).len();
         self.launch(slot);
         let status = self.wait_for_exit(slot);
-        let said = read_file_lossy(&self.members[slot].output).split_off(before);
+        let said = read_log(&self.members[slot].output).split_off(before);
         assert!(!status.success() && !said.contains("panicked"), "it ended with {status}:\n{said}");
         said
     }
 
     /// Returns the last lines of a member's output.
     pub(crate) fn log_tail(&self, slot: usize) -> String {
-        let output = read_file_lossy(&self.members[slot].output);
-        let lines: Vec<&str> = output.lines().collect();
-        lines[lines.len().saturating_sub(15)..].join("\n")
+        read_log_tail(&self.members[slot].output)
     }
 
     /// Counts the snapshots installed by all members, past and present.
@@ -514,7 +452,7 @@ impl Fleet {
 
     /// Counts how often `text` appears in the output of all members, past and present.
     pub(crate) fn count_in_logs(&self, text: &str) -> usize {
-        self.outputs.iter().map(|path| read_file_lossy(path).matches(text).count()).sum()
+        self.outputs.iter().map(|path| read_log(path).matches(text).count()).sum()
     }
 
     /// Returns the panic lines in all members' output.
@@ -522,66 +460,41 @@ impl Fleet {
         let bad = |line: &&str| line.contains("panicked at") || line.contains("stack backtrace");
         let lines = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            read_file_lossy(path).lines().filter(bad).map(|line| format!("{name}: {line}")).collect::<Vec<_>>()
+            read_log(path).lines().filter(bad).map(|line| format!("{name}: {line}")).collect::<Vec<_>>()
         };
         self.outputs.iter().flat_map(lines).collect()
     }
 }
 
 fn spawn_member(binary: &Path, member: &mut Member, flags: &[String]) {
-    let output = File::options().create(true).append(true).open(&member.output).expect("the output file");
     let mut command = Command::new(binary);
     if let (Some(clock), Some(library)) = (&member.clock, find_faketime()) {
         // Fake only the wall clock, not monotonic time.
         command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", clock);
         command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
     }
-    let child = command
+    command
         .args(["serve", "--name", &format!("n{}", member.number), "--auto-compact=off", "--log-format=text"])
         .arg(format!("--listen-client={}", member.client))
         .arg(format!("--listen-peer={}", member.peer))
-        .arg(format!("--advertise-peer={}", member.url))
+        .arg(format!("--advertise-peer={}", member.proxy.url))
         .arg(format!("--data-dir={}", member.data.display()))
         .args(&member.bootstrap_flags)
-        .args(flags)
-        .stdin(Stdio::null())
-        .stdout(output.try_clone().expect("a second handle"))
-        .stderr(output)
-        .spawn()
-        .expect("the binary starts");
-    member.child = Some(child);
-}
-
-fn kill_member(member: &mut Member) {
-    if let Some(mut child) = member.child.take() {
-        let _already_gone = child.kill();
-        let _already_gone = child.wait();
-    }
-}
-
-fn read_file_lossy(path: &Path) -> String {
-    std::fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
-}
-
-/// Returns each thread's state letter.
-fn read_thread_states(tasks: &Path) -> Vec<char> {
-    let Ok(tasks) = std::fs::read_dir(tasks) else { return Vec::new() };
-    let state = |task: std::fs::DirEntry| {
-        let stat = std::fs::read_to_string(task.path().join("stat")).ok()?;
-        stat.rsplit(')').next()?.trim_start().chars().next()
-    };
-    tasks.flatten().filter_map(state).collect()
+        .args(flags);
+    let spawn = if binary == binary_path() { ServerProcess::spawn } else { ServerProcess::spawn_released };
+    member.process = Some(spawn(command, &member.output, Some(member.client)));
 }
 
 impl Drop for Fleet {
     fn drop(&mut self) {
-        for member in &mut self.members {
-            kill_member(member);
-        }
         if std::thread::panicking() {
-            for slot in 0..self.members.len() {
-                eprintln!("--- the end of {}'s log\n{}", self.name(slot), self.log_tail(slot));
+            for member in &mut self.members {
+                match &mut member.process {
+                    Some(process) => process.print_report(),
+                    None => print_log_tail(&member.output),
+                }
             }
+            self.members.iter_mut().for_each(|member| member.process = None);
             if let Some(kept) = std::env::var_os("TENURE_CHAOS_KEEP") {
                 let _best_effort = Command::new("cp").arg("-r").arg(self.scratch.path()).arg(kept).status();
             }

@@ -5,7 +5,7 @@
 use super::fleet::{Fleet, READY_WITHIN};
 use super::moves::{FLAGS, Mover, NAMESPACES, create_groups_and_namespaces};
 use super::nemesis::{FaultOutcome, Nemesis};
-use super::{choose_seed, eventually, lock_test_machine, report_skipped, size_for_run};
+use super::{choose_seed, eventually_blocking, lock_test_machine, report_skipped, size_for_run};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
@@ -45,7 +45,7 @@ impl MoveFault {
     /// Waits for a move that this fault can hit, and injects it.
     fn inject(self, fleet: &mut Fleet, rng: &mut StdRng) -> FaultOutcome {
         let end = rng.random_range(0..2);
-        let (ends, leader) = eventually("a move is under way", READY_WITHIN, || {
+        let (ends, leader) = eventually_blocking("a move is under way", READY_WITHIN, || {
             // Polling any faster would be more load than the clients make.
             std::thread::sleep(Duration::from_millis(30));
             let groups = fleet.get_json(0, "/v1/groups")?["groups"].take();
@@ -97,7 +97,7 @@ impl GoClient {
 
     fn finish(mut self) -> ExitStatus {
         drop(self.0.stdin.take());
-        eventually("the Go program has made its checks", 3 * READY_WITHIN, || self.0.try_wait().unwrap())
+        eventually_blocking("the Go program has made its checks", 3 * READY_WITHIN, || self.0.try_wait().unwrap())
     }
 }
 
@@ -113,14 +113,14 @@ fn inject_faults(fleet: &mut Fleet, rng: &mut StdRng, mover: &Mover) {
     faults.shuffle(rng);
     for fault in faults {
         // A partition that no traffic hit proves nothing, so it is repeated. A kill fails only if a member has crashed.
-        let what = eventually("the fault has an effect", 2 * READY_WITHIN, || {
+        let what = eventually_blocking("the fault has an effect", 2 * READY_WITHIN, || {
             let outcome = fault.inject(fleet, rng);
             if matches!(fault, MoveFault::CutRelayFromGroup) { outcome.ok() } else { Some(outcome.unwrap()) }
         });
         eprintln!("  {what}");
         fleet.wait_until_ready(READY_WITHIN).unwrap();
         let before = mover.finished.load(Ordering::Relaxed);
-        eventually("a move finishes after the fault", READY_WITHIN, || {
+        eventually_blocking("a move finishes after the fault", READY_WITHIN, || {
             (mover.finished.load(Ordering::Relaxed) > before).then_some(())
         });
     }
@@ -144,7 +144,7 @@ fn go_client_keeps_its_guarantees_through_moves_and_partitions() {
     let status = client.finish();
     assert_eq!(fleet.find_panic_lines(), Vec::<String>::new());
     assert!(status.success(), "go_client (seed {seed}) FAILED with {status}: see the violations above");
-    eventually("the program's counter is in the namespace that moved", READY_WITHIN, || {
+    eventually_blocking("the program's counter is in the namespace that moved", READY_WITHIN, || {
         let response = fleet.request(0, "GET", &format!("/v1/kv/counter?ns={NAMESPACE}"), READY_WITHIN)?;
         (response.status == 200).then_some(())
     });

@@ -1,7 +1,7 @@
 //! Tests a cluster's guarantees under faults, with real processes: kills, pauses, partitions, power cuts, stuck and
 //! full disks, and membership changes. Two independent checkers verify the histories.
 //!
-//! `cargo test` runs a short `campaign` and a few scenarios. `scripts/test-long.sh` runs all of them, and
+//! `cargo test --test chaos` runs a short `campaign` and a few scenarios. `scripts/test-long.sh` runs all of them, and
 //! `scripts/chaos.sh` a much longer campaign. A test that cannot run on this machine prints `SKIPPED` and the reason;
 //! `TENURE_FAULTS_REQUIRED=1` makes that a failure. `TENURE_SEED=…` repeats the random choices, but not the timing. The
 //! tests run one at a time, so each has the machine to itself.
@@ -26,31 +26,18 @@ mod load;
 mod lost_disk;
 mod moves;
 mod nemesis;
-mod proxy;
 mod tenant;
 mod upgrade;
 mod verdict;
 mod witness;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
 use tenure_test_support::settings::{choose_seed, env_number, size_for_run};
 use tenure_test_support::skip::report_skipped;
+use tenure_test_support::wait::eventually_blocking;
 
 /// Takes the lock that lets only one test run at a time.
 fn lock_test_machine() -> MutexGuard<'static, ()> {
     static MACHINE: Mutex<()> = Mutex::new(());
     MACHINE.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Polls until `done` returns a value. Panics after `within`.
-fn eventually<T>(what: &str, within: Duration, mut done: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + within;
-    loop {
-        if let Some(value) = done() {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "not within {within:?}: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }

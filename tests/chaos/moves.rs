@@ -6,7 +6,7 @@ use super::load::Load;
 use super::nemesis::{Fault, Nemesis};
 use super::verdict::{find_violations, read_state};
 use super::witness::Observers;
-use super::{choose_seed, eventually, lock_test_machine, size_for_run};
+use super::{choose_seed, eventually_blocking, lock_test_machine, size_for_run};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -41,12 +41,12 @@ pub(crate) fn create_groups_and_namespaces(fleet: &Fleet) {
     for (group, namespace) in [1, 2].into_iter().zip(NAMESPACES) {
         let members: Vec<String> = (0..3).map(|at| fleet.name(3 * (group - 1) + at)).collect();
         // An attempt with an unknown outcome may have added the group.
-        eventually("the group is ready", TIMEOUT, || {
+        eventually_blocking("the group is ready", TIMEOUT, || {
             let found = fleet.get_json(0, &format!("/v1/groups/{group}"));
             let found = found.or_else(|| Some(post(&fleet.view, 0, "/v1/groups", &json!({"members": members}))?.1))?;
             (found["state"] == "ready").then_some(())
         });
-        eventually("the namespace is created", TIMEOUT, || {
+        eventually_blocking("the namespace is created", TIMEOUT, || {
             let (status, _) = post(&fleet.view, 0, "/v1/namespaces", &json!({"name": namespace, "group": group}))?;
             matches!(status, 201 | 409).then_some(())
         });
@@ -125,7 +125,7 @@ fn check_namespace(fleet: &Fleet, namespace: &str, load: Load, observers: Observ
     // A write with an unknown outcome may still be applied until its deadline.
     std::thread::sleep(Duration::from_secs(3));
     let listed = read_state(fleet, 0, &format!("ns={namespace}")).unwrap();
-    eventually("the last revision is recorded", TIMEOUT, || {
+    eventually_blocking("the last revision is recorded", TIMEOUT, || {
         (observers.last_recorded_revision() >= listed.revision).then_some(())
     });
     let observations = observers.stop();

@@ -4,14 +4,14 @@
 //! every thread stopped, bytes were held back, a thread was stuck on the disk, the disk was reported full, the leader
 //! changed…
 
-use super::eventually;
+use super::eventually_blocking;
 use super::fleet::Fleet;
-use super::proxy::LinkRule;
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use tenure_test_support::proxy::LinkRule;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
@@ -434,7 +434,7 @@ impl Nemesis<'_> {
             let said = answer.map(|answer| String::from_utf8_lossy(&answer.body).into_owned());
             return Err(format!("{target}: {said:?}"));
         }
-        let (now, newer) = eventually("the term has risen", Duration::from_secs(10), || {
+        let (now, newer) = eventually_blocking("the term has risen", Duration::from_secs(10), || {
             self.fleet.find_leader_and_term().filter(|(_, newer)| *newer > term)
         });
         Ok(format!("{} to {}, term {term} to {newer}", self.fleet.name(leader), self.fleet.name(now)))

@@ -6,11 +6,11 @@
 //!
 //! `TENURE_RELEASED` lists the released binaries, separated by colons. The tests run with each of them.
 
-use super::fleet::{Fleet, View, binary_path};
+use super::fleet::{Fleet, View};
 use super::load::Load;
 use super::verdict::{check_final_state, find_violations};
 use super::witness::Observers;
-use super::{campaign, choose_seed, eventually, lock_test_machine, moves};
+use super::{campaign, choose_seed, eventually_blocking, lock_test_machine, moves};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -21,6 +21,7 @@ use tenure::service::FEATURE_LEVEL_MAX;
 use tenure_test_support::act::{RequestOptions, perform_action};
 use tenure_test_support::http::Client;
 use tenure_test_support::op::{Action, Answer, Op};
+use tenure_test_support::process::binary_path;
 
 /// Long enough for the members to compare their states, which they do every two seconds.
 const PHASE_DURATION: Duration = Duration::from_millis(2_500);
@@ -47,7 +48,7 @@ fn spawn_client(
 /// Asks one member after the other until there is an answer.
 fn retry_on_each_member<T>(view: &View, what: &str, mut ask: impl FnMut(&mut Client) -> Option<T>) -> T {
     let mut slots = (0..view.len()).cycle();
-    eventually(what, ANSWERED_WITHIN, || ask(&mut Client::new(view.address(slots.next()?), REQUEST_TIMEOUT)))
+    eventually_blocking(what, ANSWERED_WITHIN, || ask(&mut Client::new(view.address(slots.next()?), REQUEST_TIMEOUT)))
 }
 
 /// Increments a counter repeatedly. Each result must be one more than the last.
@@ -107,7 +108,7 @@ fn feature_level(fleet: &Fleet, slot: usize) -> Option<u64> {
 /// The leader raises the level by itself once all members run this version.
 fn wait_for_max_feature_level(fleet: &Fleet) {
     for slot in 0..fleet.member_count() {
-        eventually("the feature level rises", RECOVERY_TIMEOUT, || {
+        eventually_blocking("the feature level rises", RECOVERY_TIMEOUT, || {
             (feature_level(fleet, slot)? == u64::from(FEATURE_LEVEL_MAX)).then_some(())
         });
     }
@@ -162,7 +163,7 @@ fn upgrade_from(released: PathBuf) {
         spawn_client(&fleet.view, &load, &stopping, renew_lease_until_stopped),
     ];
     assert_writes_continue(&load, "with the released version");
-    let status = eventually("a member tells its status", RECOVERY_TIMEOUT, || fleet.get_json(0, "/v1/status"));
+    let status = eventually_blocking("a member tells its status", RECOVERY_TIMEOUT, || fleet.get_json(0, "/v1/status"));
     // 0.1.0 does not report its level.
     let released_level = status["feature_level_max"].as_u64().unwrap_or(NAMESPACES_LEVEL - 1);
     let is_before_namespaces = released_level < NAMESPACES_LEVEL;
@@ -181,16 +182,17 @@ fn upgrade_from(released: PathBuf) {
             let expected = if is_before_namespaces { 400 } else { 201 };
             assert_eq!(create_namespace(&fleet, first, "during"), Some(expected), "at feature level {released_level}");
             assert_writes_continue(&load, "with a newer leader");
-            let level = eventually("the feature level is known", RECOVERY_TIMEOUT, || feature_level(&fleet, first));
+            let level =
+                eventually_blocking("the feature level is known", RECOVERY_TIMEOUT, || feature_level(&fleet, first));
             assert!(level <= released_level, "raised to {level} before all members support it");
         }
     }
     wait_for_max_feature_level(&fleet);
-    eventually("there can be namespaces", RECOVERY_TIMEOUT, || {
+    eventually_blocking("there can be namespaces", RECOVERY_TIMEOUT, || {
         (create_namespace(&fleet, first, "after")? == 201).then_some(())
     });
     if is_before_namespaces {
-        eventually("all are known by their keys, and speak TLS", RECOVERY_TIMEOUT, || {
+        eventually_blocking("all are known by their keys, and speak TLS", RECOVERY_TIMEOUT, || {
             (fleet.count_in_logs("the other members now identify this member by its key") == 3).then_some(())
         });
     }
@@ -201,7 +203,9 @@ fn upgrade_from(released: PathBuf) {
     let mut journal = Arc::into_inner(load).expect("nobody else has it").stop();
     journal.ops.extend(steady);
     let last = journal.ops.iter().filter_map(|op| op.answer.revision()).max().expect("answers");
-    eventually("all is written down", RECOVERY_TIMEOUT, || (witness.last_recorded_revision() >= last).then_some(()));
+    eventually_blocking("all is written down", RECOVERY_TIMEOUT, || {
+        (witness.last_recorded_revision() >= last).then_some(())
+    });
     // Operations with an unknown outcome may still be applied during this wait.
     std::thread::sleep(Duration::from_secs(3));
     let testimony = witness.stop();

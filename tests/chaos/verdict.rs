@@ -1,7 +1,7 @@
 //! Verifies a whole run: both checkers pass on all operations, each member's watch events match the recorded log,
 //! revisions and terms never decrease, and all members end in the same state.
 
-use super::eventually;
+use super::eventually_blocking;
 use super::fleet::Fleet;
 use super::load::{Journal, ObservedRevision};
 use super::witness::{Observations, WatchDigest, hash_log};
@@ -123,7 +123,7 @@ pub(crate) fn read_state(fleet: &Fleet, slot: usize, params: &str) -> Result<Sta
     let mut cursor = String::new();
     loop {
         let target = format!("/v1/kv?prefix=&limit=1000&{params}{cursor}");
-        let page = eventually("a member lists what it has", HEAL_WITHIN, || fleet.get_json(slot, &target));
+        let page = eventually_blocking("a member lists what it has", HEAL_WITHIN, || fleet.get_json(slot, &target));
         state.revision = page["revision"].as_i64().ok_or("no revision")?;
         for item in page["items"].as_array().ok_or("no items")? {
             let text = |name: &str| item[name].as_str().map(str::to_owned).ok_or_else(|| format!("no {name}: {item}"));

@@ -1,7 +1,7 @@
 //! Injects many faults into one member under load. After each, the member's history is checked against every response
 //! that the clients received.
 
-use super::server::{LaunchConfig, Server};
+use super::server::{LaunchConfig, stop};
 use super::workload::{KeyPool, Workload};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use tenure_test_support::check::{Violation, check_history};
 use tenure_test_support::http::Client;
 use tenure_test_support::linear;
 use tenure_test_support::op::{Answer, Key, Log, Op, State};
+use tenure_test_support::process::ServerProcess;
 
 const CLIENTS: usize = 8;
 
@@ -35,8 +36,8 @@ impl Campaign {
     /// server and a function that counts the operations answered so far.
     pub(crate) fn run_load_during_fault(
         &mut self,
-        server: Server,
-        fault: impl FnOnce(Server, &dyn Fn() -> u64),
+        server: ServerProcess,
+        fault: impl FnOnce(ServerProcess, &dyn Fn() -> u64),
     ) -> Vec<Op> {
         self.faults += 1;
         let seed = self.seed.wrapping_add(self.faults);
@@ -63,7 +64,7 @@ impl Campaign {
 
     /// Runs the final checks: the whole history again, the listing, a graceful restart, and every key's
     /// linearizability. Prints a summary of the run.
-    pub(crate) fn run_final_checks(&mut self, server: Server, name: &str) {
+    pub(crate) fn run_final_checks(&mut self, server: ServerProcess, name: &str) {
         let seed = self.seed;
         let mut client = self.setup.client();
         assert!(
@@ -73,12 +74,12 @@ impl Campaign {
         let listed = read_state(&mut client);
         assert!(listed == self.state, "VIOLATION (seed {seed}): the listing is not what history leads to");
         let hash = read_hash(&mut client);
-        server.stop();
+        stop(server);
         let server = self.setup.start();
         let mut client = self.setup.client();
         assert!(read_state(&mut client) == self.state, "VIOLATION (seed {seed}): a graceful restart changed the store");
         assert_eq!(read_hash(&mut client), hash, "VIOLATION (seed {seed}): a graceful restart changed the hash");
-        server.stop();
+        stop(server);
         let keys = match linear::check_linearizability(&self.ops) {
             Ok(keys) => keys,
             Err((key, verdict)) => panic!("VIOLATION (seed {seed}): key {key} is {verdict:?}"),
@@ -168,6 +169,6 @@ fn read_state(client: &mut Client) -> State {
 }
 
 pub(crate) fn read_hash(client: &mut Client) -> String {
-    let answer = super::eventually("the hash", Duration::from_secs(10), || client.get("/v1/hash").ok());
+    let answer = super::eventually_blocking("the hash", Duration::from_secs(10), || client.get("/v1/hash").ok());
     answer.json()["hash"].as_str().expect("a hash").to_owned()
 }

@@ -2,7 +2,7 @@
 //! outcome happen at most once, rejected writes never happen, and no answered read turns out to be wrong.
 
 use super::campaign::Campaign;
-use super::server::LaunchConfig;
+use super::server::{LaunchConfig, crash};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::time::Duration;
@@ -20,13 +20,13 @@ fn kills_cause_no_lost_or_phantom_writes() {
         let delay = Duration::from_millis(rng.random_range(1..=400));
         let ops = campaign.run_load_during_fault(server, |server, _| {
             std::thread::sleep(delay);
-            server.kill();
+            crash(server);
         });
         // Occasionally kill the member during startup too.
         if rng.random_ratio(1, 8) {
             let starting = campaign.setup.launch();
             std::thread::sleep(Duration::from_millis(rng.random_range(1..=150)));
-            starting.kill();
+            crash(starting);
         }
         server = campaign.setup.start();
         campaign.verify_fault_window(ops);

@@ -1,10 +1,11 @@
 //! Corrupted files. Damage before the end of the log is never skipped, a damaged snapshot is never trusted, and the
 //! error says what to do.
 
-use super::eventually;
-use super::server::{LaunchConfig, Server, assert_writes_present, put_numbered_keys};
+use super::eventually_blocking;
+use super::server::{LaunchConfig, assert_writes_present, crash, put_numbered_keys, stop};
 use std::path::Path;
 use std::time::Duration;
+use tenure_test_support::process::ServerProcess;
 
 fn flip_bit(path: &Path, at: usize) {
     let mut bytes = std::fs::read(path).unwrap();
@@ -23,7 +24,7 @@ fn damage_in_the_middle_of_the_log_fails_the_start_with_a_hint() {
     let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=1GiB"]);
     let server = setup.start();
     let acknowledged = put_numbered_keys(&mut setup.client(), "key", 100, 2_000);
-    server.kill();
+    crash(server);
     let log = setup.list_files("wal", ".wal").pop().expect("a log");
     let middle = written_len(&log) / 2;
     flip_bit(&log, middle);
@@ -38,7 +39,7 @@ fn damage_in_the_middle_of_the_log_fails_the_start_with_a_hint() {
     flip_bit(&log, middle);
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &acknowledged);
-    server.stop();
+    stop(server);
 }
 
 #[test]
@@ -47,7 +48,7 @@ fn torn_log_tail_is_truncated() {
     let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=1GiB"]);
     let server = setup.start();
     let acknowledged = put_numbered_keys(&mut setup.client(), "key", 20, 200);
-    server.kill();
+    crash(server);
     let log = setup.list_files("wal", ".wal").pop().expect("a log");
     let mut bytes = std::fs::read(&log).unwrap();
     let end = written_len(&log).next_multiple_of(512);
@@ -56,7 +57,7 @@ fn torn_log_tail_is_truncated() {
     for _ in 0..2 {
         let server = setup.start();
         assert_writes_present(&mut setup.client(), &acknowledged);
-        server.kill();
+        crash(server);
     }
 }
 
@@ -67,13 +68,13 @@ fn a_damaged_newest_snapshot_is_replaced_by_the_older_one_and_the_log() {
     let server = setup.start();
     let mut acknowledged = Vec::new();
     let mut round = 0;
-    eventually("two snapshots", Duration::from_secs(60), || {
+    eventually_blocking("two snapshots", Duration::from_secs(60), || {
         round += 1;
         acknowledged.extend(put_numbered_keys(&mut setup.client(), &format!("round/{round}"), 40, 2_000));
         (setup.list_files("snapshot", ".snap").len() >= 2).then_some(())
     });
     acknowledged.extend(put_numbered_keys(&mut setup.client(), "last", 5, 100));
-    server.stop();
+    stop(server);
     let newest = setup.list_files("snapshot", ".snap").pop().expect("a snapshot");
     flip_bit(&newest, written_len(&newest) / 2);
     setup.clear_output();
@@ -84,19 +85,19 @@ fn a_damaged_newest_snapshot_is_replaced_by_the_older_one_and_the_log() {
     let warned = said.lines().any(|line| line.contains("damaged") && line.contains(&name));
     assert!(warned, "no warning names {name}:\n{said}");
     put_numbered_keys(&mut setup.client(), "after", 5, 10);
-    server.stop();
+    stop(server);
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &acknowledged);
-    server.stop();
+    stop(server);
 }
 
 /// Starts a member, and writes large values until both of its snapshots refer to the first value file. Returns the
 /// acknowledged writes too.
-fn start_with_value_files(scratch: &Path) -> (LaunchConfig, Server, Vec<(String, String, i64)>) {
+fn start_with_value_files(scratch: &Path) -> (LaunchConfig, ServerProcess, Vec<(String, String, i64)>) {
     let setup = LaunchConfig::new(&scratch.join("data"), scratch, &["--snapshot-bytes=64KiB"]);
     let server = setup.start();
     let (mut acknowledged, mut round) = (Vec::new(), 0);
-    eventually("several value files", Duration::from_secs(60), || {
+    eventually_blocking("several value files", Duration::from_secs(60), || {
         round += 1;
         acknowledged.extend(put_numbered_keys(&mut setup.client(), &format!("round/{round}"), 20, 8_000));
         (setup.list_files("snapshot", ".values").len() >= 6).then_some(())
@@ -108,7 +109,7 @@ fn start_with_value_files(scratch: &Path) -> (LaunchConfig, Server, Vec<(String,
 fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file() {
     let scratch = tempfile::tempdir().unwrap();
     let (setup, server, acknowledged) = start_with_value_files(scratch.path());
-    server.kill();
+    crash(server);
     let file = setup.list_files("snapshot", ".values").remove(0);
     flip_bit(&file, 1_000);
     let said = setup.start_expecting_failure();
@@ -117,7 +118,7 @@ fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file()
     flip_bit(&file, 1_000);
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &acknowledged);
-    server.stop();
+    stop(server);
 }
 
 #[test]
@@ -125,7 +126,7 @@ fn read_of_a_damaged_value_ends_the_member_and_names_the_file() {
     let scratch = tempfile::tempdir().unwrap();
     let (setup, server, acknowledged) = start_with_value_files(scratch.path());
     // Restart the member, so that it has to read the values from the file and not from its caches.
-    server.stop();
+    stop(server);
     let mut server = setup.start();
     let file = setup.list_files("snapshot", ".values").remove(0);
     flip_bit(&file, 1_000);

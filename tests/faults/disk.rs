@@ -1,10 +1,11 @@
 //! Full and failing disks. On a full disk the member refuses growth and recovers by itself. On a failing disk it exits.
 
-use super::server::{LaunchConfig, Server, assert_writes_present, put_numbered_keys};
+use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys, stop};
 use super::strace::Injection;
-use super::{eventually, report_skipped};
+use super::{eventually_blocking, report_skipped};
 use std::time::Duration;
 use tenure_test_support::mount::Mount;
+use tenure_test_support::process::ServerProcess;
 
 const MIB: u64 = 1 << 20;
 
@@ -23,7 +24,7 @@ fn full_disk_rejects_only_growth_and_recovers_by_itself() {
 
     let ballast = mount.fill(32 * MIB).expect("the disk can be filled");
     let mut attempts = 0;
-    let refused = eventually("growth is refused", Duration::from_secs(30), || {
+    let refused = eventually_blocking("growth is refused", Duration::from_secs(30), || {
         attempts += 1;
         let answer = client.request("PUT", &format!("/v1/kv/refused/{attempts}"), &[], b"x").expect("an answer");
         (answer.status >= 300).then_some(answer)
@@ -43,16 +44,16 @@ fn full_disk_rejects_only_growth_and_recovers_by_itself() {
     assert_eq!(compacted.status, 200, "compaction must go on: {}", String::from_utf8_lossy(&compacted.body));
 
     std::fs::remove_file(ballast).unwrap();
-    eventually("growth is accepted again", Duration::from_secs(30), || {
+    eventually_blocking("growth is accepted again", Duration::from_secs(30), || {
         let answer = client.request("PUT", "/v1/kv/healed", &[], b"x").expect("an answer");
         (answer.status < 300).then_some(())
     });
     assert!(server.is_running());
-    server.stop();
+    stop(server);
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &kept);
     assert_eq!(setup.client().get("/v1/kv/doomed/7").expect("an answer").status, 404);
-    server.stop();
+    stop(server);
 }
 
 /// Makes a member's system calls fail until it exits. It must log the reason, and restart with every write that it had
@@ -79,11 +80,11 @@ fn assert_exits_on_syscall_failure(test: &str, fault: &str, says: &[&str]) {
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &acknowledged);
     put_numbered_keys(&mut setup.client(), "after", 5, 10);
-    server.stop();
+    stop(server);
 }
 
 /// Writes until the member fails, which must happen soon. Returns the acknowledged writes.
-fn write_until_failure(setup: &LaunchConfig, server: &mut Server) -> Vec<(String, String, i64)> {
+fn write_until_failure(setup: &LaunchConfig, server: &mut ServerProcess) -> Vec<(String, String, i64)> {
     let mut client = setup.client();
     let mut acknowledged = Vec::new();
     for number in 0..500 {

@@ -3,7 +3,7 @@
 //!
 //! `TENURE_FUZZ_S` sets the duration of each of the two tests.
 
-use super::server::LaunchConfig;
+use super::server::{LaunchConfig, stop};
 use super::{choose_seed, size_for_run};
 use bytes::Bytes;
 use rand::rngs::StdRng;
@@ -472,5 +472,5 @@ fn malformed_requests_cause_no_internal_errors() {
     let answer = client.request("PUT", "/v1/kv/after", &[], b"x").expect("an answer");
     assert!(answer.status < 300, "it takes no write afterwards");
     assert!(fine * 10 > sent, "too few requests were sound enough to reach anything");
-    server.stop();
+    stop(server);
 }

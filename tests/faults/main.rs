@@ -26,18 +26,6 @@ mod stall;
 mod strace;
 mod workload;
 
-use std::time::{Duration, Instant};
 use tenure_test_support::settings::{choose_seed, size_for_run};
 use tenure_test_support::skip::report_skipped;
-
-/// Polls until `done` returns a value. Panics after `within`.
-fn eventually<T>(what: &str, within: Duration, mut done: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + within;
-    loop {
-        if let Some(value) = done() {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "not within {within:?}: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
+use tenure_test_support::wait::eventually_blocking;

@@ -1,7 +1,7 @@
 //! Real memory limits. The member refuses growth before it reaches one, and can still restart, delete and compact.
 
-use super::eventually;
-use super::server::LaunchConfig;
+use super::eventually_blocking;
+use super::server::{LaunchConfig, crash, stop};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -79,18 +79,21 @@ fn fill_restart_delete_and_write(prelude: String) {
         client.request("DELETE", "/v1/kv?prefix=p/&timeout=1s", &[], b"").expect("VIOLATION: it died").json();
     assert!(too_large["detail"].as_str().is_some_and(|detail| detail.contains("keys at once")), "{too_large}");
 
-    server.kill();
+    crash(server);
     let (server, mut client) = (setup.start(), setup.long_timeout_client());
     assert_eq!(request(&mut client, "GET", "/v1/status")["keys"], keys, "VIOLATION: keys are lost");
     for prefix in 0..=keys / KEYS_PER_PREFIX {
         delete_prefix(&mut client, prefix);
         request(&mut client, "POST", "/v1/compact?keep_revisions=1");
     }
-    eventually("growth is accepted again", PATIENCE, || (put_keys(&mut client, 0).status == 200).then_some(()));
-    server.stop();
+    eventually_blocking("growth is accepted again", PATIENCE, || {
+        (put_keys(&mut client, 0).status == 200).then_some(())
+    });
+    stop(server);
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn idle_member_returns_the_memory_of_deleted_keys() {
     let scratch = tempfile::tempdir().unwrap();
     let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &[]);
@@ -106,18 +109,19 @@ fn idle_member_returns_the_memory_of_deleted_keys() {
     request(&mut client, "POST", "/v1/compact?keep_revisions=1");
     // Full caches and buffers stay, which is over 100 MB.
     let mut peak_bytes = 0;
-    eventually("a third of the memory goes back to the system", PATIENCE, || {
+    eventually_blocking("a third of the memory goes back to the system", PATIENCE, || {
         let used_bytes = read_used_bytes(&mut client);
         peak_bytes = peak_bytes.max(used_bytes);
         (used_bytes < peak_bytes / 3 * 2).then_some(())
     });
-    server.stop();
+    stop(server);
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn member_survives_being_filled_under_ulimit() {
     // The program's own pages count too, and a debug build is large.
-    let program_bytes = std::fs::metadata(super::server::binary_path()).unwrap().len();
+    let program_bytes = std::fs::metadata(tenure_test_support::process::binary_path()).unwrap().len();
     fill_restart_delete_and_write(format!("ulimit -v {}", (program_bytes + 360 * MIB) / 1024));
 }
 
@@ -147,6 +151,7 @@ impl Drop for Cgroup {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn member_survives_being_filled_in_a_cgroup() {
     match Cgroup::create(256 * MIB) {
         Ok(cgroup) => fill_restart_delete_and_write(format!("echo $$ >{}/cgroup.procs", cgroup.0.display())),

@@ -2,7 +2,7 @@
 //! in progress during the cut may be reported as done when it is not.
 
 use super::campaign::Campaign;
-use super::server::LaunchConfig;
+use super::server::{LaunchConfig, crash};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::io::{Read, Write};
@@ -29,13 +29,13 @@ fn power_cuts_lose_no_acknowledged_write() {
         let running = server.take().expect("a member is running");
         let ops = campaign.run_load_during_fault(running, |server, answered| {
             let begun = answered();
-            super::eventually("some operations are answered", Duration::from_secs(20), || {
+            super::eventually_blocking("some operations are answered", Duration::from_secs(20), || {
                 (answered() > begun + 5).then_some(())
             });
             std::thread::sleep(delay);
             server.pause();
             mount.cut_power().expect("the power can be cut");
-            server.kill();
+            crash(server);
         });
         mount.power_on().expect("the disk comes back");
         server = Some(campaign.setup.start());

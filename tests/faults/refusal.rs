@@ -1,10 +1,11 @@
 //! Tests that unusable data directories are refused, and that SIGTERM stops the member in time.
 
-use super::eventually;
-use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys};
+use super::eventually_blocking;
+use super::server::{LaunchConfig, STOP_TIMEOUT, assert_writes_present, put_numbered_keys, stop};
 use std::io::Write;
 use std::net::TcpStream;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tenure_test_support::wait::check_duration;
 
 #[test]
 fn second_process_on_the_same_data_dir_fails_to_start() {
@@ -18,7 +19,7 @@ fn second_process_on_the_same_data_dir_fails_to_start() {
     assert!(said.contains("another process"), "it does not say why:\n{said}");
     assert!(server.is_running());
     assert_writes_present(&mut setup.client(), &acknowledged);
-    server.stop();
+    stop(server);
 }
 
 #[test]
@@ -27,7 +28,7 @@ fn missing_identity_copy_fails_the_start() {
     let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &[]);
     let server = setup.start();
     let acknowledged = put_numbered_keys(&mut setup.client(), "key", 5, 10);
-    server.stop();
+    stop(server);
     for lost in ["IDENTITY", "wal/IDENTITY"] {
         let (path, aside) = (setup.data_dir.join(lost), scratch.path().join("aside"));
         std::fs::rename(&path, &aside).unwrap();
@@ -38,7 +39,7 @@ fn missing_identity_copy_fails_the_start() {
     }
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &acknowledged);
-    server.stop();
+    stop(server);
 }
 
 #[test]
@@ -47,7 +48,7 @@ fn lost_log_fails_the_start() {
     let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &[]);
     let server = setup.start();
     put_numbered_keys(&mut setup.client(), "key", 5, 10);
-    server.stop();
+    stop(server);
     for entry in std::fs::read_dir(setup.data_dir.join("wal")).unwrap().flatten() {
         if entry.file_name() != "IDENTITY" {
             std::fs::remove_file(entry.path()).unwrap();
@@ -61,7 +62,7 @@ fn lost_log_fails_the_start() {
 fn sigterm_ends_waits_and_idle_connections_in_time() {
     let scratch = tempfile::tempdir().unwrap();
     let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &[]);
-    let server = setup.start();
+    let mut server = setup.start();
     let mut client = setup.client();
     let acknowledged = put_numbered_keys(&mut client, "key", 1, 10);
     let waits: Vec<_> = (0..4)
@@ -72,12 +73,13 @@ fn sigterm_ends_waits_and_idle_connections_in_time() {
         .collect();
     let mut half_sent = TcpStream::connect(setup.address).unwrap();
     half_sent.write_all(b"PUT /v1/kv/never HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100\r\n\r\nhalf").unwrap();
-    eventually("the blocked reads have arrived", Duration::from_secs(10), || {
+    eventually_blocking("the blocked reads have arrived", Duration::from_secs(10), || {
         (client.get("/v1/status").ok()?.json()["watchers"].as_u64()? >= 4).then_some(())
     });
-    let (status, took) = server.terminate(Duration::from_secs(20));
+    let began = Instant::now();
+    let status = server.terminate(STOP_TIMEOUT);
     assert!(status.success(), "ended with {status}:\n{}", setup.output());
-    assert!(took < Duration::from_secs(15), "took {took:?}");
+    check_duration("the stop", began.elapsed(), Duration::from_secs(15));
     for wait in waits {
         // Expect a 404 or 503, or at worst a closed connection.
         let over = wait.join().expect("the waiter ended");
@@ -86,5 +88,5 @@ fn sigterm_ends_waits_and_idle_connections_in_time() {
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &acknowledged);
     assert_eq!(setup.client().get("/v1/kv/never").expect("an answer").status, 404);
-    server.stop();
+    stop(server);
 }

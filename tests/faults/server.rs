@@ -1,16 +1,16 @@
-//! Runs the real binary as a child process that can be started, killed, paused and stopped. Its output is kept for
-//! failure reports.
+//! A member whose address, data and output stay the same across restarts, and the writes that are checked against it.
 
-use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 use tenure_test_support::http::Client;
 use tenure_test_support::ports::free_port;
+use tenure_test_support::process::{PROCESS_TIMEOUT, ServerProcess, binary_path, read_log};
 
-const START_WITHIN: Duration = Duration::from_secs(30);
+/// Timeout from SIGTERM until the process exits. The server allows itself 15 s.
+pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A member's launch settings. The address stays the same across restarts.
 #[derive(Debug, Clone)]
@@ -49,7 +49,7 @@ impl LaunchConfig {
 
     /// Returns the member's output so far, across restarts.
     pub(crate) fn output(&self) -> String {
-        std::fs::read(&self.output).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
+        read_log(&self.output)
     }
 
     /// Truncates the output file. A running member appends, so it continues at the new start.
@@ -66,42 +66,22 @@ impl LaunchConfig {
         files
     }
 
-    fn output_tail(&self) -> String {
-        let output = self.output();
-        let lines: Vec<&str> = output.lines().collect();
-        lines[lines.len().saturating_sub(40)..].join("\n")
-    }
-
     /// Starts the process without waiting for it.
-    pub(crate) fn launch(&self) -> Server {
-        let output = File::options().create(true).append(true).open(&self.output).expect("the output file");
+    pub(crate) fn launch(&self) -> ServerProcess {
         let mut command = Command::new(if self.prelude.is_some() { "sh".into() } else { binary_path() });
         if let Some(prelude) = &self.prelude {
             command.args(["-c", &format!(r#"{prelude} && exec "$0" "$@""#)]).arg(binary_path());
         }
-        let child = command
-            .arg("serve")
-            .arg(format!("--data-dir={}", self.data_dir.display()))
-            .arg(format!("--listen-client={}", self.address))
-            .args(&self.flags)
-            .stdin(Stdio::null())
-            .stdout(output.try_clone().expect("a second handle"))
-            .stderr(output)
-            .spawn()
-            .expect("the binary starts");
-        Server { child, setup: self.clone() }
+        command.arg("serve").arg(format!("--data-dir={}", self.data_dir.display()));
+        command.arg(format!("--listen-client={}", self.address)).args(&self.flags);
+        ServerProcess::spawn(command, &self.output, Some(self.address))
     }
 
     /// Starts the process and waits until it is ready.
-    pub(crate) fn start(&self) -> Server {
+    pub(crate) fn start(&self) -> ServerProcess {
         let mut server = self.launch();
-        let deadline = Instant::now() + START_WITHIN;
-        while !server.is_ready() {
-            if let Some(status) = server.child.try_wait().expect("the child can be waited for") {
-                panic!("VIOLATION: the member ended at start with {status}:\n{}", self.output_tail());
-            }
-            assert!(Instant::now() < deadline, "not ready within {START_WITHIN:?}:\n{}", self.output_tail());
-            std::thread::sleep(Duration::from_millis(5));
+        if let Err(problem) = server.wait_until_ready(PROCESS_TIMEOUT) {
+            panic!("{}the member {problem}", if server.is_running() { "" } else { "VIOLATION: " });
         }
         server
     }
@@ -110,9 +90,9 @@ impl LaunchConfig {
     pub(crate) fn start_expecting_failure(&self) -> String {
         self.clear_output();
         let mut server = self.launch();
-        let status = super::eventually("the start is refused", START_WITHIN, || {
-            assert!(!server.is_ready(), "VIOLATION: it serves what it had to refuse:\n{}", self.output_tail());
-            server.child.try_wait().expect("the child can be waited for")
+        let status = super::eventually_blocking("the start is refused", PROCESS_TIMEOUT, || {
+            assert!(!server.is_ready(), "VIOLATION: it serves what it had to refuse");
+            server.exit_status()
         });
         let output = self.output();
         assert!(!status.success(), "the start was to be refused, but it ended with {status}:\n{output}");
@@ -121,98 +101,17 @@ impl LaunchConfig {
     }
 }
 
-pub(crate) fn binary_path() -> PathBuf {
-    std::env::var_os("TENURE_TEST_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_tenure").into(), PathBuf::from)
+/// Sends SIGKILL and waits for the process to exit. Panics if it had exited already.
+#[track_caller]
+pub(crate) fn crash(mut server: ServerProcess) {
+    assert!(server.kill(), "the member had ended by itself");
 }
 
-/// A running member; killed when dropped.
-#[derive(Debug)]
-pub(crate) struct Server {
-    child: Child,
-    setup: LaunchConfig,
-}
-
-impl Server {
-    pub(crate) fn pid(&self) -> u32 {
-        self.child.id()
-    }
-
-    fn is_ready(&self) -> bool {
-        let mut client = Client::new(self.setup.address, Duration::from_secs(2));
-        client.get("/readyz").is_ok_and(|response| response.status == 200)
-    }
-
-    fn signal(&self, signal: Signal) {
-        let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).expect("a child's id");
-        kill_process(pid, signal).expect("the signal is sent");
-    }
-
-    pub(crate) fn is_running(&mut self) -> bool {
-        self.child.try_wait().expect("the child can be waited for").is_none()
-    }
-
-    /// Sends SIGKILL and waits for the process to exit. Panics if it had exited already.
-    pub(crate) fn kill(mut self) {
-        assert!(self.is_running(), "the member had ended by itself:\n{}", self.setup.output_tail());
-        self.signal(Signal::KILL);
-        self.child.wait().expect("the child can be waited for");
-    }
-
-    /// Sends SIGSTOP and waits until every thread has stopped.
-    pub(crate) fn pause(&self) {
-        self.signal(Signal::STOP);
-        let tasks = format!("/proc/{}/task", self.child.id());
-        super::eventually("all threads are stopped", Duration::from_secs(10), || {
-            if cfg!(not(target_os = "linux")) {
-                return tenure_test_support::ps::read_column(self.child.id(), "state")?.starts_with('T').then_some(());
-            }
-            let mut tasks = std::fs::read_dir(&tasks).ok()?;
-            let stopped = |task: std::io::Result<std::fs::DirEntry>| {
-                let stat = std::fs::read_to_string(task.ok()?.path().join("stat")).ok()?;
-                stat.rsplit(')').next()?.trim_start().starts_with('T').then_some(())
-            };
-            tasks.all(|task| stopped(task).is_some()).then_some(())
-        });
-    }
-
-    /// Sends SIGTERM without waiting.
-    pub(crate) fn send_sigterm(&self) {
-        self.signal(Signal::TERM);
-    }
-
-    /// Sends SIGTERM and waits. Returns the exit status and how long the exit took.
-    pub(crate) fn terminate(mut self, within: Duration) -> (ExitStatus, Duration) {
-        let begun = Instant::now();
-        self.signal(Signal::TERM);
-        (self.wait_for_exit(within), begun.elapsed())
-    }
-
-    pub(crate) fn stop(self) {
-        let setup = self.setup.clone();
-        let (status, _) = self.terminate(Duration::from_secs(20));
-        assert!(status.success(), "a graceful stop ended with {status}:\n{}", setup.output_tail());
-    }
-
-    /// Waits for the process to end by itself.
-    pub(crate) fn wait_for_exit(&mut self, within: Duration) -> ExitStatus {
-        let deadline = Instant::now() + within;
-        loop {
-            if let Some(status) = self.child.try_wait().expect("the child can be waited for") {
-                return status;
-            }
-            assert!(Instant::now() < deadline, "still running after {within:?}:\n{}", self.setup.output_tail());
-            std::thread::sleep(Duration::from_millis(5));
-        }
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        if self.child.try_wait().is_ok_and(|status| status.is_none()) {
-            let _already_gone = self.child.kill();
-            let _already_gone = self.child.wait();
-        }
-    }
+/// Sends SIGTERM, and asserts that the process exits successfully.
+#[track_caller]
+pub(crate) fn stop(mut server: ServerProcess) {
+    let status = server.terminate(STOP_TIMEOUT);
+    assert!(status.success(), "a graceful stop ended with {status}");
 }
 
 /// Puts numbered keys one by one and returns what was acknowledged: key, value and revision.

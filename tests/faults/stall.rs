@@ -1,11 +1,12 @@
 //! Stalled disks. The member immediately rejects requests that need the disk, recovers when the disk does, exits if
 //! configured to, and can still be stopped.
 
-use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys};
+use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys, stop};
 use super::strace::Injection;
-use super::{eventually, report_skipped};
+use super::{eventually_blocking, report_skipped};
 use std::time::{Duration, Instant};
 use tenure_test_support::http::Client;
+use tenure_test_support::wait::check_duration;
 
 /// Twice the default maximum election timeout.
 const STALLED_AFTER: Duration = Duration::from_millis(1200);
@@ -26,7 +27,7 @@ fn start_blocked_write(setup: &LaunchConfig) -> std::thread::JoinHandle<Option<(
 }
 
 fn wait_for_stall(client: &mut Client) {
-    eventually("the stall is noticed", STALLED_AFTER * 10, || {
+    eventually_blocking("the stall is noticed", STALLED_AFTER * 10, || {
         let ready = client.get("/readyz").ok()?;
         (ready.status == 503 && String::from_utf8_lossy(&ready.body).contains("[-]disk failed")).then_some(())
     });
@@ -64,22 +65,22 @@ fn stalled_disk_rejects_requests_at_once_and_recovers() {
     assert_eq!(write.json()["applied"], "no");
     let read = client.get("/v1/kv/before/0").expect("an answer");
     assert_eq!((read.status, &read.json()["code"]), (503, &"disk-stalled".into()));
-    assert!(asked.elapsed() < STALLED_AFTER, "refused, but not at once: {:?}", asked.elapsed());
+    check_duration("refusing two requests", asked.elapsed(), STALLED_AFTER);
     assert_eq!(client.get("/v1/kv/before/0?consistency=stale").expect("an answer").status, 200);
     assert_eq!(read_alarms(&mut client), ["slow-disk"]);
-    eventually("the metric tells", Duration::from_secs(5), || {
+    eventually_blocking("the metric tells", Duration::from_secs(5), || {
         (read_metric(&mut client, "tenure_wal_stall_seconds") > 1.0).then_some(())
     });
     let (status, answer) = pending.join().expect("the writer ended").expect("an answer");
     assert_eq!((status, &answer["applied"]), (504, &"unknown".into()), "it was proposed before the stall: {answer}");
 
-    eventually("writes are accepted again", Duration::from_secs(20), || {
+    eventually_blocking("writes are accepted again", Duration::from_secs(20), || {
         let answer = client.request("PUT", "/v1/kv/after", &[], b"x").expect("an answer");
         (answer.status < 300).then_some(())
     });
     drop(injection);
     assert_eq!(read_alarms(&mut client), [""; 0]);
-    eventually("the end is noted", Duration::from_secs(5), || {
+    eventually_blocking("the end is noted", Duration::from_secs(5), || {
         setup.output().contains("is responding again").then_some(())
     });
     assert!((read_metric(&mut client, "tenure_wal_stalls_total") - 1.0).abs() < f64::EPSILON);
@@ -92,7 +93,7 @@ fn stalled_disk_rejects_requests_at_once_and_recovers() {
         200,
         "it was in the log, and the log is durable"
     );
-    server.stop();
+    stop(server);
 }
 
 #[test]
@@ -110,7 +111,7 @@ fn a_blocked_write_shows_in_the_flush_metric() {
     drop(injection);
     let seconds = read_metric(&mut client, "tenure_wal_fsync_duration_seconds_sum") - before;
     assert!(seconds >= 0.9, "flushes took {seconds} s");
-    server.stop();
+    stop(server);
 }
 
 #[test]
@@ -126,7 +127,9 @@ fn a_disk_that_stays_stalled_ends_the_process() {
     let begun = Instant::now();
     let mut client = setup.client();
     let writer = std::thread::spawn(move || client.request("PUT", "/v1/kv/pending?timeout=60s", &[], b"x"));
-    eventually("it gives up", Duration::from_secs(20), || setup.output().contains("disk-stall-abort").then_some(()));
+    eventually_blocking("it gives up", Duration::from_secs(20), || {
+        setup.output().contains("disk-stall-abort").then_some(())
+    });
     assert!(begun.elapsed() >= Duration::from_secs(3), "it gave up before its time");
     // The process cannot finish exiting until its thread that waits for the disk is released.
     drop(injection);
@@ -138,7 +141,7 @@ fn a_disk_that_stays_stalled_ends_the_process() {
     assert!(answer.is_err(), "VIOLATION: answered {answer:?} without a durable log");
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &acknowledged);
-    server.stop();
+    stop(server);
 }
 
 #[test]
@@ -154,13 +157,15 @@ fn a_stalled_member_can_be_stopped() {
     };
     let _pending = start_blocked_write(&setup);
     wait_for_stall(&mut setup.client());
-    server.send_sigterm();
-    eventually("it stops without the disk", Duration::from_secs(6), || {
+    server.signal(rustix::process::Signal::TERM);
+    let began = Instant::now();
+    eventually_blocking("it stops without the disk", Duration::from_secs(30), || {
         setup.output().contains("stopped with unfinished work").then_some(())
     });
+    check_duration("the stop", began.elapsed(), Duration::from_secs(6));
     drop(injection);
     server.wait_for_exit(Duration::from_secs(20));
     let server = setup.start();
     assert_writes_present(&mut setup.client(), &acknowledged);
-    server.stop();
+    stop(server);
 }

@@ -36,7 +36,7 @@ impl Injection {
     }
 
     fn wait_until_attached(&mut self, pid: u32) -> Result<(), String> {
-        super::eventually("strace is attached to every thread, or gives up", Duration::from_secs(10), || {
+        super::eventually_blocking("strace is attached to every thread, or gives up", Duration::from_secs(10), || {
             if self.child.try_wait().is_ok_and(|status| status.is_some()) {
                 use std::io::Read;
                 let mut problem = String::new();

@@ -165,6 +165,7 @@ impl IsolationFixture {
 const CLAIM_PATHS: [&str; 3] = ["/v1/locks/m", "/v1/semaphores/m?limit=2", "/v1/elections/m"];
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn rest_requests_never_read_or_change_another_namespace() {
     let neighbours = IsolationFixture::start().await;
     let mut tried = 0;
@@ -192,6 +193,7 @@ async fn rest_requests_never_read_or_change_another_namespace() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn etcd_calls_never_read_or_change_another_namespace() {
     let neighbours = IsolationFixture::start().await;
     for method in list_grpc_methods().iter().filter(|method| !GRPC_ONLY.contains(&method.as_str())) {
@@ -327,6 +329,7 @@ async fn namespace_token_grants_access_only_to_its_namespace() {
 
 /// One namespace is restored on all members without affecting the others. Its backup also opens as a standalone store.
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespace_is_backed_up_and_restored_independently() {
     let cluster = Cluster::start(3, &[]).await;
     let store = RestClient::new(member_url(&cluster, 0));
@@ -407,6 +410,7 @@ fn member_url(cluster: &Cluster, member: usize) -> String {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespaces_survive_leader_loss_and_full_restart() {
     let mut cluster = Cluster::start(3, &[]).await;
     let store = RestClient::new(member_url(&cluster, 0));

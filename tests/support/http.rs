@@ -1,8 +1,9 @@
 //! A blocking HTTP/1.1 client that knows whether a request can have reached the server: one
-//! connection, no retries, no redirects.
+//! connection, no retries, no redirects. Its `Connection` also sends malformed requests. Streams and TLS need
+//! `rest_client`.
 
 use serde_json::Value;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
@@ -11,8 +12,11 @@ pub struct Client {
     address: SocketAddr,
     timeout: Duration,
     namespace: Option<&'static str>,
-    connection: Option<BufReader<TcpStream>>,
+    connection: Option<Connection>,
 }
+
+#[derive(Debug)]
+pub struct Connection(BufReader<TcpStream>);
 
 #[derive(Debug)]
 pub struct Response {
@@ -38,6 +42,16 @@ impl Response {
         serde_json::from_slice(&self.body).unwrap_or_else(|error| {
             panic!("status {}: not JSON ({error}): {}", self.status, String::from_utf8_lossy(&self.body))
         })
+    }
+
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(&self.body).into_owned()
+    }
+
+    /// Returns the code of a problem, or an empty string if the body is something else.
+    pub fn error_code(&self) -> String {
+        let problem: Value = serde_json::from_slice(&self.body).unwrap_or_default();
+        problem["code"].as_str().unwrap_or_default().to_owned()
     }
 
     /// Returns the `Tenure-Revision` header, which every response about keys carries.
@@ -69,34 +83,55 @@ impl Client {
     ) -> Result<Response, RequestError> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => self.connect().map_err(RequestError::NotSent)?,
+            None => Connection::open(self.address, self.timeout).map_err(RequestError::NotSent)?,
         };
         let namespace = self.namespace.map(|name| ("tenure-namespace", name));
         let headers = [headers, namespace.as_slice()].concat();
-        let response =
-            send_and_receive(&mut connection, method, path, &headers, body).map_err(RequestError::Unknown)?;
+        let sent = connection.0.get_mut().write_all(&format_request(method, path, &headers, body));
+        let response = sent.and_then(|()| read_response(&mut connection.0)).map_err(RequestError::Unknown)?;
         if response.header("connection").is_none_or(|value| !value.eq_ignore_ascii_case("close")) {
             self.connection = Some(connection);
         }
         Ok(response)
     }
+}
 
-    fn connect(&self) -> io::Result<BufReader<TcpStream>> {
-        let stream = TcpStream::connect_timeout(&self.address, self.timeout)?;
-        stream.set_read_timeout(Some(self.timeout))?;
-        stream.set_write_timeout(Some(self.timeout))?;
+impl Connection {
+    /// `timeout` applies to connecting, and to each read and write.
+    pub fn open(address: SocketAddr, timeout: Duration) -> io::Result<Self> {
+        Self::from_stream(TcpStream::connect_timeout(&address, timeout)?, timeout)
+    }
+
+    pub fn from_stream(stream: TcpStream, timeout: Duration) -> io::Result<Self> {
+        stream.set_nonblocking(false)?;
+        stream.set_read_timeout(Some(timeout))?;
+        stream.set_write_timeout(Some(timeout))?;
         stream.set_nodelay(true)?;
-        Ok(BufReader::new(stream))
+        Ok(Self(BufReader::new(stream)))
+    }
+
+    /// Writes the bytes, and returns whether the server still accepted them.
+    pub fn send(&mut self, bytes: &[u8]) -> bool {
+        self.0.get_mut().write_all(bytes).is_ok()
+    }
+
+    /// Reads the next response. Returns `None` if the connection ends first, and panics if neither happens in time.
+    pub fn read_response(&mut self) -> Option<Response> {
+        read_response(&mut self.0).inspect_err(|error| assert!(!is_timeout(error), "no answer in time")).ok()
+    }
+
+    /// Waits for the server to close the connection. Returns false if it sends something or takes too long.
+    pub fn is_closed_within(&mut self, within: Duration) -> bool {
+        self.0.get_ref().set_read_timeout(Some(within)).expect("a socket option");
+        self.0.fill_buf().map_or_else(|error| !is_timeout(&error), <[u8]>::is_empty)
     }
 }
 
-fn write_request(
-    connection: &mut BufReader<TcpStream>,
-    method: &str,
-    path: &str,
-    headers: &[(&str, &str)],
-    body: &[u8],
-) -> io::Result<()> {
+fn is_timeout(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
+}
+
+pub(crate) fn format_request(method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Vec<u8> {
     let mut bytes = format!("{method} {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n", body.len());
     for (name, value) in headers {
         bytes.push_str(&format!("{name}: {value}\r\n"));
@@ -104,17 +139,10 @@ fn write_request(
     bytes.push_str("\r\n");
     let mut bytes = bytes.into_bytes();
     bytes.extend_from_slice(body);
-    connection.get_mut().write_all(&bytes)
+    bytes
 }
 
-fn send_and_receive(
-    connection: &mut BufReader<TcpStream>,
-    method: &str,
-    path: &str,
-    headers: &[(&str, &str)],
-    body: &[u8],
-) -> io::Result<Response> {
-    write_request(connection, method, path, headers, body)?;
+fn read_response(connection: &mut impl BufRead) -> io::Result<Response> {
     let (status, headers) = read_head(connection)?;
     let mut response = Response { status, headers, body: Vec::new() };
     if response.header("transfer-encoding").is_some_and(|value| value.eq_ignore_ascii_case("chunked")) {

@@ -1,5 +1,5 @@
-//! What several test suites share: a REST client, the checkers of histories, and access to this machine's ports, mounts
-//! and processes. It must not depend on the server, so that it can check it.
+//! What several test suites share: servers and clusters, their clients, the checkers of histories, and access to this
+//! machine's ports, mounts and processes. It must not depend on the server, so that it can check it.
 #![allow(
     clippy::print_stderr,
     clippy::unwrap_used,
@@ -11,11 +11,18 @@ pub mod act;
 pub mod check;
 pub mod http;
 pub mod linear;
+pub mod members;
 pub mod mount;
+pub mod node;
 pub mod op;
 pub mod ports;
+pub mod process;
+pub mod proxy;
 pub mod ps;
+pub mod rest_client;
+pub mod run;
 pub mod settings;
 pub mod skip;
 pub mod sockets;
+pub mod wait;
 pub mod zeros;

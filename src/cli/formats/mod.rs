@@ -213,7 +213,7 @@ mod tests {
             assert_eq!(convert(&text, form, SLASHES).unwrap().pairs.len(), names.len(), "{form:?}");
         }
         // Comparing each name with all others would take minutes.
-        assert!(clock.monotonic() < Duration::from_secs(60), "{:?}", clock.monotonic());
+        tenure_test_support::wait::check_duration("parsing", clock.monotonic(), Duration::from_secs(60));
     }
 
     #[test]

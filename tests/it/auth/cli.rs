@@ -116,6 +116,7 @@ pub(super) fn split_args(line: &str) -> Vec<&str> {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn every_command_sends_credentials() {
     let (node, door) = start_node(&[]).await;
     door.enable_auth().await;

@@ -2,6 +2,7 @@
 //! are already authenticated are not affected.
 
 use super::{Credentials, MemberClient, start_node};
+use crate::support::check_duration;
 use crate::support::eventually;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -119,11 +120,13 @@ async fn clients_retrying_an_old_password_do_not_block_the_new_one() {
     let let_in = async {
         // Give all clients with the old password time to start.
         tokio::time::sleep(Duration::from_millis(300)).await;
-        eventually("the present one counts", Duration::from_secs(3), async || {
+        let began = std::time::Instant::now();
+        eventually("the present one counts", super::TIMEOUT, async || {
             tokio::time::sleep(Duration::from_millis(200)).await;
             door.send_for_status(&present, "GET", "/v1/status", "").await == 200
         })
         .await;
+        check_duration("the login", began.elapsed(), Duration::from_secs(3));
     };
     tokio::select! {
         _ = forgotten => {}

@@ -286,6 +286,7 @@ async fn put_fixture_keys_and_lease(door: &MemberClient, root: &Credentials) {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn every_rest_route_enforces_the_rights_table() {
     let (_node, door, expired) = start_with_expired_token().await;
     let root = door.log_in("root", "rootpw").await;
@@ -295,6 +296,7 @@ async fn every_rest_route_enforces_the_rights_table() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn guests_have_their_rights_directly_and_through_a_relay() {
     let pair = RelayPair::start(&[], &[]).await;
     let [relay, holder] = pair.client_urls().map(MemberClient::new);
@@ -319,6 +321,7 @@ async fn guests_have_their_rights_directly_and_through_a_relay() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn no_member_calls_the_right_password_of_a_namespaces_user_wrong() {
     let pair = RelayPair::start(&[], &[]).await;
     let [relay, holder] = pair.client_urls().map(MemberClient::new);
@@ -544,6 +547,7 @@ async fn check_etcd_method(door: &MemberClient, principals: &[Principal], method
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn every_etcd_method_enforces_the_rights_table() {
     let methods = list_grpc_methods();
     assert!(methods.len() > 45, "{methods:?}");

@@ -14,7 +14,7 @@ mod signed;
 pub(crate) mod tls;
 
 use crate::support::members::Cluster;
-use crate::support::{Node, TempDataDir, eventually, http_client};
+use crate::support::{Node, TempDataDir, check_duration, eventually, http_client};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::{Method, RequestBuilder, Response};
@@ -23,6 +23,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use tenure_test_support::zeros::len_without_trailing_zeros;
 
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The time within which a revocation must end open watches, with a margin for a busy machine.
 const REVOCATION_DEADLINE: Duration = Duration::from_secs(1);
 
@@ -278,7 +279,7 @@ async fn token_is_renewed_by_use_and_expires_when_idle() {
 /// Reads a stream until it ends or its watch is cancelled, and returns the text.
 async fn read_stream_to_end(mut stream: Response) -> String {
     let mut text = String::new();
-    while let Ok(Some(chunk)) = stream.chunk().await {
+    while let Ok(Some(chunk)) = tokio::time::timeout(TIMEOUT, stream.chunk()).await.expect("the stream ends") {
         text.push_str(&String::from_utf8_lossy(&chunk));
         if text.contains("\"canceled\":true") {
             break;
@@ -288,6 +289,7 @@ async fn read_stream_to_end(mut stream: Response) -> String {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn revocation_applies_on_all_members_at_once_and_ends_open_watches() {
     let mut cluster = Cluster::start(3, &[]).await;
     let doors: Vec<MemberClient> =
@@ -333,7 +335,7 @@ async fn revocation_applies_on_all_members_at_once_and_ends_open_watches() {
         }
         for watch in watches {
             let text = watch.await.unwrap();
-            assert!(revoked.elapsed() < REVOCATION_DEADLINE, "{:?}", revoked.elapsed());
+            check_duration("ending the watch", revoked.elapsed(), REVOCATION_DEADLINE);
             let word = if round == 2 {
                 ["unauthenticated", "revision of auth store is old"]
             } else {
@@ -353,7 +355,7 @@ async fn revocation_applies_on_all_members_at_once_and_ends_open_watches() {
     // Turning authentication on ends anonymous watches.
     doors[0].call_etcd(&root, "auth/disable", json!({})).await;
     for door in &doors[1..] {
-        eventually("it is off everywhere", Duration::from_secs(5), async || {
+        eventually("it is off everywhere", TIMEOUT, async || {
             door.send_for_status(&Credentials::Anonymous, "GET", "/v1/kv/app/a?consistency=stale", "").await == 200
         })
         .await;
@@ -363,9 +365,9 @@ async fn revocation_applies_on_all_members_at_once_and_ends_open_watches() {
     doors[2].call_etcd(&Credentials::Anonymous, "auth/enable", json!({})).await;
     let enabled = Instant::now();
     assert!(watch.await.unwrap().contains("unauthenticated"));
-    assert!(enabled.elapsed() < REVOCATION_DEADLINE);
+    check_duration("ending the anonymous watch", enabled.elapsed(), REVOCATION_DEADLINE);
     doors[0].call_etcd(&log_in_as_root(&doors[0]).await, "auth/disable", json!({})).await;
-    eventually("it is off everywhere", Duration::from_secs(5), async || {
+    eventually("it is off everywhere", TIMEOUT, async || {
         doors[2].send_for_status(&Credentials::Anonymous, "GET", "/v1/kv/app/a?consistency=stale", "").await == 200
     })
     .await;

@@ -55,7 +55,7 @@ async fn watch_stream_ends_when_its_signed_token_expires() {
     let ended = tokio::time::timeout(Duration::from_secs(10), watch.message()).await.expect("it ends");
     assert_eq!(ended.unwrap_err().code(), Code::Unauthenticated);
     let who = Credentials::Token(token);
-    eventually("nothing new begins", Duration::from_secs(5), async || {
+    eventually("nothing new begins", crate::support::rest_client::TIMEOUT, async || {
         door.send_for_status(&who, "GET", "/v1/watch?prefix=k&wait=1ms", "").await == 401
     })
     .await;

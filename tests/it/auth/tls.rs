@@ -2,7 +2,7 @@
 //! configuration can change under load.
 
 use crate::support::members::Cluster;
-use crate::support::{Node, TempDataDir, binary_path, eventually, http_client_builder};
+use crate::support::{Node, TempDataDir, binary_path, check_duration, eventually, http_client_builder};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::process::Command;
@@ -162,6 +162,7 @@ async fn client_certificate_name_identifies_the_user() {
 
 /// The certificate check applies to the connection, and therefore to every route.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn every_route_rejects_tls_clients_without_a_valid_certificate() {
     let (office, elsewhere) = (TestCa::new(), TestCa::new());
     let trusting =
@@ -208,6 +209,7 @@ async fn every_route_rejects_tls_clients_without_a_valid_certificate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn rolling_switch_to_tls_fails_no_client_request() {
     let office = TestCa::new();
     let mut cluster = Cluster::start(3, &[]).await;
@@ -277,7 +279,9 @@ async fn certificate_ca_and_crl_rotation_fails_no_client_request() {
     // Update the revocation list.
     assert!(reaches(&bob).await);
     office.run_cert_command(&["revoke", &office.file_path("bob.crt")]);
-    eventually("who is revoked gets in no more", Duration::from_secs(2), async || !reaches(&bob).await).await;
+    let revoked = std::time::Instant::now();
+    eventually("the revoked certificate is refused", TIMEOUT, async || !reaches(&bob).await).await;
+    check_duration("the revocation", revoked.elapsed(), Duration::from_secs(2));
     load.finish().await;
     std::fs::copy(next.file_path("ca.crt"), &ca).unwrap();
     eventually("the former authority counts no more", TIMEOUT, async || !reaches(&ann).await).await;

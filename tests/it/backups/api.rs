@@ -1,12 +1,12 @@
 //! `GET /v1/backups` and `POST /v1/backups/dry-run`, with a directory as the backup location.
 
-use crate::backups::continuous::mark_log_time;
-use crate::support::members::{Client, Cluster, Outcome};
+use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, Outcome};
 use crate::support::run::run_tenure;
 use crate::support::{Node, TempDataDir, eventually, http_client};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -15,15 +15,15 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const DRY_RUN: &str = "/v1/backups/dry-run";
 const PASSWORD: &str = "correct horse battery staple";
 
-async fn fetch_status(client: &Client) -> Value {
+async fn fetch_status(client: &Api) -> Value {
     let response = client.request("GET", "/v1/backups", "").await;
     assert_eq!(response.status(), 200);
     response.json().await.unwrap()
 }
 
 /// Waits until the backup holds all writes so far, and returns a time that is later than they are.
-pub(crate) async fn wait_until_restorable(client: &Client) -> String {
-    let now = mark_log_time(client).await;
+pub(crate) async fn wait_until_restorable(client: &Api) -> String {
+    let now = client.mark_log_time().await;
     eventually("the backup is up to date", TIMEOUT, async || {
         let status = fetch_status(client).await;
         status["images"][0]["verified"] == true && status["restorable"]["to"].as_str() >= Some(now.as_str())
@@ -32,7 +32,7 @@ pub(crate) async fn wait_until_restorable(client: &Client) -> String {
     now
 }
 
-async fn dry_run(client: &Client, query: &str, expected: u16) -> Value {
+async fn dry_run(client: &Api, query: &str, expected: u16) -> Value {
     let response = client.request("POST", &format!("{DRY_RUN}?{query}"), "").await;
     let (status, body) = (response.status(), response.json::<Value>().await.unwrap());
     assert_eq!(status, expected, "{query}: {body}");
@@ -71,7 +71,7 @@ fn resize_images(location: &Path, new_size: fn(u64) -> u64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn member_without_backups_says_how_to_set_them_up() {
     let node = Node::start().await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     assert_eq!(fetch_status(&client).await, json!({ "enabled": false }));
     assert_contains(&dry_run(&client, "", 412).await["hint"], "--backup-to");
 }
@@ -81,14 +81,14 @@ async fn dry_run_predicts_what_its_command_does() {
     let (backups, data) = (TempDir::new().unwrap(), TempDataDir::new());
     let location = backups.path().join("it's here").display().to_string();
     let node = Node::start_with(&data, &["--backup-to", &location]).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let put = async |key: &str, value: &str| assert_eq!(client.put(key, value).await, Outcome::Done);
     wait_until_restorable(&client).await;
     for (key, value) in [("app/changed", "old"), ("app/gone", "was"), ("app/same", "1"), ("other", "old")] {
         put(key, value).await;
     }
     put("app/long", &"€".repeat(2_000)).await;
-    let then = mark_log_time(&client).await;
+    let then = client.mark_log_time().await;
     for key in ["app/changed", "app/long", "app/new", "app/leased?ttl=1h", "other"] {
         put(key, "new").await;
     }
@@ -107,7 +107,7 @@ async fn dry_run_predicts_what_its_command_does() {
         { "key": "app/new", "type": "delete", "current": "new" },
     ]);
     assert_eq!((&result["changes"], &result["more"], counts(&result)), (&expected, &json!(false), [3, 1, 1, 1]));
-    assert_eq!(client.get("app/changed").await.as_deref(), Some("new"), "a dry run changes nothing");
+    assert_eq!(client.read_key("app/changed").await.as_deref(), Some("new"), "a dry run changes nothing");
     assert!(!data.path().join("backup-dry-run").exists());
     let done = run_suggested_command(&node, &result);
     assert!(["written", "deleted", "left_alone"].iter().all(|name| done[name] == result[name]), "{done}");
@@ -115,14 +115,14 @@ async fn dry_run_predicts_what_its_command_does() {
     let rest = dry_run(&client, &format!("at={then}"), 200).await;
     assert_eq!(rest["changes"], json!([{ "key": "other", "type": "put", "value": "old", "current": "new" }]));
     assert_eq!(run_suggested_command(&node, &rest)["written"], 1);
-    assert_eq!(client.get("app/leased").await.as_deref(), Some("new"));
+    assert_eq!(client.read_key("app/leased").await.as_deref(), Some("new"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_changes_are_counted_but_only_the_first_are_listed() {
     let backups = TempDir::new().unwrap();
     let node = Node::start_with(&TempDataDir::new(), &["--backup-to", backups.path().to_str().unwrap()]).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let write = async |keys: std::ops::Range<u32>| {
         for batch in keys.collect::<Vec<_>>().chunks(100) {
             let puts = batch.iter().map(|key| json!({ "put": { "key": format!("k{key:04}"), "value": "v" } }));
@@ -141,23 +141,47 @@ async fn all_changes_are_counted_but_only_the_first_are_listed() {
     assert_eq!(result["changes"][199]["key"], "k0199");
 }
 
+/// A member whose backups are encrypted with a passphrase. Each dry run derives the key again, at low priority, which
+/// takes many seconds on a busy machine. So a test should make few of them.
+struct EncryptedBackups {
+    _node: Node,
+    client: Api,
+    location: PathBuf,
+    key: PathBuf,
+    scratch: PathBuf,
+    _dir: TempDir,
+}
+
+impl EncryptedBackups {
+    async fn start() -> Self {
+        let (dir, data) = (TempDir::new().unwrap(), TempDataDir::new());
+        let (location, key) = (dir.path().join("b"), dir.path().join("passphrase"));
+        std::fs::write(&key, PASSWORD).unwrap();
+        let settings = ["--backup-to", location.to_str().unwrap(), "--backup-key-file", key.to_str().unwrap()];
+        let node = Node::start_with(&data, &settings).await;
+        let client = Api::new(&node.url());
+        wait_until_restorable(&client).await;
+        assert_eq!(fetch_status(&client).await["encrypted"], true);
+        Self { _node: node, client, location, key, scratch: data.path().join("backup-dry-run"), _dir: dir }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn refusals_say_what_to_do_and_leave_no_files() {
-    let (backups, data) = (TempDir::new().unwrap(), TempDataDir::new());
-    let (location, key) = (backups.path().join("b"), backups.path().join("passphrase"));
-    std::fs::write(&key, PASSWORD).unwrap();
-    let scratch = data.path().join("backup-dry-run");
-    let settings = ["--backup-to", location.to_str().unwrap(), "--backup-key-file", key.to_str().unwrap()];
-    let node = Node::start_with(&data, &settings).await;
-    let client = Client::new(&node.url());
+async fn dry_run_says_what_is_wrong_with_its_time() {
+    let backups = TempDir::new().unwrap();
+    let node = Node::start_with(&TempDataDir::new(), &["--backup-to", backups.path().to_str().unwrap()]).await;
+    let client = Api::new(&node.url());
     wait_until_restorable(&client).await;
-    assert_eq!(fetch_status(&client).await["encrypted"], true);
     for (at, why) in [("2020-01-01", "begin at"), ("2999-01-01", "end at"), ("7", "a time"), ("soon", "a time")] {
         let problem = dry_run(&client, &format!("at={at}"), 400).await;
         assert_eq!(problem["parameter"], "at");
         assert_contains(&problem["detail"], why);
     }
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn dry_runs_take_turns_and_an_abandoned_one_makes_way() {
+    let EncryptedBackups { client, scratch, .. } = &EncryptedBackups::start().await;
     // Deriving the key from the passphrase takes long enough for requests to overlap.
     eventually("one of several dry runs is refused", TIMEOUT, async || {
         let responses = join_all((0..3).map(|_| client.request("POST", DRY_RUN, ""))).await;
@@ -174,20 +198,24 @@ async fn refusals_say_what_to_do_and_leave_no_files() {
         client.request("POST", DRY_RUN, "").await.status() == 200
     })
     .await;
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn refusals_say_what_to_do_and_leave_no_files() {
+    let EncryptedBackups { client, location, key, scratch, .. } = &EncryptedBackups::start().await;
     let assert_refused = async |why: &str| {
-        let problem = dry_run(&client, "", 412).await;
+        let problem = dry_run(client, "", 412).await;
         assert_contains(&problem["detail"], why);
         assert_contains(&problem["hint"], "tenure restore --from");
         assert_contains(&problem["hint"], "--backup-key-file");
         assert!(!scratch.exists());
     };
-    std::fs::write(&key, "another passphrase").unwrap();
+    std::fs::write(key, "another passphrase").unwrap();
     assert_refused("wrong passphrase").await;
-    std::fs::write(&key, PASSWORD).unwrap();
-    resize_images(&location, |size| size - 1);
+    std::fs::write(key, PASSWORD).unwrap();
+    resize_images(location, |size| size - 1);
     assert_refused("damaged").await;
-    resize_images(&location, |_| 129 << 20);
+    resize_images(location, |_| 129 << 20);
     assert_refused("too large").await;
 }
 
@@ -195,14 +223,14 @@ async fn refusals_say_what_to_do_and_leave_no_files() {
 async fn callers_need_the_backup_right_and_see_only_their_namespace() {
     let backups = TempDir::new().unwrap();
     let node = Node::start_with(&TempDataDir::new(), &["--backup-to", backups.path().to_str().unwrap()]).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let run = |arguments: &[&str]| run_tenure(&node.url(), arguments).assert_exit_code(0);
     wait_until_restorable(&client).await;
     run(&["put", "secret", "of default"]);
-    let before_any = mark_log_time(&client).await;
+    let before_any = client.mark_log_time().await;
     run(&["namespace", "create", "team"]);
     run(&["--ns", "team", "put", "secret", "of an earlier team"]);
-    let earlier_team = mark_log_time(&client).await;
+    let earlier_team = client.mark_log_time().await;
     assert!(client.request("DELETE", "/v1/namespaces/team?confirm=team", "").await.status().is_success());
     run(&["namespace", "create", "team"]);
     run(&["--ns", "team", "put", "color", "blue"]);
@@ -240,6 +268,7 @@ async fn callers_need_the_backup_right_and_see_only_their_namespace() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn follower_runs_dry_runs_and_shows_the_alarm_of_the_leader() {
     let backups = TempDir::new().unwrap();
     let location = backups.path().join("b");

@@ -1,6 +1,7 @@
 //! Continuous backups, and restoring from them.
 
-use crate::support::members::{Client, Cluster, Outcome};
+use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, Outcome};
 use crate::support::run::run_tenure;
 use crate::support::{Node, TempDataDir, eventually};
 use serde_json::Value;
@@ -20,24 +21,6 @@ fn export_keys(node: &Node, at: Option<&str>) -> KeyValues {
     let entries = entries.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let text = |entry: &Value, name| entry[name].as_str().map(str::to_owned);
     entries.filter_map(|entry| Some((text(&entry, "key")?, text(&entry, "value")?))).collect()
-}
-
-/// Returns a log time that is later than all writes so far, and earlier than all that follow.
-///
-/// Backups and history use log time. It only approaches the wall clock, so the test's own clock cannot stand in for it.
-pub(crate) async fn mark_log_time(client: &Client) -> String {
-    eventually("history has times, which a new cluster turns on by itself", TIMEOUT, async || {
-        let status: Value = client.request("GET", "/v1/status", "").await.json().await.unwrap();
-        status["feature_level"].as_u64() >= Some(3)
-    })
-    .await;
-    let next_millisecond = || tokio::time::sleep(Duration::from_millis(3));
-    assert_eq!(client.put("moment", "").await, Outcome::Done);
-    next_millisecond().await;
-    assert!(client.request("DELETE", "/v1/kv/moment", "").await.status().is_success());
-    next_millisecond().await;
-    let history: Value = client.request("GET", "/v1/history/moment?limit=1", "").await.json().await.unwrap();
-    history["items"][0]["at"].as_str().expect("the time of the deletion").to_owned()
 }
 
 /// Restores a backup into a fresh directory, starts a member on it, and returns its keys.
@@ -69,9 +52,9 @@ async fn point_in_time_restore_matches_the_history() {
     let backups = TempDir::new().unwrap();
     let from = backups.path().join("made").display().to_string();
     let mut node = Node::start_with(&TempDataDir::new(), &["--backup-to", &format!("file://{from}")]).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     // No moment before the first image can be restored.
-    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
     let mut moments = Vec::new();
     for round in 0..12 {
         for key in 0..5 {
@@ -79,7 +62,7 @@ async fn point_in_time_restore_matches_the_history() {
         }
         let gone = client.request("DELETE", &format!("/v1/kv/app/{}", round % 9), "").await;
         assert!(gone.status().is_success());
-        moments.push(mark_log_time(&client).await);
+        moments.push(client.mark_log_time().await);
         tokio::time::sleep(Duration::from_millis(60)).await;
     }
     let mut told = Vec::new();
@@ -87,7 +70,7 @@ async fn point_in_time_restore_matches_the_history() {
         told.push(export_keys(&node, Some(at)));
     }
     client.put("last", "one").await;
-    let last = mark_log_time(&client).await;
+    let last = client.mark_log_time().await;
     wait_until_backed_up(&from, &last).await;
     node.kill();
     for (at, told) in moments.iter().zip(&told).step_by(4) {
@@ -115,7 +98,7 @@ async fn losing_all_disks_loses_at_most_one_second_of_writes() {
     let leader = cluster.wait_for_leader().await;
     let client = cluster.client((leader + 1) % 3);
     client.put("first", "1").await;
-    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
     let (mut answered, begun) = (Vec::new(), SystemTime::now());
     let mut is_led = true;
     while begun.elapsed().unwrap() < Duration::from_secs(8) {
@@ -138,20 +121,21 @@ async fn losing_all_disks_loses_at_most_one_second_of_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn running_cluster_namespace_or_prefix_is_restored_to_a_past_time() {
     let backups = TempDir::new().unwrap();
     let (from, key) = (backups.path().join("b").display().to_string(), backups.path().join("passphrase"));
     std::fs::write(&key, "correct horse battery staple\n").unwrap();
     let key = key.display().to_string();
     let node = Node::start_with(&TempDataDir::new(), &["--backup-to", &from, "--backup-key-file", &key]).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let run = |arguments: &[&str]| run_tenure(&node.url(), arguments).assert_exit_code(0);
-    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
     run(&["namespace", "create", "team"]);
     run(&["--ns", "team", "put", "color", "blue"]);
     run(&["put", "color", "red"]);
     run(&["put", "other", "1"]);
-    let then = mark_log_time(&client).await;
+    let then = client.mark_log_time().await;
     run(&["--ns", "team", "put", "color", "green"]);
     run(&["put", "color", "yellow"]);
     run(&["put", "other", "2"]);
@@ -162,7 +146,7 @@ async fn running_cluster_namespace_or_prefix_is_restored_to_a_past_time() {
     let back = ["restore", "--from", &from, "--backup-key-file", &key, "--at", &then, "--confirm"];
     run(&[&["--ns", "team"], &back[..], &["team"]].concat());
     assert_eq!(run(&["--ns", "team", "get", "color"]).stdout.trim(), "blue");
-    assert_eq!(client.get("color").await.as_deref(), Some("yellow"), "only the namespace went back");
+    assert_eq!(client.read_key("color").await.as_deref(), Some("yellow"), "only the namespace went back");
     run(&["put", "colors/new", "pink"]);
     run(&[&back[..], &["tenure", "--prefix", "color"]].concat());
     let held = |other: &str| {
@@ -170,19 +154,19 @@ async fn running_cluster_namespace_or_prefix_is_restored_to_a_past_time() {
     };
     assert_eq!(export_keys(&node, None), held("2"));
     run(&["put", "color", "yellow"]);
-    let replaced = mark_log_time(&client).await;
+    let replaced = client.mark_log_time().await;
     run(&[&back[..], &["tenure"]].concat());
     assert_eq!(export_keys(&node, None), held("1"));
     // Later writes are backed up too, once there is an image of the restored state.
     wait_for_verified_image(&from, "from", &replaced).await;
     run(&["put", "color", "white"]);
     run(&["put", "color", "black"]);
-    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
     let data = TempDataDir::new();
     let dir = data.path().display().to_string();
     run_tenure("", &["restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir]).assert_exit_code(0);
     let again = Node::start_with(&data, &[]).await;
-    assert_eq!(Client::new(&again.url()).get("color").await.as_deref(), Some("black"));
+    assert_eq!(Api::new(&again.url()).read_key("color").await.as_deref(), Some("black"));
     let data = TempDataDir::new();
     let dir = data.path().display().to_string();
     run_tenure("", &["--ns", "team", "restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir])
@@ -196,20 +180,21 @@ async fn running_cluster_namespace_or_prefix_is_restored_to_a_past_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespace_is_not_restored_from_before_it_existed() {
     let dir = TempDir::new().unwrap();
     let [from, file, unused] =
         ["backups", "before.snap", "unused"].map(|name| dir.path().join(name).display().to_string());
     let node = Node::start_with(&TempDataDir::new(), &["--backup-to", &from]).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let in_team = |node: &Node, arguments: &[&str]| run_tenure(&node.url(), &[&["--ns", "team"], arguments].concat());
-    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
     client.put("secret", "of default").await;
-    let before = mark_log_time(&client).await;
+    let before = client.mark_log_time().await;
     run_tenure(&node.url(), &["snapshot", "save", &file]).assert_exit_code(0);
     run_tenure(&node.url(), &["ns", "create", "team"]).assert_exit_code(0);
     in_team(&node, &["put", "mine", "1"]).assert_exit_code(0);
-    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
 
     for target in [&["--confirm", "team"][..], &["--confirm", "team", "--prefix", "s"], &["--data-dir", &unused]] {
         let refused = in_team(&node, &[&["restore", "--from", &from, "--at", &before], target].concat());
@@ -229,33 +214,35 @@ async fn namespace_is_not_restored_from_before_it_existed() {
 
 /// The location is left as it is when a leader ships a restore's log entry, and stops before it adds the image.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn next_leader_adds_the_image_that_a_restore_needs() {
     let dir = TempDir::new().unwrap();
     let [from, file] = ["backups", "saved.snap"].map(|name| dir.path().join(name).display().to_string());
     let data = TempDataDir::new();
     let mut node = Node::start_with(&data, &["--backup-to", &from]).await;
-    let client = Client::new(&node.url());
-    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    let client = Api::new(&node.url());
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
     let cluster = std::fs::read_dir(&from).unwrap().next().unwrap().unwrap().path();
     let list_images = || std::fs::read_dir(cluster.join("0/image")).unwrap().map(|entry| entry.unwrap().path());
     let earlier: Vec<_> = list_images().collect();
     run_tenure(&node.url(), &["snapshot", "save", &file]).assert_exit_code(0);
-    let replaced = mark_log_time(&client).await;
+    let replaced = client.mark_log_time().await;
     run_tenure(&node.url(), &["snapshot", "restore", &file, "--confirm", "tenure"]).assert_exit_code(0);
     wait_for_verified_image(&from, "from", &replaced).await;
     node.kill();
     list_images().filter(|path| !earlier.contains(path)).for_each(|path| std::fs::remove_file(path).unwrap());
 
     let node = Node::start_with(&data, &["--backup-to", &from]).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     client.put("after", "1").await;
     wait_for_verified_image(&from, "from", &replaced).await;
-    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
     assert_eq!(restore_and_export_keys(&from, &[]).await, KeyValues::from([("after".to_owned(), "1".to_owned())]));
 }
 
 /// Backups resume after a kill, whichever step it interrupted.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn backups_stay_complete_across_repeated_kills() {
     let backups = TempDir::new().unwrap();
     let from = backups.path().display().to_string();
@@ -264,7 +251,7 @@ async fn backups_stay_complete_across_repeated_kills() {
     let mut written = KeyValues::new();
     for round in (0..12_u64).step_by(short_or_long(3, 1)) {
         let mut node = Node::start_with(&data, &settings).await;
-        let client = Client::new(&node.url());
+        let client = Api::new(&node.url());
         let ends = SystemTime::now() + Duration::from_millis(30 + 67 * round);
         while SystemTime::now() < ends {
             let (key, value) = (format!("k{}", written.len()), "v".repeat(500));
@@ -274,9 +261,9 @@ async fn backups_stay_complete_across_repeated_kills() {
         node.kill();
     }
     let node = Node::start_with(&data, &settings).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     client.put("last", "1").await;
-    let last = mark_log_time(&client).await;
+    let last = client.mark_log_time().await;
     wait_until_backed_up(&from, &last).await;
     let found = restore_and_export_keys(&from, &[]).await;
     let missing = written.iter().filter(|(key, value)| found.get(*key) != Some(value)).count();
@@ -285,6 +272,7 @@ async fn backups_stay_complete_across_repeated_kills() {
 
 /// The fixture was written by the first release that had continuous backups.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn backups_in_the_first_released_format_can_be_restored() {
     let from = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/backups/format-1");
     let expected = [("app/color", "red"), ("app/size", "7")].map(|(key, value)| (key.to_owned(), value.to_owned()));

@@ -5,6 +5,5 @@ mod buckets;
 mod continuous;
 mod restore_and_recover;
 mod restore_cluster;
-mod s3;
 mod settings;
 mod timelines;

@@ -1,6 +1,7 @@
 //! Operator tasks other than membership changes: restoring onto a running cluster, and recovering from a lost quorum.
 
-use crate::support::members::{Cluster, Outcome};
+use crate::support::members::Cluster;
+use crate::support::rest_client::Outcome;
 use crate::support::{Node, TempDataDir, eventually, http_client};
 use reqwest::StatusCode;
 use serde_json::Value;
@@ -10,6 +11,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const RESTORE_PATH: &str = "/v1/restore?confirm=tenure";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn online_restore_replaces_all_data_on_every_member() {
     let mut cluster = Cluster::start(3, &[]).await;
     let first = cluster.client(0);
@@ -37,8 +39,8 @@ async fn online_restore_replaces_all_data_on_every_member() {
     cluster.assert_same_state_hash(&[0, 1, 2]).await;
     for member in 0..3 {
         let client = cluster.client(member);
-        assert_eq!(client.get("kept").await.as_deref(), Some("old"));
-        assert_eq!((client.get("gone").await, client.get("leased").await), (None, None));
+        assert_eq!(client.read_key("kept").await.as_deref(), Some("old"));
+        assert_eq!((client.read_key("gone").await, client.read_key("leased").await), (None, None));
         let locks = client.request("GET", "/v1/locks", "").await.text().await.unwrap();
         assert!(!locks.contains("deploy"), "a claim came back with the backup: {locks}");
         let old = client.request("GET", &format!("/v1/kv/kept?revision={before}"), "").await;
@@ -53,13 +55,14 @@ async fn online_restore_replaces_all_data_on_every_member() {
         cluster.launch(member);
     }
     cluster.wait_until_ready(&[0, 1, 2]).await;
-    assert_eq!(cluster.client(1).get("kept").await.as_deref(), Some("old"));
-    assert_eq!(cluster.client(1).get("after").await.as_deref(), Some("v"));
+    assert_eq!(cluster.client(1).read_key("kept").await.as_deref(), Some("old"));
+    assert_eq!(cluster.client(1).read_key("after").await.as_deref(), Some("v"));
     cluster.assert_same_state_hash(&[0, 1, 2]).await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restore_requires_a_quorum_and_an_absent_learner_catches_up_later() {
     let mut cluster = Cluster::start(1, &[]).await;
     let learner = cluster.join_new_member().await;
@@ -72,7 +75,8 @@ async fn restore_requires_a_quorum_and_an_absent_learner_catches_up_later() {
     assert_eq!(restored.status(), StatusCode::OK, "{}", restored.text().await.unwrap());
     cluster.restart(learner).await;
     let client = cluster.client(learner);
-    eventually("the learner has it too", TIMEOUT, async || client.get("kept").await.as_deref() == Some("old")).await;
+    eventually("the learner has it too", TIMEOUT, async || client.read_key("kept").await.as_deref() == Some("old"))
+        .await;
     cluster.assert_same_state_hash(&[0, learner]).await;
     // Nothing changes unless a majority of the voters has the backup.
     let promoted = first.request("POST", &format!("/v1/cluster/members/n{}/promote", learner + 1), "").await;
@@ -91,7 +95,7 @@ async fn restore_requires_a_quorum_and_an_absent_learner_catches_up_later() {
     assert_eq!((&problem["code"], &problem["applied"]), (&"not-ready".into(), &"no".into()), "{problem}");
     assert!(lost.iter().all(|member| problem["hint"].to_string().contains(&format!("n{}", member + 1))), "{problem}");
     cluster.restart(lost[0]).await;
-    assert_eq!(cluster.client(leader).get("kept").await.as_deref(), Some("newest"));
+    assert_eq!(cluster.client(leader).read_key("kept").await.as_deref(), Some("newest"));
     cluster.stop().await;
 }
 
@@ -102,6 +106,7 @@ fn run_cli(arguments: &[&str]) -> (i32, String, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn a_lost_quorum_is_recovered_from_one_member() {
     let mut cluster = Cluster::start(3, &["--snapshot-bytes", "1MiB"]).await;
     let value = "v".repeat(20_000);

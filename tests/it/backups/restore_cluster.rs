@@ -74,13 +74,14 @@ async fn assert_single_healthy_cluster(cluster: &mut Cluster) {
     let leader = cluster.wait_for_leader().await;
     cluster.kill(leader);
     let survivor = cluster.client((leader + 1) % 3);
-    eventually("the others serve", TIMEOUT, async || survivor.get("after").await.is_some()).await;
+    eventually("the others serve", TIMEOUT, async || survivor.read_key("after").await.is_some()).await;
     cluster.restart(leader).await;
     cluster.assert_same_state_hash(&ALL_MEMBERS).await;
-    assert_eq!(survivor.get("color").await.as_deref(), Some("blue"));
+    assert_eq!(survivor.read_key("color").await.as_deref(), Some("blue"));
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn etcd_style_restore_forms_one_cluster_once_a_quorum_matches() {
     let mut cluster = start_back_up_and_wipe_cluster().await;
     for (member, backup) in ["old", "new", "new"].into_iter().enumerate() {
@@ -90,7 +91,7 @@ async fn etcd_style_restore_forms_one_cluster_once_a_quorum_matches() {
     [0, 1].into_iter().for_each(|member| cluster.launch(member));
     wait_for_log(&cluster, 1, "was restored from another backup").await;
     tokio::time::sleep(Duration::from_secs(4)).await;
-    assert_eq!(cluster.client(1).get("color").await, None);
+    assert_eq!(cluster.client(1).read_key("color").await, None);
     cluster.restart(2).await;
     assert_eq!(cluster.wait_for_exit(0).await, Some(1));
     assert!(cluster.log(0).contains("restore the same backup with the same options"));
@@ -99,7 +100,7 @@ async fn etcd_style_restore_forms_one_cluster_once_a_quorum_matches() {
     restore_data_dir(&cluster, 0, "new", &etcdutl_flags(&cluster, 0)).assert_exit_code(0);
     cluster.launch(0);
     assert_single_healthy_cluster(&mut cluster).await;
-    assert_eq!(cluster.client(0).get("event").await.as_deref(), Some("seen"));
+    assert_eq!(cluster.client(0).read_key("event").await.as_deref(), Some("seen"));
     assert!(cluster.status(0).await["revision"].as_i64() > Some(5_000_000_000));
     run_cli(&cluster, 0, "lock deploy --try -- true").assert_exit_code(0);
 
@@ -112,6 +113,7 @@ async fn etcd_style_restore_forms_one_cluster_once_a_quorum_matches() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restored_and_empty_members_form_a_cluster_without_initial_cluster() {
     let mut cluster = start_back_up_and_wipe_cluster().await;
     restore_data_dir(&cluster, 1, "new", "").assert_exit_code(0);
@@ -121,10 +123,11 @@ async fn restored_and_empty_members_form_a_cluster_without_initial_cluster() {
     }
     ALL_MEMBERS.into_iter().for_each(|member| cluster.launch(member));
     assert_single_healthy_cluster(&mut cluster).await;
-    assert_eq!(cluster.client(0).get("event").await, None);
+    assert_eq!(cluster.client(0).read_key("event").await, None);
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn separately_started_restored_members_raise_the_split_restore_alarm() {
     let mut cluster = start_back_up_and_wipe_cluster().await;
     for member in [0, 1] {
@@ -150,6 +153,7 @@ async fn separately_started_restored_members_raise_the_split_restore_alarm() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn empty_member_needs_the_secret_to_join_a_restored_cluster_with_auth() {
     let mut cluster = Cluster::start(3, &[]).await;
     save_old_and_new_backups(&cluster).await;
@@ -175,6 +179,7 @@ async fn empty_member_needs_the_secret_to_join_a_restored_cluster_with_auth() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn member_that_missed_an_online_restore_catches_up() {
     let mut cluster = Cluster::start(3, &[]).await;
     save_old_and_new_backups(&cluster).await;
@@ -198,10 +203,11 @@ async fn member_that_missed_an_online_restore_catches_up() {
     cluster.terminate(2).await;
     std::fs::remove_dir_all(cluster.data_dir(2).join("snapshot")).unwrap();
     cluster.restart(2).await;
-    assert_eq!(cluster.client(2).get("event").await.as_deref(), Some("seen"));
+    assert_eq!(cluster.client(2).read_key("event").await.as_deref(), Some("seen"));
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn recover_works_right_after_a_restore_and_others_can_join() {
     let mut cluster = Cluster::start(1, &[]).await;
     save_old_and_new_backups(&cluster).await;
@@ -228,7 +234,7 @@ async fn recover_works_right_after_a_restore_and_others_can_join() {
     cluster.restart(0).await;
     let joined = cluster.join_new_member().await;
     for (key, value) in [("color", "blue"), ("after", "yes")] {
-        assert_eq!(cluster.client(joined).get(key).await.as_deref(), Some(value));
+        assert_eq!(cluster.client(joined).read_key(key).await.as_deref(), Some(value));
     }
 
     std::fs::remove_dir_all(format!("{old}/snapshot")).unwrap();

@@ -1,7 +1,8 @@
 //! Members whose backup settings differ from the cluster's, by mistake or during a change.
 
 use crate::support::eventually;
-use crate::support::members::{Cluster, Outcome};
+use crate::support::members::Cluster;
+use crate::support::rest_client::Outcome;
 use crate::support::run::run_tenure;
 use std::path::Path;
 use std::time::Duration;
@@ -66,6 +67,7 @@ fn list_objects(dir: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn plain_text_needs_all_members_and_a_new_location() {
     let mut fixture = Fixture::start().await;
     fixture.restart(0, "--backup-to DIR/second").await;
@@ -88,6 +90,7 @@ async fn plain_text_needs_all_members_and_a_new_location() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn location_changes_and_backups_end_once_all_members_agree() {
     let mut fixture = Fixture::start().await;
     let added = fixture.run(&["member", "add", "n3", "127.0.0.1:1"]);

@@ -1,8 +1,7 @@
 //! Stores with the same cluster id, gaps and lost objects, and the drill that finds what a backup lacks.
 
 use super::api::wait_until_restorable;
-use super::continuous::mark_log_time;
-use crate::support::members::Client;
+use crate::support::rest_client::Api;
 use crate::support::run::run_tenure;
 use crate::support::{Node, TempDataDir, eventually};
 use serde_json::{Value, json};
@@ -18,12 +17,12 @@ fn copy_contents(from: &Path, to: &Path) {
 }
 
 async fn fetch_status(node: &Node) -> Value {
-    Client::new(&node.url()).request("GET", "/v1/backups", "").await.json().await.unwrap()
+    Api::new(&node.url()).request("GET", "/v1/backups", "").await.json().await.unwrap()
 }
 
 /// Writes the keys `NAME/0` and so on, and waits until they can be restored.
 async fn write_keys(node: &Node, name: &str, count: u32) -> String {
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     for key in 0..count {
         client.put(&format!("{name}/{key}"), "v").await;
     }
@@ -45,6 +44,7 @@ fn restore(from: &str, more: &[&str]) -> Result<[u64; 2], String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn older_disk_starts_a_timeline_and_a_restore_asks_once_both_stores_write() {
     let (location, data, older) = (TempDir::new().unwrap(), TempDataDir::new(), TempDataDir::new());
     let from = location.path().to_str().unwrap();
@@ -76,6 +76,7 @@ async fn older_disk_starts_a_timeline_and_a_restore_asks_once_both_stores_write(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restore_does_not_follow_the_log_of_another_history() {
     let (data, clone) = (TempDataDir::new(), TempDataDir::new());
     let locations = [(); 2].map(|()| TempDir::new().unwrap());
@@ -107,24 +108,25 @@ async fn restore_does_not_follow_the_log_of_another_history() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn moment_after_the_end_of_a_backup_is_restored_only_if_nothing_was_written_since() {
     let (location, stale) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let node = Node::start_with(&TempDataDir::new(), &["--backup-to", location.path().to_str().unwrap()]).await;
-    let (client, from) = (Client::new(&node.url()), stale.path().to_str().unwrap());
+    let (client, from) = (Api::new(&node.url()), stale.path().to_str().unwrap());
     write_keys(&node, "app", 2).await;
     copy_contents(location.path(), stale.path());
     let idle = client.request("GET", "/v1/status", "").await.json::<Value>().await.unwrap()["time"].take();
     tokio::time::sleep(Duration::from_millis(50)).await;
     client.put("app/late", "1").await;
-    let late = mark_log_time(&client).await;
+    let late = client.mark_log_time().await;
 
     let restore = |at: &str| run_tenure(&node.url(), &["restore", "--from", from, "--at", at, "--confirm", "tenure"]);
     assert!(restore(&late).assert_exit_code(1).stderr.contains("the backup of the namespace default ends at"));
-    assert_eq!(client.get("app/late").await.as_deref(), Some("1"));
+    assert_eq!(client.read_key("app/late").await.as_deref(), Some("1"));
     let drill = run_tenure(&node.url(), &["backup", "verify", "--from", from]).assert_exit_code(10);
     assert!(drill.stdout.contains("later writes are not in the backup"), "{}", drill.stdout);
     restore(idle.as_str().unwrap()).assert_exit_code(0);
-    assert_eq!(client.get("app/late").await, None);
+    assert_eq!(client.read_key("app/late").await, None);
 }
 
 fn list_images(location: &TempDir) -> Vec<PathBuf> {
@@ -134,6 +136,7 @@ fn list_images(location: &TempDir) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restore_that_begins_a_term_can_be_undone_and_needs_only_one_image() {
     let (location, data) = (TempDir::new().unwrap(), TempDataDir::new());
     let from = location.path().to_str().unwrap();
@@ -143,11 +146,11 @@ async fn restore_that_begins_a_term_can_be_undone_and_needs_only_one_image() {
     write_keys(&node, "new", 1).await;
     node.stop().await;
     let node = Node::start_with(&data, &["--backup-to", from]).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let idle = client.request("GET", "/v1/status", "").await.json::<Value>().await.unwrap()["time"].take();
     for (at, kept) in [(first.as_str(), None), (idle.as_str().unwrap(), Some("v"))] {
         run_tenure(&node.url(), &["restore", "--from", from, "--at", at, "--confirm", "tenure"]).assert_exit_code(0);
-        assert_eq!(client.get("new/0").await.as_deref(), kept);
+        assert_eq!(client.read_key("new/0").await.as_deref(), kept);
         write_keys(&node, "later", 1).await;
     }
     let images = list_images(&location).len();
@@ -158,6 +161,7 @@ async fn restore_that_begins_a_term_can_be_undone_and_needs_only_one_image() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn truncated_image_is_reported_and_replaced() {
     let (location, data) = (TempDir::new().unwrap(), TempDataDir::new());
     let from = location.path().to_str().unwrap();

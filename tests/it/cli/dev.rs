@@ -70,6 +70,7 @@ impl Drop for DevCluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn prompt_kills_restarts_partitions_and_heals_members() {
     let mut dev = DevCluster::start();
     let mut said = BufReader::new(dev.child.stdout.take().unwrap());
@@ -135,6 +136,7 @@ fn port_in_use_is_reported_and_no_data_dir_is_left() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn members_exit_when_the_dev_process_is_killed() {
     let mut dev = DevCluster::start();
     let mut said = BufReader::new(dev.child.stdout.take().unwrap());

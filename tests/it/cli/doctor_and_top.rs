@@ -1,7 +1,8 @@
 //! `tenure doctor` and `tenure top` against real members, healthy and unhealthy.
 
 use crate::support::contract::CONTRACT;
-use crate::support::members::{Client, Cluster, Outcome};
+use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, Outcome};
 use crate::support::run::{CommandOutput, run_tenure};
 use crate::support::{Node, TempDataDir, eventually};
 use serde_json::{Value, json};
@@ -32,6 +33,7 @@ fn get_finding<'a>(told: &'a Value, check: &str) -> &'a Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn doctor_reports_healthy_then_unreachable_member_then_lost_quorum() {
     let mut cluster = Cluster::start(3, &[]).await;
     assert_eq!(cluster.client(0).put("k", "v").await, Outcome::Done);
@@ -74,6 +76,7 @@ async fn doctor_reports_healthy_then_unreachable_member_then_lost_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn doctor_reports_a_foreign_store_at_a_members_address_first() {
     let mut cluster = Cluster::start(3, &[]).await;
     let (member, stranger) = (cluster.client_address(0), cluster.client_address(2));
@@ -156,7 +159,7 @@ async fn doctor_detects_clock_skew() {
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_reports_a_full_quota_as_urgent() {
     let node = Node::start_with(&TempDataDir::new(), &["--quota-bytes", "64KiB"]).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let (told, found) = run_doctor(&node.url());
     assert!(found.iter().all(|(level, _)| level == "note") && has_finding(&found, "note", "single"), "{told}");
     let value = "v".repeat(4_000);
@@ -200,7 +203,7 @@ async fn damaged_namespace_is_named_and_the_advised_restore_repairs_it() {
 /// Starts a node with authentication on. `ann` may read everything, and `olga` is an operator.
 async fn start_node_with_auth() -> Node {
     let node = Node::start().await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     for (method, target, body) in [
         ("POST", "/v1/users", r#"{"name":"root","password":"rootpw","roles":["root"]}"#),
         ("POST", "/v1/users", r#"{"name":"ann","password":"annpw","roles":["reader"]}"#),
@@ -262,9 +265,10 @@ fn find_item_by_field<'a>(items: &'a Value, name: &str, called: &str) -> Option<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn top_aggregates_hot_keys_across_all_members() {
     let mut cluster = Cluster::start(3, &[]).await;
-    let clients: Vec<Client> = (0..3).map(|member| cluster.client(member)).collect();
+    let clients: Vec<Api> = (0..3).map(|member| cluster.client(member)).collect();
     for key in 0..50 {
         assert_eq!(clients[0].put(&format!("large/{key}"), &"v".repeat(1_000)).await, Outcome::Done);
     }
@@ -285,9 +289,13 @@ async fn top_aggregates_hot_keys_across_all_members() {
             }
         }
     });
-    let seen: Value = cluster.client(1).request("GET", "/v1/top?for=300ms&sizes", "").await.json().await.unwrap();
-    assert!(seen["prefixes"]["items"].as_array().unwrap().len() > 1, "{seen}");
-    assert_matches_top_schema(&seen);
+    // `top` counts for a fixed time. On a busy machine, the one client may get nothing done in that time.
+    eventually("a period has requests under several prefixes", TIMEOUT, async || {
+        let seen = cluster.client(1).get("/v1/top?for=300ms&sizes").await;
+        assert_matches_top_schema(&seen);
+        seen["prefixes"]["items"].as_array().unwrap().len() > 1
+    })
+    .await;
     let endpoint = cluster.client_address(0);
     let mut report = Value::Null;
     eventually("there is enough to count, and the sizes are summed up", TIMEOUT, async || {
@@ -316,11 +324,15 @@ async fn top_aggregates_hot_keys_across_all_members() {
     assert_eq!(report["sizes"][0]["prefix"], "large/", "{report}");
 
     cluster.kill(2);
-    let endpoint = cluster.client_address(0);
-    let text = tokio::task::spawn_blocking(move || run_tenure(&endpoint, &["top", "--for", "500ms", "-n", "1"]))
-        .await
-        .unwrap();
-    let text = text.assert_exit_code(0).stdout;
+    // If n3 was the leader, the client's requests wait for an election, and a period without requests lists no key.
+    let mut text = String::new();
+    eventually("a period has requests for the hot key", TIMEOUT, async || {
+        let endpoint = cluster.client_address(0);
+        let top = tokio::task::spawn_blocking(move || run_tenure(&endpoint, &["top", "--for", "500ms", "-n", "1"]));
+        text = top.await.unwrap().assert_exit_code(0).stdout;
+        text.contains("app/hot")
+    })
+    .await;
     asking.abort();
     assert!(text.starts_with("n1, n2: ") && text.contains("\nn3 is not included: "), "{text}");
     let under =
@@ -332,7 +344,7 @@ async fn top_aggregates_hot_keys_across_all_members() {
 #[tokio::test(flavor = "multi_thread")]
 async fn top_reports_a_watch_with_a_slow_reader() {
     let node = Node::start().await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let mut unread = tokio::net::TcpStream::connect(node.address()).await.unwrap();
     let request = "GET /v1/watch?prefix=news/ HTTP/1.1\r\nHost: localhost\r\n\r\n";
     tokio::io::AsyncWriteExt::write_all(&mut unread, request.as_bytes()).await.unwrap();

@@ -1,6 +1,7 @@
 //! `tenure member` and `tenure leader` against real members: what they print, change and refuse.
 
-use crate::support::members::{Cluster, Outcome};
+use crate::support::members::Cluster;
+use crate::support::rest_client::Outcome;
 use serde_json::Value;
 use std::process::Command;
 
@@ -38,6 +39,7 @@ impl CommandOutput {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn members_are_listed_and_leadership_is_shown_and_moved() {
     let mut cluster = Cluster::start(3, &[]).await;
     let run = |arguments: &[&str]| run_cli(&cluster, &[0, 1, 2], arguments);
@@ -76,6 +78,7 @@ async fn members_are_listed_and_leadership_is_shown_and_moved() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn members_are_added_promoted_replaced_and_removed() {
     let mut cluster = Cluster::start(1, &[]).await;
     let added = run_cli(&cluster, &[0], &["member", "add", "n2", "http://127.0.0.1:9"]).assert_exit_code(0);
@@ -114,7 +117,7 @@ async fn members_are_added_promoted_replaced_and_removed() {
     assert!(gone.stderr.contains(&leader), "{}", gone.stderr);
     let table = run_cli(&cluster, &rest, &["member", "ls"]).assert_exit_code(0).stdout;
     assert_eq!(table.lines().count(), 3, "{table}");
-    assert_eq!(cluster.client(rest[0]).get("k").await.as_deref(), Some("v"));
+    assert_eq!(cluster.client(rest[0]).read_key("k").await.as_deref(), Some("v"));
     // With one of two voters down, the other cannot be removed.
     cluster.kill(rest[1]);
     let last = format!("n{}", rest[0] + 1);

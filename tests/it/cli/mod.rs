@@ -25,10 +25,11 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 use tenure_test_support::ports::free_port;
+use tenure_test_support::process::{PROCESS_TIMEOUT, ServerProcess};
 use tenure_test_support::skip::is_skipped_without;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_tenure");
@@ -702,53 +703,26 @@ fn every_write_command_honors_fences() {
     assert!(wrong.stderr.contains("name=token"), "{}", wrong.stderr);
 }
 
-/// A `tenure serve` process that is killed on drop.
-struct ServerProcess {
-    process: Child,
-    url: String,
-}
-
-impl ServerProcess {
-    fn start(data_dir: &Path) -> Self {
-        let url = format!("127.0.0.1:{}", free_port());
-        let mut command = Command::new(BINARY);
-        command.env_clear().args(["serve", "--listen-client", &url, "--data-dir"]).arg(data_dir);
-        let process = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        let member = Self { process, url };
-        let shell = Shell::new(&member.url);
-        let deadline = Instant::now() + Duration::from_secs(30);
-        while shell.run(&["health"]).code != 0 {
-            assert!(Instant::now() < deadline, "the member did not become healthy");
-            thread::sleep(Duration::from_millis(50));
-        }
-        member
-    }
-
-    fn terminate(mut self) -> Option<i32> {
-        let pid = rustix::process::Pid::from_child(&self.process);
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
-        self.process.wait().unwrap().code()
-    }
-}
-
-impl Drop for ServerProcess {
-    fn drop(&mut self) {
-        // It may have ended already.
-        self.process.kill().ok();
-        self.process.wait().ok();
-    }
+/// Starts a server without variables, and returns it with its address. Its log is kept beside `data_dir`.
+fn start_on_data_dir(data_dir: &Path) -> (ServerProcess, String) {
+    let address = format!("127.0.0.1:{}", free_port());
+    let mut command = Command::new(BINARY);
+    command.env_clear().args(["serve", "--listen-client", &address, "--data-dir"]).arg(data_dir);
+    let mut process = ServerProcess::spawn(command, &data_dir.with_extension("log"), address.parse().ok());
+    process.wait_until_ready(PROCESS_TIMEOUT).unwrap();
+    (process, address)
 }
 
 #[test]
 fn serve_exits_cleanly_on_sigterm_and_keeps_its_data() {
     let dir = tempfile::tempdir().unwrap();
     let data_dir = dir.path().join("data");
-    let member = ServerProcess::start(&data_dir);
-    Shell::new(&member.url).put("k", "kept");
-    assert_eq!(member.terminate(), Some(0));
-    let member = ServerProcess::start(&data_dir);
-    Shell::new(&member.url).run(&["get", "k"]).assert_success().assert_stdout("kept");
-    let running = Shell::new(&member.url).run(&["config", "show", "--running"]).assert_success();
+    let (mut member, url) = start_on_data_dir(&data_dir);
+    Shell::new(&url).put("k", "kept");
+    assert_eq!(member.terminate(PROCESS_TIMEOUT).code(), Some(0));
+    let (_member, url) = start_on_data_dir(&data_dir);
+    Shell::new(&url).run(&["get", "k"]).assert_success().assert_stdout("kept");
+    let running = Shell::new(&url).run(&["config", "show", "--running"]).assert_success();
     let line = running.stdout_text().lines().find(|line| line.starts_with("data-dir ")).unwrap();
     assert!(line.contains(data_dir.to_str().unwrap()) && line.ends_with("flag"), "{line}");
 }
@@ -810,13 +784,13 @@ fn a_snapshot_is_saved_inspected_and_restored() {
     shell.run(&["get", "app/a"]).assert_success().assert_stdout("3");
     shell.run(&["get", "app/a", "--rev", &revision.to_string()]).assert_exit_code(9);
 
-    let member = ServerProcess::start(&shell.file_path("restored"));
-    let there = Shell::new(&member.url);
+    let (mut member, url) = start_on_data_dir(&shell.file_path("restored"));
+    let there = Shell::new(&url);
     there.run(&["get", "app/a"]).assert_success().assert_stdout("3");
     there.run(&["ls", "-r"]).assert_success().assert_stdout("app/a\napp/b\n");
     there.run(&["get", "app/a", "--rev", &revision.to_string()]).assert_exit_code(9);
     assert!(there.put("app/c", "4") > bumped);
-    assert_eq!(member.terminate(), Some(0));
+    assert_eq!(member.terminate(PROCESS_TIMEOUT).code(), Some(0));
 }
 
 #[test]
@@ -1082,6 +1056,8 @@ fn bench_reports_rates_latency_and_cost() {
     assert_eq!(mixed["operations"], 200);
     assert!(mixed["seconds"].as_f64().unwrap() >= 0.09, "the rate must hold it back: {mixed}");
     let table = shell.run(&["bench", "put", "-n", "10", "--key-space", "10"]).assert_success();
+    let is_noted = table.stderr.contains("this program and the server are not optimised");
+    assert_eq!(is_noted, cfg!(debug_assertions), "{}", table.stderr);
     assert!(
         table.stdout_text().starts_with("OP ") && table.stdout_text().contains("SERVER CPU/OP"),
         "{}",

@@ -1,7 +1,8 @@
 //! Service registration and discovery, with the real binary against real members. An instance stays registered while
 //! its server runs and passes its check, and generated files follow the registrations.
 
-use crate::support::members::{Client, Cluster};
+use crate::support::members::Cluster;
+use crate::support::rest_client::Api;
 use crate::support::run::run_tenure;
 use crate::support::{Node, TempDataDir, eventually};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
@@ -21,14 +22,14 @@ const LONG_TTL: &str = "10m";
 
 struct Fixture {
     node: Node,
-    client: Client,
+    client: Api,
     dir: tempfile::TempDir,
 }
 
 impl Fixture {
     async fn start() -> Self {
         let node = Node::start().await;
-        let client = Client::new(&node.url());
+        let client = Api::new(&node.url());
         Self { node, client, dir: tempfile::tempdir().unwrap() }
     }
 
@@ -50,11 +51,11 @@ impl Fixture {
     }
 
     async fn wait_for_key(&self, key: &str) {
-        eventually(key, TIMEOUT, async || self.client.get(key).await.is_some()).await;
+        eventually(key, TIMEOUT, async || self.client.read_key(key).await.is_some()).await;
     }
 
     async fn wait_until_deleted(&self, key: &str) {
-        eventually(&format!("{key} is gone"), TIMEOUT, async || self.client.get(key).await.is_none()).await;
+        eventually(&format!("{key} is gone"), TIMEOUT, async || self.client.read_key(key).await.is_none()).await;
     }
 }
 
@@ -158,18 +159,18 @@ async fn instance_is_registered_only_while_its_server_runs() {
     // The server itself is killed.
     let running = start();
     let server = wait_for_pid_file(&file).await;
-    let value: Value = serde_json::from_str(&bench.client.get(key).await.unwrap()).unwrap();
+    let value: Value = serde_json::from_str(&bench.client.read_key(key).await.unwrap()).unwrap();
     assert_eq!(value["address"], "http://10.0.0.7:8080");
     assert_eq!(value["meta"], json!({"version": "1.4", "note": "a=\"b\"; }"}));
     kill_process(server, Signal::KILL).unwrap();
     assert_eq!(running.wait_for_exit().await, 137);
-    assert_eq!(bench.client.get(key).await, None);
+    assert_eq!(bench.client.read_key(key).await, None);
     // The server is stopped through the wrapper.
     let running = start();
     wait_for_pid_file(&file).await;
     running.send_signal(Signal::TERM);
     assert_eq!(running.wait_for_exit().await, 143);
-    assert_eq!(bench.client.get(key).await, None);
+    assert_eq!(bench.client.read_key(key).await, None);
     // Killing the wrapper ends the server, and its ten-minute lease too.
     let mut running = start();
     let server = wait_for_pid_file(&file).await;
@@ -191,7 +192,7 @@ async fn instance_name_is_reusable_only_after_its_holder_is_gone() {
     let data = TempDataDir::new();
     let mut bench = Fixture::start().await;
     bench.node = Node::start_with(&data, &[]).await;
-    bench.client = Client::new(&bench.node.url());
+    bench.client = Api::new(&bench.node.url());
     let mut first = bench.spawn_register(&["web/1", "10.0.0.7:80"]);
     bench.wait_for_key("services/web/1").await;
     let ran = run_tenure(bench.node.address(), &["register", "web/1", "10.0.0.8:80", "--", "echo", "never"])
@@ -206,19 +207,20 @@ async fn instance_name_is_reusable_only_after_its_holder_is_gone() {
     let next = bench.spawn_register(&["web/1", "10.0.0.8:80", "--wait", "1m"]);
     next.wait_for_output("for that registration to end").await;
     first.send_signal(Signal::INT);
-    let has_changed = async || bench.client.get("services/web/1").await.is_some_and(|value| value.contains("0.0.8:80"));
+    let has_changed =
+        async || bench.client.read_key("services/web/1").await.is_some_and(|value| value.contains("0.0.8:80"));
     eventually("the next one has the name", TIMEOUT, has_changed).await;
     first.child.wait().unwrap();
     // The instance dies together with the only member that could notice, so its lease lives on for minutes.
     bench.node.kill();
     drop(next);
     bench.node = bench.node.restart().await;
-    bench.client = Client::new(&bench.node.url());
-    assert!(bench.client.get("services/web/1").await.unwrap().contains("0.0.8:80"));
+    bench.client = Api::new(&bench.node.url());
+    assert!(bench.client.read_key("services/web/1").await.unwrap().contains("0.0.8:80"));
     let ran =
         run_tenure(bench.node.address(), &["register", "web/1", "--try", "--", "echo", "runs"]).assert_exit_code(0);
     assert_eq!(ran.stdout, "runs\n");
-    assert_eq!(bench.client.get("services/web/1").await, None);
+    assert_eq!(bench.client.read_key("services/web/1").await, None);
     // An instance on another host may still be alive, so the new one has to wait until that lease ends.
     run_tenure(bench.node.address(), &["lease", "grant", "3s", "--id", "b1"]).assert_exit_code(0);
     bench.put("services/web/1?lease=b1", "10.0.0.9:80").await;
@@ -244,7 +246,7 @@ async fn instance_is_registered_only_while_its_health_check_passes() {
     let times = ["--ttl", "2s", "--every", "100ms", "--check-timeout", "3s"];
     let running = bench.spawn_command(&[&["register", "web/1", &url, "--check", &check], &times[..]].concat());
     running.wait_for_output("is not registered because its check fails: status 503").await;
-    assert_eq!(bench.client.get("services/web/1").await, None);
+    assert_eq!(bench.client.read_key("services/web/1").await, None);
     for failing in [500, 302, 0] {
         status.store(204, Ordering::SeqCst);
         bench.wait_for_key("services/web/1").await;
@@ -286,6 +288,7 @@ async fn instance_is_deregistered_before_its_server_gets_sigterm() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn instance_stays_registered_when_members_fail() {
     let mut cluster = Cluster::start(3, &[]).await;
     let folder = tempfile::tempdir().unwrap();
@@ -293,7 +296,7 @@ async fn instance_stays_registered_when_members_fail() {
     let endpoints = [0, 1].map(|member| cluster.client_address(member)).join(",");
     let _running = RunningCommand::start(&endpoints, &["register", "web/1", "h:1"], &folder.path().join("said"));
     let (key, client) = ("services/web/1", cluster.client(2));
-    eventually("it is registered", TIMEOUT, async || client.get(key).await.is_some()).await;
+    eventually("it is registered", TIMEOUT, async || client.read_key(key).await.is_some()).await;
     let lease = async || {
         let answer = client.try_request("GET", &format!("/v1/kv/{key}?format=json"), "").await.ok()?;
         Some(answer.json::<Value>().await.ok()?["lease"].as_str()?.to_owned())
@@ -315,8 +318,8 @@ async fn instance_stays_registered_when_members_fail() {
         client.try_request("PUT", "/v1/kv/timer?ttl=15s", "").await.is_ok_and(|answer| answer.status().is_success())
     })
     .await;
-    eventually("the timer has expired", TIMEOUT, async || client.get("timer").await.is_none()).await;
-    assert!(client.get(key).await.is_some(), "the registration expired");
+    eventually("the timer has expired", TIMEOUT, async || client.read_key("timer").await.is_none()).await;
+    assert!(client.read_key(key).await.is_some(), "the registration expired");
     cluster.resume(1);
     cluster.wait_until_ready(&[0, 1, 2]).await;
     let history: Value = client.request("GET", &format!("/v1/history/{key}"), "").await.json().await.unwrap();
@@ -335,7 +338,7 @@ async fn lease_hold_keeps_its_keys_while_the_command_runs() {
         bench.spawn_command(&[&["lease", "hold", "--ttl", "3s"], &puts[..], &["--", "sh", "-c", &script]].concat());
     eventually("the command runs", TIMEOUT, async || file.exists()).await;
     let lease = std::fs::read_to_string(&file).unwrap().trim().to_owned();
-    assert_eq!(bench.client.get("a/1").await.unwrap(), "x=\"1\"");
+    assert_eq!(bench.client.read_key("a/1").await.unwrap(), "x=\"1\"");
     // If the lease is revoked, the command recreates it with the same id.
     assert_eq!(bench.client.request("DELETE", &format!("/v1/leases/{lease}"), "").await.status(), 200);
     bench.wait_for_key("a/2").await;
@@ -349,7 +352,7 @@ async fn lease_hold_keeps_its_keys_while_the_command_runs() {
     run(&["lease", "hold", "a1", "--keep", "--put", "b=1", "--", "sh", "-c", "exit 3"]).assert_exit_code(3);
     assert!(run(&["lease", "get", "a1", "--keys"]).assert_exit_code(0).stdout.contains("key b"));
     run(&["lease", "hold", "a1", "--", "true"]).assert_exit_code(0);
-    assert_eq!(bench.client.get("b").await, None);
+    assert_eq!(bench.client.read_key("b").await, None);
     run(&["lease", "hold", "a1", "--", "true"]).assert_exit_code(125);
     run(&["lease", "hold", "--put", "b=1", "--fence", "deploy=1", "--", "true"]).assert_exit_code(125);
     run(&["register", "web/1", "--fence", "deploy=1"]).assert_exit_code(4);
@@ -429,7 +432,7 @@ async fn rendered_file_tracks_instances_and_survives_errors_and_outages() {
     let listen = ["--listen-client".to_owned(), format!("127.0.0.1:{port}")];
     let serve = async || Node::start_with(&data, &listen.each_ref().map(String::as_str)).await;
     bench.node = serve().await;
-    bench.client = Client::new(&bench.node.url());
+    bench.client = Api::new(&bench.node.url());
     let (template, file, told) = (bench.file_path("template"), bench.file_path("file"), bench.file_path("told"));
     let text = "{% for i in services.web %}\n{{ i.host }} {{ i.meta.note | quote }}\n{% endfor %}\n";
     std::fs::write(&template, text).unwrap();
@@ -484,6 +487,8 @@ async fn rendered_file_tracks_instances_and_survives_errors_and_outages() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn discover_signals_a_process_and_keeps_the_file_if_too_few_instances() {
+    // A shell cannot trap a signal that it inherits as ignored, as under `nohup`. A handled one is reset for children.
+    let _hangups = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
     let bench = Fixture::start().await;
     let (template, file, number, told) =
         (bench.file_path("t"), bench.file_path("file"), bench.file_path("pid"), bench.file_path("told"));

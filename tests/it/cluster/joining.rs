@@ -1,7 +1,8 @@
 //! Which members may join a cluster, following Tenure's manual or etcd's.
 
 use crate::auth::tls::TestCa;
-use crate::support::members::{Cluster, Outcome};
+use crate::support::members::Cluster;
+use crate::support::rest_client::Outcome;
 use crate::support::{binary_path, eventually, http_client_builder};
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde_json::{Value, json};
@@ -40,6 +41,7 @@ fn data_dir_contains(cluster: &Cluster, member: usize, text: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn joining_with_auth_enabled_requires_a_single_use_token() {
     let mut cluster = Cluster::start(1, &[]).await;
     assert_eq!(cluster.client(0).put("secret", "CANARY").await, Outcome::Done);
@@ -70,6 +72,7 @@ async fn joining_with_auth_enabled_requires_a_single_use_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn joining_requires_the_same_cluster_secret() {
     let dir = TempDir::new().unwrap();
     let file = |name: &str, secret: &str| {
@@ -93,6 +96,7 @@ async fn joining_requires_the_same_cluster_secret() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn joining_with_peer_tls_requires_a_certificate_from_the_cluster_ca() {
     let (ours, theirs) = (TestCa::new(), TestCa::new());
     let shown = |office: &TestCa, name: &str, trusted: &TestCa| {
@@ -135,6 +139,7 @@ async fn joining_with_peer_tls_requires_a_certificate_from_the_cluster_ca() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn member_joins_by_the_etcd_member_add_procedure() {
     let mut cluster = Cluster::start(1, &[]).await;
     assert_eq!(cluster.client(0).put("k", "v").await, Outcome::Done);
@@ -177,6 +182,7 @@ async fn member_joins_by_the_etcd_member_add_procedure() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn copy_of_a_running_members_data_dir_fails_to_start() {
     let mut cluster = Cluster::start(3, &[]).await;
     let dir = TempDir::new().unwrap();
@@ -215,7 +221,7 @@ async fn member_rejoins_after_missing_a_hundred_membership_changes() {
     cluster.kill(0);
     cluster.launch(2);
     cluster.wait_until_ready(&[2, newcomer]).await;
-    assert_eq!(cluster.client(2).get("meanwhile").await.as_deref(), Some("v"));
+    assert_eq!(cluster.client(2).read_key("meanwhile").await.as_deref(), Some("v"));
     // Restart all members at once.
     for member in [2, newcomer] {
         cluster.kill(member);

@@ -5,8 +5,9 @@ mod peers;
 mod replacing;
 mod reports;
 
-use crate::support::members::{Cluster, NO_ANSWER, Outcome};
-use crate::support::{eventually, http_client};
+use crate::support::members::Cluster;
+use crate::support::rest_client::{NO_ANSWER, Outcome};
+use crate::support::{check_duration, eventually, http_client};
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -73,7 +74,7 @@ impl WriteLoad {
 async fn assert_outcomes_match_store(cluster: &Cluster, member: usize, writes: &[(String, Outcome, Duration)]) {
     let client = cluster.client(member);
     for (key, outcome, _) in writes {
-        let there = client.get(key).await.is_some();
+        let there = client.read_key(key).await.is_some();
         match outcome {
             Outcome::Done => assert!(there, "{key} was acknowledged and is lost"),
             Outcome::NotDone(why) => assert!(!there, "{key} was said not to have happened ({why}), and is there"),
@@ -114,8 +115,8 @@ async fn every_member_serves_reads_and_writes_and_state_hashes_match() {
     cluster.assert_same_state_hash(&[0, 1, 2]).await;
     // A retry with the same idempotency key is not applied again, even through another member.
     let add = |member: usize| {
-        let client = cluster.client(member);
-        async move { client.post_with_idempotency_key("/v1/counters/c?add=1", "one").await }
+        let client = cluster.client(member).with_header("idempotency-key", "one");
+        async move { client.expect_status(200, "POST /v1/counters/c?add=1", "").await }
     };
     assert_eq!(add(0).await["value"], add(1).await["value"]);
     cluster.stop().await;
@@ -134,8 +135,7 @@ async fn writes_continue_and_none_are_lost_when_the_leader_is_killed() {
     let (done, unknown, refused) = count_outcomes(&writes);
     assert!(done > 20, "{done} done, {unknown} unknown, {refused} refused");
     let longest = writes.iter().map(|(_, _, took)| *took).max().unwrap();
-    println!("longest write over the failover: {longest:?}; {done} done, {unknown} unknown, {refused} refused");
-    assert!(longest < Duration::from_secs(3), "writes stood still for {longest:?}");
+    check_duration("the slowest write", longest, Duration::from_secs(3));
     assert_outcomes_match_store(&cluster, others[0], &writes).await;
     cluster.restart(leader).await;
     assert_outcomes_match_store(&cluster, leader, &writes).await;
@@ -145,19 +145,19 @@ async fn writes_continue_and_none_are_lost_when_the_leader_is_killed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn graceful_leader_stop_fails_no_write_sent_to_followers() {
-    let mut cluster = Cluster::start(3, &[]).await;
+    // No election timeout passes before a write's deadline, so writes succeed only if the leader hands over.
+    let mut cluster = Cluster::start(3, &["--election-timeout=15s..30s"]).await;
     let leader = cluster.wait_for_leader().await;
     let others: Vec<usize> = (0..3).filter(|member| *member != leader).collect();
     let load = WriteLoad::start(&cluster, &others, "planned");
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    load.wait_for_writes(20).await;
     cluster.terminate(leader).await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    load.wait_for_writes(load.acknowledged.load(Ordering::SeqCst) + 20).await;
     let writes = load.finish().await;
     let failed: Vec<_> = writes.iter().filter(|(_, outcome, _)| *outcome != Outcome::Done).collect();
     let longest = writes.iter().map(|(_, _, took)| *took).max().unwrap();
-    println!("longest write over the hand-over: {longest:?} of {}", writes.len());
     assert!(failed.is_empty(), "{failed:?}");
-    assert!(longest < Duration::from_secs(1), "handing over took {longest:?}");
+    check_duration("the slowest write", longest, Duration::from_secs(1));
     cluster.restart(leader).await;
     assert_outcomes_match_store(&cluster, leader, &writes).await;
     cluster.assert_same_state_hash(&[0, 1, 2]).await;
@@ -185,6 +185,7 @@ async fn gracefully_stopping_member_never_reports_an_unknown_write_outcome() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn leaderless_member_stops_promptly_despite_pending_requests() {
     let mut cluster = Cluster::start(3, &[]).await;
     let leader = cluster.wait_for_leader().await;
@@ -206,7 +207,7 @@ async fn leaderless_member_stops_promptly_despite_pending_requests() {
     .await;
     let began = Instant::now();
     cluster.terminate(left).await;
-    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+    check_duration("the stop", began.elapsed(), Duration::from_secs(5));
     for (request, applied) in [(write, Value::from("no")), (read, Value::Null)] {
         let answer = request.await.unwrap();
         assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE);
@@ -216,7 +217,7 @@ async fn leaderless_member_stops_promptly_despite_pending_requests() {
         cluster.launch(member);
     }
     cluster.wait_until_ready(&[0, 1, 2]).await;
-    assert_eq!(cluster.client(left).get("waits").await, None);
+    assert_eq!(cluster.client(left).read_key("waits").await, None);
     cluster.stop().await;
 }
 
@@ -236,7 +237,7 @@ async fn a_leader_that_was_paused_serves_no_stale_linearizable_read() {
     let reads: Vec<_> = (0..20)
         .map(|_| {
             let client = client.clone();
-            tokio::spawn(async move { client.get("k").await })
+            tokio::spawn(async move { client.read_key("k").await })
         })
         .collect();
     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -246,16 +247,19 @@ async fn a_leader_that_was_paused_serves_no_stale_linearizable_read() {
         assert!(value.is_none() || value.as_deref() == Some("new"), "a stale read: {value:?}");
     }
     let after = cluster.client(leader);
-    eventually("the paused member reads again", TIMEOUT, async || after.get("k").await.as_deref() == Some("new")).await;
+    eventually("the paused member reads again", TIMEOUT, async || after.read_key("k").await.as_deref() == Some("new"))
+        .await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn follower_without_quorum_rejects_writes_and_names_missing_members() {
     check_survivor_without_quorum(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn leader_without_quorum_rejects_writes_and_names_missing_members() {
     check_survivor_without_quorum(0).await;
 }
@@ -302,17 +306,18 @@ async fn check_survivor_without_quorum(behind: usize) {
         cluster.launch(member);
     }
     cluster.wait_until_ready(&[0, 1, 2]).await;
-    assert_eq!(client.get("before").await.as_deref(), Some("v"));
-    assert_eq!(client.get("lost").await, None);
+    assert_eq!(client.read_key("before").await.as_deref(), Some("v"));
+    assert_eq!(client.read_key("lost").await, None);
     eventually("the quorum is told", TIMEOUT, async || cluster.log(left).contains("has a quorum again")).await;
     cluster.stop().await;
 }
 
-async fn fetch_leader_name(client: &crate::support::members::Client) -> Value {
+async fn fetch_leader_name(client: &crate::support::rest_client::Api) -> Value {
     client.request("GET", "/v1/status", "").await.json::<Value>().await.unwrap()["leader"].clone()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn one_member_grows_to_three_without_a_failed_write_and_shrinks_again() {
     let mut cluster = Cluster::start(1, &[]).await;
     let load = WriteLoad::start(&cluster, &[0, 0], "grown");
@@ -393,6 +398,7 @@ async fn new_member_catches_up_by_snapshot_and_replaces_a_lost_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn leadership_transfers_to_the_requested_member() {
     let mut cluster = Cluster::start(3, &[]).await;
     for to in [1, 2, 0] {
@@ -407,6 +413,7 @@ async fn leadership_transfers_to_the_requested_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn members_bootstrap_a_cluster_from_one_seed_address() {
     let mut cluster = Cluster::start_with_bootstrap_expect(3).await;
     for member in 0..3 {
@@ -417,6 +424,7 @@ async fn members_bootstrap_a_cluster_from_one_seed_address() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn peer_port_rejects_clients_garbage_and_foreign_members() {
     let mut cluster = Cluster::start(3, &[]).await;
     let http = http_client();

@@ -1,7 +1,8 @@
 //! Peers that belong to another cluster, are unreachable or have moved, and concurrent membership changes.
 
-use crate::support::members::{Client, Cluster, Outcome};
-use crate::support::{eventually, http_client};
+use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, Outcome};
+use crate::support::{check_duration, eventually, http_client};
 use reqwest::StatusCode;
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -10,13 +11,13 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Long enough for many attempts to reach a peer.
 const PEER_RETRY_WINDOW: Duration = Duration::from_secs(3);
 
-async fn send_request(client: &Client, method: &str, target: &str) -> (StatusCode, Value) {
+async fn send_request(client: &Api, method: &str, target: &str) -> (StatusCode, Value) {
     let answer = client.request(method, target, "").await;
     let status = answer.status();
     (status, serde_json::from_str(&answer.text().await.unwrap()).unwrap_or(Value::Null))
 }
 
-async fn add_member(client: &Client, name: &str, peer_url: &str) {
+async fn add_member(client: &Api, name: &str, peer_url: &str) {
     let target = format!("/v1/cluster/members?name={name}&peer_url={peer_url}");
     let answer = client.request("POST", &target, "").await;
     assert!(answer.status().is_success(), "{}", answer.text().await.unwrap());
@@ -63,6 +64,7 @@ async fn foreign_and_misdirected_peers_are_rejected_and_logged_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn promoting_an_unreachable_learner_fails_fast() {
     let mut cluster = Cluster::start(1, &[]).await;
     let learner = cluster.join_new_member().await;
@@ -77,7 +79,7 @@ async fn promoting_an_unreachable_learner_fails_fast() {
         assert_eq!((status, &problem["code"]), (StatusCode::CONFLICT, &"learner-behind".into()), "{problem}");
         assert!(problem["lag_entries"].is_u64(), "{problem}");
         assert!(problem["detail"].as_str().unwrap().contains("is unreachable"), "{problem}");
-        assert!(began.elapsed() < Duration::from_secs(20), "it was waited for: {:?}", began.elapsed());
+        check_duration("the refusal", began.elapsed(), Duration::from_secs(20));
     }
     cluster.restart(learner).await;
     let target = format!("/v1/cluster/members/n{}/promote?wait=30s", learner + 1);
@@ -89,6 +91,7 @@ async fn promoting_an_unreachable_learner_fails_fast() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn member_restarted_at_new_addresses_updates_its_urls() {
     let mut cluster = Cluster::start(3, &[]).await;
     let leader = cluster.wait_for_leader().await;
@@ -97,7 +100,7 @@ async fn member_restarted_at_new_addresses_updates_its_urls() {
     assert_eq!(cluster.client(leader).put("meanwhile", "v").await, Outcome::Done);
     cluster.assign_new_ports(moved);
     cluster.restart(moved).await;
-    assert_eq!(cluster.client(moved).get("meanwhile").await.as_deref(), Some("v"));
+    assert_eq!(cluster.client(moved).read_key("meanwhile").await.as_deref(), Some("v"));
     for through in [leader, moved, other] {
         let target = format!("/v1/cluster/members/n{}", moved + 1);
         eventually("the membership has its URLs", TIMEOUT, async || {
@@ -114,6 +117,7 @@ async fn member_restarted_at_new_addresses_updates_its_urls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn concurrent_membership_changes_fail_with_change_in_progress() {
     let mut cluster = Cluster::start(3, &[]).await;
     let began = Instant::now();
@@ -148,6 +152,7 @@ async fn concurrent_membership_changes_fail_with_change_in_progress() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn leader_transfer_to_paused_member_times_out_and_writes_resume() {
     let mut cluster = Cluster::start(3, &[]).await;
     let leader = cluster.wait_for_leader().await;
@@ -160,8 +165,7 @@ async fn leader_transfer_to_paused_member_times_out_and_writes_resume() {
     let told = (status, &problem["code"], &problem["applied"]);
     assert_eq!(told, (StatusCode::GATEWAY_TIMEOUT, &"timeout".into(), &"no".into()), "{problem}");
     assert_eq!(client.put("after", "v").await, Outcome::Done);
-    println!("offered, not taken and writing again after {:?}", began.elapsed());
-    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+    check_duration("the failed transfer and a write", began.elapsed(), Duration::from_secs(10));
     cluster.resume(to);
     cluster.assert_same_state_hash(&[0, 1, 2]).await;
     cluster.stop().await;

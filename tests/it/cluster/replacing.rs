@@ -1,6 +1,7 @@
 //! One member loses its disk, fills it, or restarts. Applications should not notice.
 
-use crate::support::members::{Client, Cluster, Outcome};
+use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, Outcome};
 use crate::support::run::run_tenure;
 use crate::support::{binary_path, eventually, http_client};
 use serde_json::{Value, json};
@@ -27,6 +28,7 @@ fn format_initial_cluster_setting(cluster: &Cluster) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn follower_on_an_older_copy_of_its_disk_stops_and_is_not_counted() {
     // Only the leader that got the acknowledgements can notice, so there must be no election.
     let mut cluster = Cluster::start(3, &["--election-timeout", "3s..4s"]).await;
@@ -65,6 +67,7 @@ async fn follower_on_an_older_copy_of_its_disk_stops_and_is_not_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn member_with_lost_disk_is_replaced_using_the_printed_commands() {
     let mut cluster = Cluster::start(3, &[]).await;
     let address = cluster.client_address(0);
@@ -122,6 +125,7 @@ async fn member_with_lost_disk_is_replaced_using_the_printed_commands() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn joining_member_on_wildcard_address_keeps_its_registered_peer_url() {
     let mut cluster = Cluster::start(1, &[]).await;
     let new = cluster.allocate_member();
@@ -135,6 +139,7 @@ async fn joining_member_on_wildcard_address_keeps_its_registered_peer_url() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn empty_store_at_a_members_address_raises_alarm_and_stops_serving() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.kill(2);
@@ -173,6 +178,7 @@ async fn empty_store_at_a_members_address_raises_alarm_and_stops_serving() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restarted_member_holds_writes_until_there_is_a_leader() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.terminate(2).await;
@@ -191,6 +197,7 @@ async fn restarted_member_holds_writes_until_there_is_a_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn writes_succeed_only_while_a_quorum_has_disk_space() {
     let mut cluster = Cluster::start(3, &[]).await;
     let (low, full, none) = (json!(["disk-low"]), json!(["storage-full"]), json!([]));
@@ -226,6 +233,7 @@ async fn writes_succeed_only_while_a_quorum_has_disk_space() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn writes_succeed_only_while_a_quorum_has_memory() {
     let mut cluster = Cluster::start(3, &["--value-cache-bytes=1GiB"]).await;
     let restart_with_limit = async |cluster: &mut Cluster, member, limit: &str| {
@@ -264,6 +272,7 @@ async fn writes_succeed_only_while_a_quorum_has_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn member_list_on_a_namespace_port_returns_namespace_addresses() {
     let mut cluster = Cluster::start(3, &[]).await;
     run_tenure(&cluster.client_address(0), &["ns", "create", "team"]).assert_exit_code(0);
@@ -275,7 +284,7 @@ async fn member_list_on_a_namespace_port_returns_namespace_addresses() {
     }
     let urls = addresses.map(|address| format!("http://{address}"));
     let has_all = async || {
-        let list = Client::new(&urls[0]).request("POST", "/v3/cluster/member/list", "{}").await.text().await.unwrap();
+        let list = Api::new(&urls[0]).request("POST", "/v3/cluster/member/list", "{}").await.text().await.unwrap();
         urls.iter().all(|url| list.contains(url))
     };
     eventually("all three are listed", TIMEOUT, has_all).await;

@@ -52,6 +52,7 @@ async fn enable_auth(apis: &[Api; 3]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn a_member_that_is_paused_or_down_fails_only_its_own_entry() {
     let (mut cluster, apis) = start_cluster(&[]).await;
     let all = get_complete(&apis[0], "/v1/cluster/status", "ClusterStatus").await;
@@ -90,6 +91,7 @@ fn list_values(member: &Value, series: &str) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn samples_count_both_apis_but_no_monitoring() {
     // Without etcd's metric names, its calls must still be counted.
     let (_cluster, apis) = start_cluster(&["--etcd-metrics=false"]).await;
@@ -140,6 +142,7 @@ async fn samples_count_both_apis_but_no_monitoring() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn the_doctor_finds_what_the_command_line_finds() {
     let (mut cluster, apis) = start_cluster(&[]).await;
     apis[0].expect_status(201, "POST /v1/users", r#"{"name":"olga","password":"pw","roles":["operator"]}"#).await;
@@ -179,6 +182,7 @@ async fn the_doctor_finds_what_the_command_line_finds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn audit_lines_are_merged_and_a_namespace_sees_only_its_own() {
     let (mut cluster, apis) = start_cluster(&["--audit-log", "stderr", "--audit-reads", "all"]).await;
     enable_auth(&apis).await;

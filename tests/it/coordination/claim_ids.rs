@@ -264,6 +264,7 @@ async fn invalid_calls_are_rejected_and_change_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn claims_are_found_on_another_member_after_theirs_is_killed() {
     let mut cluster = Cluster::start(3, &[]).await;
     let leader = cluster.wait_for_leader().await;

@@ -4,7 +4,7 @@
 //! `TENURE_LEADER_CHANGES`, `TENURE_LOCK_ROUNDS` and `TENURE_STALL_SECONDS` scale the tests beyond their short forms.
 
 use crate::support::members::Cluster;
-use crate::support::{eventually, http_client_builder};
+use crate::support::{check_duration, eventually, http_client_builder};
 use rand::Rng;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -54,10 +54,10 @@ async fn change_leader(cluster: &mut Cluster, way: usize) {
             cluster.resume(leader);
         }
         _ => {
-            cluster.links().isolate(leader, MEMBERS);
+            cluster.net().isolate(leader, MEMBERS);
             let others: Vec<usize> = (0..MEMBERS).filter(|member| *member != leader).collect();
             cluster.wait_until_ready(&others).await;
-            cluster.links().heal();
+            cluster.net().heal();
         }
     }
     cluster.wait_until_ready(&[0, 1, 2]).await;
@@ -215,14 +215,14 @@ async fn leader_with_stalled_disk_steps_down_and_no_lease_expires() {
     let keepers: Vec<_> = (0..LEASES)
         .map(|id| tokio::spawn(keep_lease_alive(id, client_urls(&cluster), Arc::clone(&stop), Arc::clone(&renewals))))
         .collect();
-    let there = async |client: &crate::support::members::Client| {
+    let there = async |client: &crate::support::rest_client::Api| {
         let answer = client.try_request("GET", "/v1/kv?prefix=lease/&count_only", "").await.ok()?;
         answer.json::<Value>().await.ok()?["count"].as_u64()
     };
     eventually("all leases have their key", TIMEOUT, async || there(&cluster.client(0)).await == Some(LEASES as u64))
         .await;
     let leader = cluster.wait_for_leader().await;
-    let pid = cluster.links().pids().lock().unwrap()[leader].unwrap();
+    let pid = cluster.pid(leader);
     let Some(stalled) = DiskStall::attach(pid) else {
         return report_skipped("a stalled disk", "strace is not installed or cannot attach");
     };
@@ -239,7 +239,6 @@ async fn leader_with_stalled_disk_steps_down_and_no_lease_expires() {
     })
     .await;
     let moved = began.elapsed();
-    println!("the lead was moved {moved:?} after the disk stood still");
     while began.elapsed() < stall {
         assert_eq!(there(&other).await, Some(LEASES as u64), "a lease ended during the stall");
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -254,7 +253,7 @@ async fn leader_with_stalled_disk_steps_down_and_no_lease_expires() {
         keeper.await.unwrap();
     }
     // Two seconds on a quiet machine; this one may be busy.
-    assert!(moved < Duration::from_secs(10), "the lead was moved after {moved:?}");
+    check_duration("the transfer of leadership", moved, Duration::from_secs(10));
     cluster.stop().await;
 }
 
@@ -408,6 +407,7 @@ async fn check_mutual_exclusion(kind: ClaimKind) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn lock_fencing_loses_no_update_across_leader_changes() {
     check_mutual_exclusion(LOCK).await;
 }

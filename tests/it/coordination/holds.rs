@@ -64,6 +64,7 @@ async fn wait_for_deletion(api: &Api, key: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn shutdown_leaves_held_claims_in_place_and_withdraws_waiting_ones() {
     let mut cluster = Cluster::start(3, &[]).await;
     let leader = cluster.wait_for_leader().await;
@@ -118,6 +119,7 @@ async fn hold_with_an_idempotency_key_outlives_its_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn hold_stops_reporting_its_claim_without_a_quorum() {
     let mut cluster = Cluster::start(2, &[]).await;
     let leader = cluster.wait_for_leader().await;

@@ -1,7 +1,7 @@
 //! Leases on a real member never expire early by the client's clock, and only slightly late. This also holds across
 //! kill -9, a pause and a shutdown.
 
-use crate::support::{Node, eventually, http_client};
+use crate::support::{Node, check_duration, eventually, http_client};
 use futures_util::StreamExt;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -96,7 +96,7 @@ async fn many_keys_expire_never_early_and_with_little_delay() {
     }
     late.sort();
     // This includes a flush on a disk that other tests share. The lessor's own tests have the exact bound.
-    assert!(late[keys / 2] < Duration::from_secs(1), "half of the keys expired {:?} late or more", late[keys / 2]);
+    check_duration("the median delay of an expiry", late[keys / 2], Duration::from_secs(1));
     let count = f64::from(u32::try_from(keys).unwrap());
     for name in ["tenure_lease_expiry_lateness_seconds_count", "tenure_leases_expired_total"] {
         eventually(name, TIMEOUT, async || client.read_metric(name).await == count).await;
@@ -171,7 +171,7 @@ async fn leases_get_their_full_ttl_after_kill_and_restart() {
     for key in ["shared", "own"] {
         let gone = client.wait_until_deleted(key).await;
         assert!(gone >= begun + TTL, "{key} was gone {:?} after the restart", gone - begun);
-        assert!(gone < ready + TTL + Duration::from_secs(3), "{key} was gone {:?} after it was ready", gone - ready);
+        check_duration("the expiry after the restart", gone - ready, TTL + Duration::from_secs(3));
     }
     assert!(client.key_exists("long").await);
 }
@@ -236,7 +236,7 @@ async fn hold_renews_while_connected_and_revokes_on_disconnect() {
     client.wait_until_deleted("a2").await;
     let (_, history) = client.send_request("GET", "/v1/history/a2").await;
     assert_eq!(history["items"][0]["reason"], json!("expired"), "{history}");
-    assert!(let_go.elapsed() < Duration::from_secs(10));
+    check_duration("ending both leases", let_go.elapsed(), Duration::from_secs(10));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 //! Locks on a real server: mutual exclusion, order, hand-over, what ends a claim, a paused holder, and the command
 //! line's wrapper.
 
-use crate::support::{Node, eventually, http_client};
+use crate::support::{Node, check_duration, eventually, http_client};
 use serde_json::{Value, json};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
@@ -91,8 +91,7 @@ async fn waiters_get_the_lock_in_fifo_order_without_delay() {
         last = (token, held);
     }
     let each = last.1.duration_since(released) / 8;
-    println!("hand-over including release and answer: {each:?} each of 8");
-    assert!(each < Duration::from_millis(500), "{each:?}: something waits for a timer");
+    check_duration("each hand-over", each, Duration::from_millis(500));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -246,11 +245,7 @@ async fn wrapper_stops_its_command_before_the_ttl_if_renewal_fails() {
     node.kill();
     let cut = Instant::now();
     assert_eq!(wait_for_exit_code(child).await, 125);
-    assert!(
-        cut.elapsed() < Duration::from_millis(3_000),
-        "{:?} after the last renewal it could have had",
-        cut.elapsed()
-    );
+    check_duration("stopping the command", cut.elapsed(), Duration::from_secs(3));
 }
 
 /// A holder is paused for longer than its TTL, then resumes and writes. None of its fenced writes may land after the

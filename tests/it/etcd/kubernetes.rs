@@ -273,6 +273,7 @@ async fn a_watch_from_a_compacted_revision_is_cancelled_before_any_event() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn watch_with_hasleader_ends_when_there_is_no_leader() {
     let mut cluster = Cluster::start(3, &[]).await;
     let leader = cluster.wait_for_leader().await;
@@ -314,6 +315,7 @@ async fn shared_lease_expiry_sends_delete_events_with_prev_kv() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn status_reports_db_size_and_a_version_of_at_least_3_6() {
     let cluster = Cluster::start(3, &[]).await;
     for member in 0..3 {

@@ -4,7 +4,8 @@
 //! for bugs that do not involve watches (#13766, #14370, #14685, #18055, #20271, #20418).
 
 use crate::support::eventually;
-use crate::support::members::{Client, Cluster, Outcome};
+use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, Outcome};
 use serde_json::Value;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,7 +20,7 @@ struct WatchStream {
 }
 
 impl WatchStream {
-    async fn open(client: &Client, query: &str) -> Self {
+    async fn open(client: &Api, query: &str) -> Self {
         let response = client.request("GET", &format!("/v1/watch?{query}"), "").await;
         assert_eq!(response.status(), 200, "{query}");
         Self { response, buffer: Vec::new(), parsed_lines: VecDeque::new() }
@@ -47,7 +48,7 @@ fn revision(line: &Value) -> i64 {
     line["revision"].as_i64().unwrap()
 }
 
-async fn put_key(client: &Client, key: &str, value: &str) -> i64 {
+async fn put_key(client: &Api, key: &str, value: &str) -> i64 {
     let answer: Value = client.request("PUT", &format!("/v1/kv/{key}"), value).await.json().await.unwrap();
     answer["revision"].as_i64().unwrap_or_else(|| panic!("{answer}"))
 }
@@ -62,10 +63,10 @@ async fn issue_15271_watch_continues_in_order_after_snapshot_install() {
     let behind = (leader + 1) % 3;
     let (writer, reader) = (cluster.client(leader), cluster.client(behind));
     let first = put_key(&writer, "w/0", "x").await;
-    eventually("the member has it", TIMEOUT, async || reader.get("w/0").await.is_some()).await;
+    eventually("the member has it", TIMEOUT, async || reader.read_key("w/0").await.is_some()).await;
     let mut old = WatchStream::open(&reader, &format!("prefix=w/&after={}", first - 1)).await;
     assert_eq!(revision(&old.expect_line().await), first);
-    cluster.links().isolate(behind, 3);
+    cluster.net().isolate(behind, 3);
     let value = "x".repeat(8_000);
     let mut written = Vec::new();
     for at in 0..WRITES {
@@ -73,7 +74,7 @@ async fn issue_15271_watch_continues_in_order_after_snapshot_install() {
     }
     let installs = |log: &str| log.matches("snapshot").count();
     let before = installs(&cluster.log(behind));
-    cluster.links().heal();
+    cluster.net().heal();
     cluster.wait_until_ready(&[0, 1, 2]).await;
     // A watch opened on the member only now must deliver the same events.
     let mut new = WatchStream::open(&reader, &format!("prefix=w/&after={first}")).await;
@@ -99,6 +100,7 @@ async fn issue_15271_watch_continues_in_order_after_snapshot_install() {
 
 /// In etcd, a watch on a future revision received old events or progress notifications. One member lags here.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn issues_15220_and_20221_future_watch_is_silent_until_its_revision() {
     let mut cluster = Cluster::start_with_proxies(3, &[]).await;
     let leader = cluster.wait_for_leader().await;
@@ -110,7 +112,7 @@ async fn issues_15220_and_20221_future_watch_is_silent_until_its_revision() {
     for member in 0..3 {
         streams.push(WatchStream::open(&cluster.client(member), &format!("after={start}&bookmarks=1s")).await);
     }
-    cluster.links().isolate(behind, 3);
+    cluster.net().isolate(behind, 3);
     for _ in now..start {
         put_key(&writer, "f", "x").await;
     }
@@ -120,7 +122,7 @@ async fn issues_15220_and_20221_future_watch_is_silent_until_its_revision() {
         let fine = told.as_ref().is_none_or(|line| line["type"] == "bookmark" && revision(line) == start);
         assert!(fine && (member != behind || told.is_none()), "member {member}: {told:?}");
     }
-    cluster.links().heal();
+    cluster.net().heal();
     eventually("it is written", TIMEOUT, async || cluster.client(behind).put("f", "y").await == Outcome::Done).await;
     for stream in &mut streams {
         loop {

@@ -106,6 +106,7 @@ async fn run_command(endpoint: &str, shared: &Path, id: usize, line: &[String]) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn no_argument_of_a_command_panics() {
     let (table, mut failures, mut lines) = (read_table("commands.txt"), Vec::new(), Vec::new());
     for argument in list_arguments().await {

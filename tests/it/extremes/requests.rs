@@ -185,6 +185,7 @@ impl Sender {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn no_field_of_a_rest_request_panics() {
     let (node, api) = start_node().await;
     api.expect_status(201, "PUT /v1/kv/k?ttl=1h", "1").await;

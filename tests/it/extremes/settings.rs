@@ -71,6 +71,7 @@ async fn find_failure(flags: &Flags) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn no_setting_panics() {
     let mut cases = Vec::new();
     for key in KEYS {

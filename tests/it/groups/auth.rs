@@ -174,6 +174,7 @@ async fn check_certificates_and_audit(pair: &RelayPair, ca: &TestCa, root: &Api)
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn relay_passes_on_the_identity_of_its_client_and_no_other() {
     if is_skipped_unless_linux("the identity of a relayed client", "127.0.0.2") {
         return;

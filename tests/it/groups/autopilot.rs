@@ -1,10 +1,10 @@
 //! Autopilot on real processes: growing, losing a disk, dying, draining, and what people see of it.
 
 use super::{create_namespace, get_with_retries, send_with_retries};
-use crate::support::eventually;
 use crate::support::members::Cluster;
 use crate::support::rest_client::{Api, TIMEOUT};
 use crate::support::run::{CommandOutput, run_tenure};
+use crate::support::{Node, TempDataDir, eventually};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -108,6 +108,7 @@ fn start_counter(api: &Api, namespace: String, stop: CancellationToken) -> JoinH
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn three_members_become_six_by_starting_three() {
     let mut pilot = Pilot::start(3, &["--autopilot=true", "--audit-log=stderr"], json!({"stable_after": "5s"})).await;
     let (stop, mut groups) = (CancellationToken::new(), BTreeSet::new());
@@ -133,7 +134,42 @@ async fn three_members_become_six_by_starting_three() {
     assert!(logs.contains("autopilot: move group") && logs.contains(r#""operation":"autopilot_step""#));
 }
 
+/// Returns autopilot's status once a member with `--autopilot` has nothing left to do about that flag.
+async fn restart_with_flag(data: &TempDataDir) -> Value {
+    let node = Node::start_with(data, &["--autopilot=true"]).await;
+    eventually("the mark is removed", TIMEOUT, async || !data.path().join("AUTOPILOT").exists()).await;
+    Api::new(node.address()).get("/v1/autopilot").await
+}
+
 #[tokio::test(flavor = "multi_thread")]
+async fn flag_survives_a_crash_right_after_the_first_start() {
+    let data = TempDataDir::new();
+    Node::start_with(&data, &["--autopilot=true"]).await.kill();
+    assert_eq!(restart_with_flag(&data).await["state"], "on");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flag_applies_only_to_a_new_cluster_whose_operator_has_not_chosen_a_state() {
+    for (is_new, patch, expected) in [
+        (true, r#"{"groups":0}"#, "on"),
+        (true, r#"{"groups":0,"state":"off"}"#, "off"),
+        (false, r#"{"groups":0}"#, "off"),
+    ] {
+        let data = TempDataDir::new();
+        let node = Node::start_with(&data, &[]).await;
+        Api::new(node.address()).expect_status(200, "PATCH /v1/autopilot", patch).await;
+        drop(node);
+        if is_new {
+            // This is what a founder leaves if it is killed before it has turned autopilot on.
+            std::fs::write(data.path().join("AUTOPILOT"), "").unwrap();
+        }
+        let status = restart_with_flag(&data).await;
+        assert_eq!((&status["state"], &status["groups"]), (&json!(expected), &json!(0)), "{is_new} {patch}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn member_with_an_empty_disk_takes_its_old_place_under_a_new_id() {
     let mut pilot = Pilot::start(3, &[], json!({"state": "on", "groups": 2, "stable_after": "1s"})).await;
     create_namespace(&pilot.api, "team", None).await;
@@ -172,6 +208,7 @@ async fn member_with_an_empty_disk_takes_its_old_place_under_a_new_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn dead_member_is_replaced_once_there_is_another_and_a_drained_one_can_come_back() {
     let settings = json!({"state": "on", "groups": 2, "stable_after": "1s", "dead_after": "3s"});
     let mut pilot = Pilot::start(3, &[], settings).await;
@@ -200,6 +237,7 @@ async fn dead_member_is_replaced_once_there_is_another_and_a_drained_one_can_com
 
 /// A namespace that has moved is not in its group's log: an entry only names its file.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn drain_ends_only_once_the_new_replica_has_a_moved_namespace() {
     let settings = json!({"state": "on", "groups": 1, "stable_after": "1s", "bandwidth": 1 << 20});
     let mut pilot = Pilot::start(1, &[], settings).await;

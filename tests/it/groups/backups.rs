@@ -94,6 +94,7 @@ async fn read_colors(api: &Api) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn any_moment_is_restored_as_a_prefix_a_namespace_everything_or_a_new_cluster() {
     let fixture = Fixture::start().await;
     let api = &fixture.pair.relay;
@@ -128,6 +129,7 @@ async fn any_moment_is_restored_as_a_prefix_a_namespace_everything_or_a_new_clus
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespace_comes_from_its_old_group_until_the_new_one_has_an_image() {
     for (name, to) in [("team", 0), ("home", 1)] {
         let mut fixture = Fixture::start().await;
@@ -153,6 +155,7 @@ async fn namespace_comes_from_its_old_group_until_the_new_one_has_an_image() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn snapshot_has_every_namespace_or_says_what_it_lacks() {
     let mut fixture = Fixture::start().await;
     let api = fixture.pair.relay.clone();
@@ -182,6 +185,7 @@ async fn snapshot_has_every_namespace_or_says_what_it_lacks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn lost_group_comes_back_from_a_survivor_or_the_backup_while_the_others_serve() {
     let mut fixture = Fixture::start().await;
     let api = fixture.pair.relay.clone();
@@ -229,6 +233,7 @@ async fn lost_group_comes_back_from_a_survivor_or_the_backup_while_the_others_se
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restore_waits_for_a_move() {
     let mut fixture = Fixture::start().await;
     let api = fixture.pair.relay.clone();
@@ -245,6 +250,7 @@ async fn restore_waits_for_a_move() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn probes_and_metrics_show_a_group_until_it_is_removed() {
     let fixture = Fixture::start().await;
     let RelayPair { cluster, relay, holder } = &fixture.pair;
@@ -266,6 +272,7 @@ async fn probes_and_metrics_show_a_group_until_it_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restore_names_the_namespaces_whose_backup_ends_early() {
     let mut fixture = Fixture::start().await;
     fixture.paint_all("blue").await;
@@ -283,6 +290,7 @@ async fn restore_names_the_namespaces_whose_backup_ends_early() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn group_on_a_member_without_backups_raises_the_alarm() {
     let dir = tempfile::tempdir().unwrap();
     let pair = RelayPair::start(&[], &["--backup-to", &dir.path().to_string_lossy()]).await;
@@ -295,6 +303,7 @@ async fn group_on_a_member_without_backups_raises_the_alarm() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn status_has_periods_for_each_group_and_an_idle_group_keeps_up() {
     let fixture = Fixture::start().await;
     fixture.paint_all("blue").await;

@@ -107,6 +107,7 @@ async fn value_leaves_every_kind_of_file_and_all_else_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn value_leaves_the_value_files_although_a_member_needs_the_log() {
     let mut cluster = Cluster::start(3, &["--snapshot-bytes=64KiB"]).await;
     let leader = cluster.wait_for_leader().await;
@@ -135,6 +136,7 @@ async fn value_leaves_the_value_files_although_a_member_needs_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn member_that_is_down_is_named_and_erased_by_the_next_run() {
     let mut cluster = Cluster::start(3, &[]).await;
     let leader = cluster.wait_for_leader().await;
@@ -155,6 +157,7 @@ async fn member_that_is_down_is_named_and_erased_by_the_next_run() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn followers_finish_under_writes_when_the_leader_crashes() {
     let mut cluster = Cluster::start(3, &[]).await;
     let leader = cluster.wait_for_leader().await;
@@ -179,6 +182,7 @@ async fn followers_finish_under_writes_when_the_leader_crashes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn value_leaves_the_former_group_and_a_learner_but_not_the_backups() {
     let backups = tempfile::tempdir().unwrap();
     let location = backups.path().to_str().unwrap();
@@ -198,6 +202,7 @@ async fn value_leaves_the_former_group_and_a_learner_but_not_the_backups() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn lost_replica_is_deleted_unless_it_may_be_the_only_copy() {
     let mut cluster = Cluster::start(3, &[]).await;
     let api = connect(&cluster, 0).await;

@@ -26,6 +26,7 @@ async fn create_and_cancel(stream: &mut WatchStream) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn watches_keep_their_ids_and_get_each_event_once() {
     let (cluster, api, _) = start_without_groups().await;
     let client = EtcdClient::connect_with_host(&cluster.client_address(RELAY), HOST).await;
@@ -71,6 +72,7 @@ async fn watches_keep_their_ids_and_get_each_event_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn each_renewal_is_answered_once_and_the_gateway_follows_too() {
     let (cluster, api, team) = start_without_groups().await;
     let client = EtcdClient::connect_with_host(&cluster.client_address(RELAY), HOST).await;

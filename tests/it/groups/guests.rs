@@ -27,6 +27,7 @@ async fn expect_write(pair: &RelayPair, token: &Value, is_allowed: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn roles_follow_moves_and_end_as_soon_as_that_is_answered() {
     let pair = RelayPair::start(&[], &[]).await;
     let (root, ann, token) = set_up(&pair).await;
@@ -60,6 +61,7 @@ async fn roles_follow_moves_and_end_as_soon_as_that_is_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn new_role_user_or_namespace_inherits_nothing_from_an_old_name() {
     let pair = RelayPair::start(&[], &[]).await;
     let (root, ann, token) = set_up(&pair).await;
@@ -90,6 +92,7 @@ async fn new_role_user_or_namespace_inherits_nothing_from_an_old_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn commands_show_and_use_a_guests_roles() {
     let pair = RelayPair::start(&[], &[]).await;
     let (root, _, token) = set_up(&pair).await;
@@ -135,6 +138,7 @@ async fn commands_show_and_use_a_guests_roles() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn removing_a_guest_or_the_user_can_end_the_leases() {
     let pair = RelayPair::start(&[], &[]).await;
     let (root, ann, token) = set_up(&pair).await;

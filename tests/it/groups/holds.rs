@@ -2,6 +2,7 @@
 
 use super::{LineStream, RELAY, RelayPair};
 use crate::cli::wrappers::start_blackhole_proxy;
+use crate::support::check_duration;
 use crate::support::rest_client::{Api, TIMEOUT};
 use http_body_util::Empty;
 use hyper::body::Bytes;
@@ -29,6 +30,7 @@ async fn wait_until_ended(holds: [LineStream; 2]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn relayed_hold_ends_with_its_client_but_outlives_the_relay() {
     // A relay that waited for its streams would take this long to stop.
     let mut pair = RelayPair::start(&["--shutdown-timeout", "50s"], &[]).await;
@@ -40,7 +42,7 @@ async fn relayed_hold_ends_with_its_client_but_outlives_the_relay() {
     let holds = open_holds(&relay, "a2").await;
     let began = Instant::now();
     pair.cluster.terminate(RELAY).await;
-    assert!(began.elapsed() < TIMEOUT, "the relay took {:?} to stop", began.elapsed());
+    check_duration("stopping the relay", began.elapsed(), TIMEOUT);
     wait_until_ended(holds).await;
 
     pair.cluster.restart(RELAY).await;
@@ -57,6 +59,7 @@ async fn relayed_hold_ends_with_its_client_but_outlives_the_relay() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn hold_ends_when_its_client_stops_answering_pings_also_after_a_move() {
     tokio::join!(check_silent_client(1), check_silent_client(0));
 }

@@ -38,6 +38,7 @@ pub(super) async fn add_groups_and_move_around(api: &Api) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn holds_and_waiters_keep_their_places_and_still_end_with_their_connections() {
     let (_cluster, api, team) = start_without_groups().await;
     for id in ["a1", "a2"] {
@@ -66,6 +67,7 @@ async fn holds_and_waiters_keep_their_places_and_still_end_with_their_connection
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn etcd_candidate_and_observer_go_on() {
     let (cluster, api, team) = start_without_groups().await;
     let etcd = EtcdClient::connect_with_host(&cluster.client_address(RELAY), "team.etcd.test:2379").await;
@@ -85,6 +87,7 @@ async fn etcd_candidate_and_observer_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn waits_end_although_the_moves_do_not() {
     let pair = start_with_three_groups().await;
     let team = pair.relay.with_header("tenure-namespace", "team");
@@ -109,6 +112,7 @@ async fn waits_end_although_the_moves_do_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn import_of_more_than_is_kept_writes_each_line_once_and_counts_them_all() {
     let pair = start_with_three_groups().await;
     let value = "v".repeat(10_000);
@@ -136,6 +140,7 @@ async fn import_of_more_than_is_kept_writes_each_line_once_and_counts_them_all()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn client_neither_sets_nor_sees_the_progress_of_a_request() {
     let pair = start_with_three_groups().await;
     let forged =

@@ -24,6 +24,7 @@ pub(super) async fn move_team(api: &Api, group: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespace_keeps_its_history_leases_locks_users_and_idempotency_keys() {
     let mut pair = start_with_three_groups().await;
     let root_user = r#"{"name":"root","password":"rootpw","roles":["root"]}"#;
@@ -80,6 +81,7 @@ async fn count_until_stopped(api: Api, key: &str, stop: CancellationToken) -> i6
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn writers_only_wait_and_watches_go_on_without_a_gap() {
     let (pair, stop) = (start_with_three_groups().await, CancellationToken::new());
     let first = pair.relay.get("/v1/namespaces/team").await["revision"].as_i64().unwrap() + 1;
@@ -122,6 +124,7 @@ async fn writers_only_wait_and_watches_go_on_without_a_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn waiting_candidate_keeps_its_place_and_observer_sees_it_lead() {
     let pair = start_with_three_groups().await;
     let team = pair.relay.with_header("tenure-namespace", "team");
@@ -143,6 +146,7 @@ async fn waiting_candidate_keeps_its_place_and_observer_sees_it_lead() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn term_rises_with_each_move() {
     let pair = start_with_three_groups().await;
     pair.relay.expect_status(200, "PATCH /v1/namespaces/team", r#"{"hosts":["team.etcd.test"]}"#).await;
@@ -156,6 +160,7 @@ async fn term_rises_with_each_move() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn move_that_cannot_finish_is_not_started() {
     let mut pair = start_with_three_groups().await;
     let refuse = async |body: &str, why: &str| {
@@ -171,6 +176,7 @@ async fn move_that_cannot_finish_is_not_started() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn move_to_a_group_without_disk_space_is_refused() {
     let mut pair = start_with_three_groups().await;
     move_team(&pair.relay, 2).await;
@@ -185,6 +191,7 @@ async fn move_to_a_group_without_disk_space_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn move_to_a_group_that_is_down_is_shown_and_undone_while_the_source_serves() {
     let mut pair = start_with_three_groups().await;
     move_team(&pair.relay, 2).await;

@@ -186,6 +186,7 @@ async fn compare_gateway_calls(pair: &RelayPair) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn every_operation_has_the_same_result_through_a_relay() {
     let pair = RelayPair::start(&[], &[]).await;
     pair.relay.expect_status(201, "POST /v1/users", r#"{"name":"nobody"}"#).await;
@@ -198,6 +199,7 @@ async fn every_operation_has_the_same_result_through_a_relay() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn large_apply_passes_a_relay_and_its_message_follows_a_move() {
     let pair = super::RelayPair::start(&[], &[]).await;
     let items: Vec<_> = (0..4).map(|at| json!({"key": format!("p/{at}"), "value": "x".repeat(1 << 20)})).collect();
@@ -211,6 +213,7 @@ async fn large_apply_passes_a_relay_and_its_message_follows_a_move() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn schema_and_secret_hold_through_a_relay_and_a_move() {
     let pair = super::RelayPair::start(&[], &[]).await;
     let api = pair.relay.with_header("tenure-secrets", "mask");
@@ -234,6 +237,7 @@ async fn schema_and_secret_hold_through_a_relay_and_a_move() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn leaders_limit_on_operations_holds_in_every_group_and_in_both_apis() {
     let mut pair = RelayPair::start(&[], &["--max-txn-ops=300"]).await;
     pair.cluster.terminate(super::HOLDER).await;

@@ -18,6 +18,7 @@ async fn wait_for_group_state(pair: &RelayPair, state: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn only_replica_is_set_aside_and_serves_again_when_it_is_put_back() {
     let mut pair = RelayPair::start(&[], &[]).await;
     pair.relay.expect_status(201, "PUT /v1/kv/k?ns=team", "kept").await;
@@ -46,6 +47,7 @@ async fn only_replica_is_set_aside_and_serves_again_when_it_is_put_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn deletion_that_the_group_has_not_applied_holds_up_its_name_and_changes_of_root() {
     let mut pair = RelayPair::start(&[], &[]).await;
     pair.relay.expect_status(201, "PUT /v1/kv/k?ns=team", "old").await;
@@ -64,6 +66,7 @@ async fn deletion_that_the_group_has_not_applied_holds_up_its_name_and_changes_o
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn login_of_a_cluster_user_expires_while_group_0_is_down() {
     let mut pair = RelayPair::start(&[], &[]).await;
     pair.relay.expect_status(201, "POST /v1/users?timeout=30s", ROOT_USER).await;
@@ -80,6 +83,7 @@ async fn login_of_a_cluster_user_expires_while_group_0_is_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn replacing_a_learner_of_group_0_rebuilds_its_replica() {
     let mut cluster = Cluster::start(1, &[]).await;
     for _ in 0..2 {
@@ -108,6 +112,7 @@ async fn replacing_a_learner_of_group_0_rebuilds_its_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn relay_says_no_leader_only_to_a_watch_that_asked_for_one() {
     let mut pair = RelayPair::start(&[], &[]).await;
     pair.cluster.kill(HOLDER);
@@ -124,6 +129,7 @@ async fn relay_says_no_leader_only_to_a_watch_that_asked_for_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn group_forms_although_its_founder_loses_its_files() {
     let mut pair = RelayPair::start(&[], &[]).await;
     let late = [pair.cluster.join_new_member().await, pair.cluster.join_new_member().await];
@@ -142,6 +148,7 @@ async fn group_forms_although_its_founder_loses_its_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn later_member_restarts_with_the_founders_settings_and_relays_probes_without_group_0() {
     let mut pair = RelayPair::start(&[], &[]).await;
     let later = pair.cluster.join_new_member().await;

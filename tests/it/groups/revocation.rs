@@ -88,6 +88,7 @@ fn in_team(api: &Api) -> Api {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn revoked_token_ends_its_streams_and_waits_and_no_others() {
     let pair = RelayPair::start(&[], &[]).await;
     enable_auth(&pair).await;
@@ -117,6 +118,7 @@ async fn revoked_token_ends_its_streams_and_waits_and_no_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn open_stream_keeps_its_token_alive_and_survives_turning_authentication_off() {
     let pair = RelayPair::start(&["--auth-token-ttl", "3s"], &[]).await;
     enable_auth(&pair).await;

@@ -3,8 +3,8 @@
 
 use super::{LineStream, add_group, create_namespace, get_with_retries, read_header, send_with_retries};
 use crate::support::eventually;
-use crate::support::members::{Client, Cluster, Outcome};
-use crate::support::rest_client::{Api, TIMEOUT, pick};
+use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, Outcome, TIMEOUT, pick};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -39,7 +39,7 @@ struct WriteLog {
 }
 
 impl Writer {
-    fn start(client: Client, namespace: &'static str) -> Self {
+    fn start(client: Api, namespace: &'static str) -> Self {
         let (log, stop) = (Arc::new(Mutex::new(WriteLog::default())), CancellationToken::new());
         let (task_log, task_stop) = (Arc::clone(&log), stop.clone());
         let task = tokio::spawn(async move {
@@ -304,6 +304,7 @@ impl SixMembers {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn two_groups_fail_and_change_independently() {
     let mut members = SixMembers::start().await;
     members.check_placement().await;

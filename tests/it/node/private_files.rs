@@ -1,8 +1,5 @@
 //! A member's files are accessible only to their owner, whatever the umask and their earlier permissions.
 
-#![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
-
-use crate::support::raw_http::put;
 use crate::support::{Node, TempDataDir};
 use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -47,7 +44,7 @@ fn permission_bits(path: &Path) -> u32 {
 async fn data_files_are_private_regardless_of_umask_and_earlier_mode() {
     let data = TempDataDir::new();
     let mut node = Node::start_in_shell(&data, "umask 000; exec").await;
-    assert_eq!(put(&node, "/v1/kv/secret", b"x").await.status, 201);
+    assert_eq!(node.put_raw("/v1/kv/secret", b"x").status, 201);
     assert_eq!((permission_bits(&data.path()), find_non_private_paths(&data.path())), (0o700, vec![]));
     assert!(node.stop().await.success());
     loosen_permissions(data.path().parent().unwrap());
@@ -72,7 +69,7 @@ async fn data_dir_owned_by_another_user_works_and_its_files_are_private() {
     let become_somebody = format!("exec setpriv --reuid {UNPRIVILEGED_ID} --regid {UNPRIVILEGED_ID} --clear-groups");
     for start in 0..2 {
         let mut node = Node::start_in_shell(&data, &become_somebody).await;
-        assert!(put(&node, "/v1/kv/secret", b"x").await.status < 300);
+        assert!(node.put_raw("/v1/kv/secret", b"x").status < 300);
         assert_eq!(
             (permission_bits(&data.path()), find_non_private_paths(&data.path())),
             (0o770, vec![]),

@@ -1,53 +1,37 @@
 //! A member reports its status accurately: to systemd through the notify protocol, and to Kubernetes through `/livez`,
 //! even while it waits for other members.
 
-use crate::support::{eventually, http_client};
+use crate::support::{binary_path, eventually, http_client};
 use reqwest::{Method, StatusCode};
 use std::os::unix::net::UnixDatagram;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 use tenure_test_support::ports::free_port;
+use tenure_test_support::process::ServerProcess;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A member process that is killed on drop.
 struct Member {
-    child: Child,
+    process: ServerProcess,
     url: String,
 }
 
 impl Member {
     fn start(dir: &TempDir, name: &str, peer_port: u16, more: &[&str], environment: &[(&str, &str)]) -> Self {
-        let client_port = free_port();
-        let child = Command::new(env!("CARGO_BIN_EXE_tenure"))
-            .args(["serve", "--name", name, "--data-dir"])
-            .arg(dir.path().join(name))
-            .args(["--listen-client", &format!("127.0.0.1:{client_port}")])
-            .args(["--listen-peer", &format!("127.0.0.1:{peer_port}")])
-            .args(more)
-            .envs(environment.iter().copied())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        Self { child, url: format!("http://127.0.0.1:{client_port}") }
+        let address = format!("127.0.0.1:{}", free_port());
+        let mut command = Command::new(binary_path());
+        command.args(["serve", "--name", name, "--data-dir"]).arg(dir.path().join(name));
+        command.args(["--listen-client", &address, "--listen-peer", &format!("127.0.0.1:{peer_port}")]);
+        command.args(more).envs(environment.iter().copied());
+        let process = ServerProcess::spawn(command, &dir.path().join(format!("{name}.log")), address.parse().ok());
+        Self { process, url: format!("http://{address}") }
     }
 
     async fn send_request(&self, method: Method, path: &str) -> Option<(StatusCode, String)> {
         let request = http_client().request(method, format!("{}{path}", self.url));
         let answer = request.timeout(Duration::from_secs(5)).send().await.ok()?;
         Some((answer.status(), answer.text().await.ok()?))
-    }
-
-    async fn is_ready(&self) -> bool {
-        self.send_request(Method::GET, "/readyz").await.is_some_and(|(status, _)| status == StatusCode::OK)
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        drop(self.child.kill());
-        drop(self.child.wait());
     }
 }
 
@@ -69,13 +53,12 @@ async fn member_notifies_systemd_of_ready_watchdog_and_stopping() {
     let environment = [("NOTIFY_SOCKET", path.to_str().unwrap()), ("WATCHDOG_USEC", "200000")];
     let mut member = Member::start(&dir, "n1", free_port(), &[], &environment);
     hear_until("READY=1");
-    assert!(member.is_ready().await, "it was said too early");
+    assert!(member.process.is_ready(), "it was said too early");
     hear_until("WATCHDOG=1");
     hear_until("WATCHDOG=1");
-    rustix::process::kill_process(rustix::process::Pid::from_child(&member.child), rustix::process::Signal::TERM)
-        .unwrap();
+    member.process.signal(rustix::process::Signal::TERM);
     hear_until("STOPPING=1");
-    assert!(member.child.wait().unwrap().success());
+    assert!(member.process.wait_for_exit(TIMEOUT).success());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,12 +72,12 @@ async fn member_waiting_for_peers_is_live_but_not_ready() {
         first.send_request(Method::GET, "/livez").await == Some((StatusCode::OK, "ok\n".to_owned()))
     })
     .await;
-    assert!(!first.is_ready().await);
+    assert!(!first.process.is_ready());
     let (status, problem) = first.send_request(Method::PUT, "/v1/kv/a").await.unwrap();
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert!(problem.contains(r#""code":"not-ready""#) && problem.contains(r#""applied":"no""#), "{problem}");
     let second = start("n2", ports[1]);
-    eventually("both serve", TIMEOUT, async || first.is_ready().await && second.is_ready().await).await;
+    eventually("both serve", TIMEOUT, async || first.process.is_ready() && second.process.is_ready()).await;
     let (status, text) = first.send_request(Method::PUT, "/v1/kv/a").await.unwrap();
     assert_eq!(status, StatusCode::CREATED, "{text}");
 }

@@ -2,7 +2,7 @@
 
 use super::{ContractChecker, NO_HEADERS};
 use crate::backups::api::wait_until_restorable;
-use crate::support::members::Client;
+use crate::support::rest_client::Api;
 use crate::support::{Node, TempDataDir};
 use tempfile::TempDir;
 
@@ -12,7 +12,7 @@ pub(super) async fn check_all_operations(run: &mut ContractChecker) {
 
     let backups = TempDir::new().unwrap();
     let node = Node::start_with(&TempDataDir::new(), &["--backup-to", backups.path().to_str().unwrap()]).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let usual_node = std::mem::replace(&mut run.node, node);
     wait_until_restorable(&client).await;
     run.call_and_check("kvPut", "/v1/kv/%FF", NO_HEADERS, [0xff_u8; 5_000].as_slice(), 201).await;

@@ -247,7 +247,7 @@ pub(super) async fn check_lock_operations(run: &mut ContractChecker) {
     run.call_and_check("lockBreak", "/v1/locks/a%2Fb", NO_HEADERS, "", 404).await;
     let lines = read_stream_until(run, "lockHold", "/v1/locks/held/hold?owner=me", NO_HEADERS, "\n").await;
     assert!(lines.contains(r#""state":"held""#), "{lines}");
-    super::super::support::eventually("a closed hold releases", std::time::Duration::from_secs(5), async || {
+    super::super::support::eventually("a closed hold releases", crate::support::rest_client::TIMEOUT, async || {
         run.send("GET", "/v1/locks/held", NO_HEADERS, "").await.json()["held"] == json!(false)
     })
     .await;

@@ -344,6 +344,7 @@ fn build_minimal_target(operation: &Operation) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn every_documented_response_occurs_and_matches_the_spec() {
     let mut run = ContractChecker::start().await;
     check_key_operations(&mut run).await;

@@ -71,6 +71,7 @@ async fn one_of_two_applies_from_one_plan_wins() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn killing_the_leader_leaves_all_or_nothing() {
     let mut cluster = Cluster::start(3, &[]).await;
     for delay_ms in [0, 15, 40, 100] {

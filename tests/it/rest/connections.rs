@@ -1,12 +1,10 @@
 //! More connections than the connection limit and the open file limit allow. The store keeps running, active
 //! connections stay open, and health checks get through.
 
-#![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
-
-use crate::support::raw_http::{RawConnection, get, put};
 use crate::support::{Node, TempDataDir, eventually};
 use std::net::SocketAddr;
 use std::time::Duration;
+use tenure_test_support::http::Connection;
 use tenure_test_support::skip::is_skipped_unless_linux;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
@@ -50,11 +48,11 @@ async fn idle_connections_are_closed_before_file_descriptors_run_out() {
     for number in 0..300 {
         idle.push(TcpStream::connect(node.address()).await.unwrap());
         if number % 30 == 0 {
-            assert_eq!(put(&node, &format!("/v1/kv/other/{number}"), b"x").await.status, 201);
-            assert_eq!(get(&node, "/livez").await.status, 200);
+            assert_eq!(node.put_raw(&format!("/v1/kv/other/{number}"), b"x").status, 201);
+            assert_eq!(node.get_raw("/livez").status, 200);
         }
     }
-    assert_eq!(put(&node, "/v1/kv/seen/last", b"x").await.status, 201);
+    assert_eq!(node.put_raw("/v1/kv/seen/last", b"x").status, 201);
     read_until_contains(&mut working, "seen/last").await;
     eventually("who has been idle for longest is closed", TIMEOUT, async || {
         matches!(idle[0].try_read(&mut [0]), Ok(0))
@@ -82,20 +80,21 @@ async fn per_client_connection_limit_spares_other_clients_and_health_checks() {
         }
     }
     assert_eq!((watches.len(), refused), (112, 38));
-    let more = put(&node, "/v1/kv/seen/by-the-same", b"x").await;
+    let more = node.put_raw("/v1/kv/seen/by-the-same", b"x");
     assert_eq!((more.status, &*more.error_code()), (429, "throttled"));
     assert!(String::from_utf8_lossy(&more.body).contains(r#""applied":"no""#));
     for path in ["/livez", "/readyz", "/health"] {
-        assert_eq!(get(&node, path).await.status, 200, "{path}");
+        assert_eq!(node.get_raw(path).status, 200, "{path}");
     }
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(SocketAddr::from(([127, 0, 0, 2], 0))).unwrap();
-    let mut other = RawConnection::from_stream(socket.connect(node.address().parse().unwrap()).await.unwrap());
-    other.send(b"PUT /v1/kv/seen/by-another HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx").await;
-    assert_eq!(other.read_response().await.map(|answer| answer.status), Some(201));
+    let stream = socket.connect(node.address().parse().unwrap()).await.unwrap().into_std().unwrap();
+    let mut other = Connection::from_stream(stream, TIMEOUT).unwrap();
+    other.send(b"PUT /v1/kv/seen/by-another HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx");
+    assert_eq!(other.read_response().map(|answer| answer.status), Some(201));
     read_until_contains(&mut watches[0], "by-another").await;
     drop(watches);
-    eventually("there are places again", TIMEOUT, async || put(&node, "/v1/kv/later", b"x").await.status < 300).await;
+    eventually("there are places again", TIMEOUT, async || node.put_raw("/v1/kv/later", b"x").status < 300).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

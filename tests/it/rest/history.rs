@@ -2,7 +2,7 @@
 
 use crate::support::members::Cluster;
 use crate::support::run::run_tenure;
-use crate::support::{Node, eventually, http_client, http_client_builder};
+use crate::support::{Node, check_duration, eventually, http_client, http_client_builder};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -20,6 +20,7 @@ async fn pause_writes() -> impl Fn() -> String {
 /// Ann maintains a hundred settings. Bob's script sets every pool size to zero, deletes one setting and adds another.
 /// The leader then dies. An operator lists the recent changes and reverts them.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn diff_and_revert_find_and_undo_a_bad_change() {
     let mut cluster = Cluster::start(3, &[]).await;
     let all: Vec<String> = (0..3).map(|member| cluster.client_address(member)).collect();
@@ -70,7 +71,6 @@ async fn diff_and_revert_find_and_undo_a_bad_change() {
 
     let begun = Instant::now();
     let diff = root(&["diff", "app/", "--from", &ago()]).stdout;
-    let found = begun.elapsed();
     let revert = root(&["revert", "app/", "--to", &ago(), "--yes"]);
     let undone = begun.elapsed();
 
@@ -88,8 +88,7 @@ async fn diff_and_revert_find_and_undo_a_bad_change() {
     let log = root(&["log", "app/", "-n", "102", "-o", "json"]).json();
     let items = log["items"].as_array().unwrap();
     assert!(items.iter().all(|item| item["by"] == "root" && item["revision"] == items[0]["revision"]), "{log}");
-    println!("found after {found:?}, undone after {undone:?}");
-    assert!(undone < Duration::from_secs(10), "{undone:?}");
+    check_duration("finding and undoing the change", undone, Duration::from_secs(10));
     cluster.restart(leader).await;
     cluster.wait_until_ready(&[0, 1, 2]).await;
     cluster.assert_same_state_hash(&[0, 1, 2]).await;
@@ -97,6 +96,7 @@ async fn diff_and_revert_find_and_undo_a_bad_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn dry_run_reports_affected_watchers_on_all_members() {
     let mut cluster = Cluster::start(3, &[]).await;
     let mut watches = Vec::new();
@@ -110,7 +110,7 @@ async fn dry_run_reports_affected_watchers_on_all_members() {
     let told = client.request("PUT", "/v1/kv/app/a?dry_run", "1").await.json::<Value>().await.unwrap();
     assert_eq!(told["watched"], wanted, "{told}");
     assert_eq!(told["keys"], json!([{"key": "app/a", "change": "created"}]), "{told}");
-    assert_eq!(client.get("app/a").await, None, "it was only tried");
+    assert_eq!(client.read_key("app/a").await, None, "it was only tried");
     drop(watches);
     cluster.stop().await;
 }
@@ -181,7 +181,7 @@ async fn history_commands_show_and_restore_past_values() {
     let kept = run(&["diff", "app/", "--from", "2020-01-01", "-o", "json"]).json();
     assert_eq!((kept["items"].as_array().map(Vec::len), &kept["from"]), (Some(0), &kept["to"]), "{kept}");
     assert_eq!((logged(&["--since", "2020-01-01"]), logged(&["--until", "2020-01-01"])), (logged(&[]), vec![]));
-    eventually("the member answers", Duration::from_secs(5), async || run(&["health"]).code == 0).await;
+    eventually("the member answers", crate::support::rest_client::TIMEOUT, async || run(&["health"]).code == 0).await;
     node.stop().await;
 }
 

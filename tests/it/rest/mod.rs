@@ -15,7 +15,6 @@ use futures_util::future::join_all;
 use reqwest::{Client, Response, StatusCode};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 struct Fixture {
     node: Node,
@@ -302,7 +301,7 @@ async fn shutdown_ends_pending_long_polls_and_exits_cleanly() {
     let mut api = Fixture::start().await;
     api.put("s", "1").await;
     let waiting = tokio::spawn(api.build_request("GET", "/v1/kv/none?wait=10m").send());
-    crate::support::eventually("the wait is counted", Duration::from_secs(5), async || {
+    crate::support::eventually("the wait is counted", crate::support::rest_client::TIMEOUT, async || {
         api.get_json("/v1/status").await["watchers"].as_u64() > Some(0)
     })
     .await;

@@ -2,7 +2,7 @@
 
 use crate::coordination::guards::log_in;
 use crate::support::grpc::{EtcdClient, error_code_and_message, put_op};
-use crate::support::members::{Client, Cluster};
+use crate::support::members::Cluster;
 use crate::support::rest_client::{Api, start_node};
 use crate::support::run::run_tenure;
 use futures_util::future::join_all;
@@ -22,6 +22,7 @@ async fn start_cluster(schema: &str) -> (Cluster, [Api; 3]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn followers_finish_their_writes_while_the_leader_never_pauses() {
     let (mut cluster, apis) = start_cluster(INTEGERS).await;
     let (leader, is_done) = (cluster.wait_for_leader().await, AtomicBool::new(false));
@@ -52,6 +53,7 @@ async fn followers_finish_their_writes_while_the_leader_never_pauses() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn racing_writes_that_are_valid_only_alone_never_both_succeed() {
     let (_cluster, apis) = start_cluster(r#"{"maxProperties":1}"#).await;
     for round in 0..10 {
@@ -74,7 +76,7 @@ async fn expiry_and_restores_are_exempt_and_etcds_api_is_not() {
     api.expect_status(201, "PUT /v1/kv/p/a?ttl=1s", "").await;
     api.wait_until_missing("/v1/kv/p/a").await;
     assert_eq!(api.get("/v1/schemas?check").await["items"][0]["valid"], false);
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let backup = client.get_bytes("/v1/snapshot").await;
     api.expect_status(200, "DELETE /v1/kv/_tenure/schemas/p/", "").await;
     api.expect_status(201, "PUT /v1/kv/p/b", "").await;

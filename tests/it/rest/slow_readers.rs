@@ -1,10 +1,7 @@
 //! Clients that request a lot and read little. `--admission-bytes` bounds the data buffered for them in every API,
 //! further requests are refused, and health checks still get a response.
 
-#![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
-
 use crate::support::grpc::{EtcdClient, etcd, prefix_bounds, prefix_range_request, put_op};
-use crate::support::raw_http::{get, put};
 use crate::support::{Node, TempDataDir, eventually, resident_bytes};
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
@@ -78,7 +75,7 @@ async fn memory_buffered_for_slow_readers_is_bounded_in_every_api() {
     let node = Node::start_with(&TempDataDir::new(), &["--admission-bytes", ADMISSION_BUDGET]).await;
     for number in 0..VALUES {
         let value = vec![b'a' + u8::try_from(number).unwrap(); VALUE_BYTES];
-        assert_eq!(put(&node, &format!("/v1/kv/big/{number}"), &value).await.status, 201);
+        assert_eq!(node.put_raw(&format!("/v1/kv/big/{number}"), &value).status, 201);
     }
     let before = resident_bytes(node.pid()).unwrap();
     let grown = || resident_bytes(node.pid()).unwrap().saturating_sub(before);
@@ -102,7 +99,7 @@ async fn memory_buffered_for_slow_readers_is_bounded_in_every_api() {
         let count = |status| readers.iter().filter(|(found, _)| *found == status).count();
         assert_within_budget(form, count(200), count(429), grown());
         for path in ["/livez", "/readyz", "/health"] {
-            assert_eq!(get(&node, path).await.status, 200, "{path} beside {form}");
+            assert_eq!(node.get_raw(path).status, 200, "{path} beside {form}");
         }
         drop(readers);
         eventually("the budget is free again", TIMEOUT, async || start_slow_http_read(&node, &request).await.0 == 200)
@@ -165,12 +162,12 @@ async fn history_of_large_values_is_paginated_by_size() {
     let node = Node::start().await;
     let mut revisions = Vec::new();
     for _ in 0..6 {
-        let written = put(&node, "/v1/kv/large", &vec![b'v'; VALUE_BYTES]).await;
+        let written = node.put_raw("/v1/kv/large", &vec![b'v'; VALUE_BYTES]);
         revisions.insert(0, written.header("tenure-revision").unwrap().to_owned());
     }
     let (mut found, mut before, mut pages) = (Vec::new(), String::new(), 0);
     loop {
-        let page = get(&node, &format!("/v1/history/large?limit=100{before}")).await;
+        let page = node.get_raw(&format!("/v1/history/large?limit=100{before}"));
         assert!(page.body.len() < 5 * VALUE_BYTES, "{}", page.body.len());
         let page: serde_json::Value = serde_json::from_slice(&page.body).unwrap();
         found.extend(page["items"].as_array().unwrap().iter().map(|item| item["revision"].to_string()));

@@ -1,4 +1,4 @@
-//! etcd's messages and service clients, which `tests/tidy/generated.rs` generates from the same definitions as the
+//! etcd's messages and service clients, which `tests/generated` generates from the same definitions as the
 //! server side. Nothing here is handwritten.
 #![allow(
     unreachable_pub,

@@ -5,7 +5,7 @@ use crate::api::call::{Call, Outcome};
 
 const YAML: &str = include_str!("../../../../openapi.yaml");
 
-/// `tests/tidy/generated.rs` generates this from the YAML, so that the server needs no YAML parser.
+/// `tests/generated` generates this from the YAML, so that the server needs no YAML parser.
 const JSON: &str = include_str!("../../../support/generated/openapi.json");
 
 pub(crate) async fn serve_yaml(call: &mut Call) -> Outcome {

@@ -13,6 +13,7 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
+use tenure_test_support::wait::check_duration;
 use tokio::sync::{oneshot, watch};
 
 /// More than any test writes, so snapshots only happen when a test asks for them.
@@ -234,7 +235,7 @@ impl Cluster {
 
     pub(crate) async fn wait_for_leader_among(&self, ids: &[MemberId]) -> MemberId {
         let mut leader = 0;
-        eventually("a leader is elected", || {
+        eventually("a leader is elected", LONG, async || {
             let found = ids.iter().find(|id| self.nodes[id].consensus.state().is_leader);
             leader = found.copied().unwrap_or(0);
             leader != 0
@@ -252,7 +253,7 @@ async fn writes_reach_every_member_and_survive_leader_loss() {
     }
     cluster.nodes[&1].consensus.read_barrier(LONG).await.unwrap();
     for id in 2..=3 {
-        eventually("followers apply", || cluster.nodes[&id].get("k29").is_some()).await;
+        eventually("followers apply", LONG, async || cluster.nodes[&id].get("k29").is_some()).await;
         let written = cluster.nodes[&id].put(&format!("through-{id}"), "v").await.unwrap();
         assert!(written.result.is_ok());
         cluster.nodes[&id].consensus.read_barrier(LONG).await.unwrap();
@@ -270,7 +271,7 @@ async fn writes_reach_every_member_and_survive_leader_loss() {
     let write = cluster.nodes[&1].consensus.submit(&build_put_proposal("lost", "v"), Duration::from_secs(1)).await;
     assert!(matches!(write, Err(Failure::Unavailable { .. })), "{write:?}");
     cluster.net.partitioned.lock().clear();
-    eventually("the old leader follows", || cluster.nodes[&1].get("after").is_some()).await;
+    eventually("the old leader follows", LONG, async || cluster.nodes[&1].get("after").is_some()).await;
     cluster.stop().await;
 }
 
@@ -286,16 +287,16 @@ async fn lagging_member_catches_up_from_a_snapshot() {
         }
         first.consensus.storage().write_snapshot(LONG).await.unwrap();
     }
-    eventually("the log is purged", || first.consensus.state().purged.is_some()).await;
+    eventually("the log is purged", LONG, async || first.consensus.state().purged.is_some()).await;
     cluster.net.partitioned.lock().clear();
-    eventually("the third catches up", || cluster.nodes[&3].get("r2-19").is_some()).await;
-    eventually("it was by a snapshot", || {
+    eventually("the third catches up", LONG, async || cluster.nodes[&3].get("r2-19").is_some()).await;
+    eventually("it was by a snapshot", LONG, async || {
         let third = cluster.nodes[&3].consensus.state();
         third.snapshot.is_some() && third.purged == third.snapshot
     })
     .await;
     first.put("after", "v").await.unwrap();
-    eventually("and follows", || cluster.nodes[&3].get("after").is_some()).await;
+    eventually("and follows", LONG, async || cluster.nodes[&3].get("after").is_some()).await;
     let disk = cluster.disks[&3].clone();
     cluster.stop().await;
 
@@ -315,15 +316,15 @@ async fn lagging_member_gets_a_fresh_snapshot_if_the_log_has_grown() {
         first.put(key, "v").await.unwrap();
         first.consensus.storage().write_snapshot(LONG).await.unwrap();
     }
-    eventually("the log is purged", || first.consensus.state().purged.is_some()).await;
+    eventually("the log is purged", LONG, async || first.consensus.state().purged.is_some()).await;
     let long = "v".repeat(16 << 10);
     for i in 0..10 {
         first.put(&format!("k{i}"), &long).await.unwrap();
     }
     let last = first.consensus.state().last_log;
     cluster.net.partitioned.lock().clear();
-    eventually("the third catches up", || cluster.nodes[&3].get("k9").is_some()).await;
-    eventually("by a snapshot of now", || cluster.nodes[&3].consensus.state().snapshot >= last).await;
+    eventually("the third catches up", LONG, async || cluster.nodes[&3].get("k9").is_some()).await;
+    eventually("by a snapshot of now", LONG, async || cluster.nodes[&3].consensus.state().snapshot >= last).await;
     // If the log has grown only a little, the existing snapshot is sent.
     cluster.net.partitioned.lock().insert(3);
     let mut newest = None;
@@ -331,11 +332,11 @@ async fn lagging_member_gets_a_fresh_snapshot_if_the_log_has_grown() {
         first.put(key, "v").await.unwrap();
         newest = Some(first.consensus.storage().write_snapshot(LONG).await.unwrap().index);
     }
-    eventually("the log is purged", || first.consensus.state().purged > last).await;
+    eventually("the log is purged", LONG, async || first.consensus.state().purged > last).await;
     first.put("e", "v").await.unwrap();
     cluster.net.partitioned.lock().clear();
-    eventually("the third catches up again", || cluster.nodes[&3].get("e").is_some()).await;
-    eventually("by a snapshot", || cluster.nodes[&3].consensus.state().snapshot == newest).await;
+    eventually("the third catches up again", LONG, async || cluster.nodes[&3].get("e").is_some()).await;
+    eventually("by a snapshot", LONG, async || cluster.nodes[&3].consensus.state().snapshot == newest).await;
     assert_eq!(first.consensus.state().snapshot, newest, "none was written for it");
     cluster.stop().await;
 }
@@ -352,7 +353,7 @@ async fn leader_applies_while_disk_hangs(mutant: Option<Mutant>) -> bool {
     let elsewhere = cluster.nodes[&2].consensus.state().last_log;
     assert!(elsewhere >= first.consensus.state().last_log, "the entry did not reach the others: nothing was shown");
     cluster.wal_driver.set_hung(false);
-    eventually("it is applied in the end", || first.get("hung").is_some()).await;
+    eventually("it is applied in the end", LONG, async || first.get("hung").is_some()).await;
     cluster.stop().await;
     applied
 }
@@ -383,7 +384,7 @@ async fn leader_with_hung_disk_transfers_leadership_and_rejects_requests() {
     assert!(first.get("meanwhile").is_none(), "nothing is applied that this disk does not hold");
     cluster.wal_driver.set_hung(false);
     cluster.stall.write_ended();
-    eventually("it follows", || first.get("meanwhile").is_some()).await;
+    eventually("it follows", LONG, async || first.get("meanwhile").is_some()).await;
     assert!(first.get("refused").is_none());
     cluster.stop().await;
 }
@@ -394,13 +395,13 @@ async fn snapshot_of_committed_entries_is_acknowledged_only_once_they_are_flushe
     let (follower, leader) = (&cluster.nodes[&1].consensus, &cluster.nodes[&2]);
     follower.membership().change(Change::Lead { to: Some(2) }, LONG).await.unwrap();
     leader.put("before", "v").await.unwrap();
-    eventually("it follows", || cluster.nodes[&1].get("before").is_some()).await;
+    eventually("it follows", LONG, async || cluster.nodes[&1].get("before").is_some()).await;
     cluster.wal_driver.set_hung(true);
     leader.put("unflushed", "v").await.unwrap();
     leader.consensus.storage().write_snapshot(LONG).await.unwrap();
     let snapshot = leader.consensus.snapshots().newest_snapshot().unwrap();
     let committed = || follower.raft().metrics().borrow_watched().local_committed;
-    eventually("it knows that the entry is committed", || committed() >= snapshot.meta.last_log_id).await;
+    eventually("it knows that the entry is committed", LONG, async || committed() >= snapshot.meta.last_log_id).await;
 
     let (digest, bytes) = snapshot.snapshot.digest_and_size().unwrap();
     let purpose = Purpose::Install(leader.consensus.raft().metrics().borrow_watched().vote);
@@ -424,7 +425,7 @@ async fn late_responses_do_not_confirm_a_deposed_leader() {
     first.put("k", "old").await.unwrap();
     let last = |id: MemberId| cluster.nodes[&id].consensus.state().last_log;
     let before = last(1);
-    eventually("all have it", || (2..=3).all(|id| last(id) == before)).await;
+    eventually("all have it", LONG, async || (2..=3).all(|id| last(id) == before)).await;
     (2..=3).for_each(|from| cluster.net.hold_messages(Direction::Response { from, to: 1 }));
     let tasks = TaskSet::new();
     let (written, late) = oneshot::channel();
@@ -432,7 +433,7 @@ async fn late_responses_do_not_confirm_a_deposed_leader() {
     tasks.spawn("late write", async move {
         drop(written.send(old_leader.submit(&build_put_proposal("late", "v"), LONG).await))
     });
-    eventually("the others have it", || (2..=3).all(|id| last(id) > before)).await;
+    eventually("the others have it", LONG, async || (2..=3).all(|id| last(id) > before)).await;
     let questions =
         (2..=3).flat_map(|id| [Direction::Request { from: 1, to: id }, Direction::Request { from: id, to: 1 }]);
     questions.clone().for_each(|way| cluster.net.hold_messages(way));
@@ -444,7 +445,7 @@ async fn late_responses_do_not_confirm_a_deposed_leader() {
     let a_moment = Duration::from_millis(50);
     tokio::time::sleep(a_moment).await;
     cluster.net.release_messages(Direction::Response { from: 2, to: 1 });
-    eventually("it commits", || first.get("late").is_some()).await;
+    eventually("it commits", LONG, async || first.get("late").is_some()).await;
     tokio::time::sleep(a_moment).await;
     assert!(first.consensus.state().is_leader, "in its own eyes");
     cluster.net.release_messages(Direction::Response { from: 3, to: 1 });
@@ -474,7 +475,7 @@ async fn hung_follower_does_not_delay_leader_reads() {
     }
     // Each read would take half a second if the other member were only asked after the first had timed out.
     let took = clock.monotonic().saturating_sub(begun);
-    assert!(took < Duration::from_secs(5), "{took:?}");
+    check_duration("reading twenty times", took, Duration::from_secs(5));
     cluster.stop().await;
 }
 
@@ -523,7 +524,7 @@ async fn leader_resumes_writes_after_a_failed_transfer() {
     assert!(written.is_ok(), "a transfer that nobody took ended all writes: {written:?}");
     let state = first.consensus.state();
     assert!(state.is_leader && state.term > term, "{state:?}");
-    eventually("whom it was offered follows", || cluster.nodes[&3].get("after").is_some()).await;
+    eventually("whom it was offered follows", LONG, async || cluster.nodes[&3].get("after").is_some()).await;
     cluster.stop().await;
 }
 
@@ -586,11 +587,11 @@ async fn leadership_is_transferred_to_a_reachable_voter() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
-    eventually("both have it", || (2..=3).all(|id| cluster.nodes[&id].get("before").is_some())).await;
+    eventually("both have it", LONG, async || (2..=3).all(|id| cluster.nodes[&id].get("before").is_some())).await;
     cluster.net.partitioned.lock().insert(3);
-    eventually("its silence is noticed", || first.consensus.link().transfer_candidates() == [2]).await;
+    eventually("its silence is noticed", LONG, async || first.consensus.link().transfer_candidates() == [2]).await;
     first.consensus.leader().transfer().await;
-    eventually("it leads no more", || !first.consensus.state().is_leader).await;
+    eventually("it leads no more", LONG, async || !first.consensus.state().is_leader).await;
     assert_eq!(cluster.wait_for_leader_among(&[2]).await, 2);
     first.put("after", "v").await.unwrap();
     cluster.net.partitioned.lock().clear();

@@ -59,14 +59,14 @@ async fn diverged_follower_is_rebuilt_from_the_majority() {
     let third = &cluster.nodes[&3];
     tokio::join!(wait_until_rebuilt(third.consensus.clone()), async {
         cluster.nodes[&1].put("k", "flip").await.unwrap();
-        eventually("the wrong value is there", || third.get("k").as_deref() == Some("glip")).await;
+        eventually("the wrong value is there", LONG, async || third.get("k").as_deref() == Some("glip")).await;
         // The member must not restart from this snapshot of its wrong state later.
         third.consensus.storage().write_snapshot(LONG).await.unwrap();
     });
     assert_eq!(third.get("k").as_deref(), Some("flip"));
     cluster.nodes[&1].put("after", "v").await.unwrap();
     third.put("through-it", "v").await.unwrap();
-    eventually("one hash", || have_same_state_hash(&cluster)).await;
+    eventually("one hash", LONG, async || have_same_state_hash(&cluster)).await;
     let disk = cluster.disks[&3].clone();
     cluster.stop().await;
     let node = Node::start(&disk, Options { mutant: None, ..Options::new(3) }).await.unwrap();
@@ -83,7 +83,7 @@ async fn diverged_leader_transfers_leadership_and_is_rebuilt() {
     assert_eq!(cluster.nodes[&1].get("k").as_deref(), Some("flip"));
     let leader = cluster.wait_for_leader_among(&[2, 3]).await;
     cluster.nodes[&leader].put("after", "v").await.unwrap();
-    eventually("one hash", || have_same_state_hash(&cluster)).await;
+    eventually("one hash", LONG, async || have_same_state_hash(&cluster)).await;
     cluster.stop().await;
 }
 
@@ -93,7 +93,7 @@ async fn writes_are_rejected_until_a_majority_agrees_on_the_state() {
     let first = &cluster.nodes[&1];
     cluster.net.partitioned.lock().insert(3);
     first.put("k", "flip").await.unwrap();
-    eventually("both know that they differ", || {
+    eventually("both know that they differ", LONG, async || {
         [1, 2]
             .iter()
             .all(|id| cluster.nodes[id].consensus.integrity().divergence_status() == DivergenceStatus::Undecided)
@@ -105,14 +105,14 @@ async fn writes_are_rejected_until_a_majority_agrees_on_the_state() {
     tokio::join!(wait_until_rebuilt(cluster.nodes[&2].consensus.clone()), async {
         cluster.net.partitioned.lock().clear()
     });
-    eventually("the majority writes again", || {
+    eventually("the majority writes again", LONG, async || {
         first.consensus.integrity().divergence_status() == DivergenceStatus::Sound
     })
     .await;
     first.put("after", "v").await.unwrap();
     assert!(first.get("refused").is_none());
     assert_eq!(cluster.nodes[&2].get("k").as_deref(), Some("flip"), "called right without having been replaced");
-    eventually("one hash", || have_same_state_hash(&cluster)).await;
+    eventually("one hash", LONG, async || have_same_state_hash(&cluster)).await;
     cluster.stop().await;
 }
 
@@ -124,7 +124,7 @@ async fn members_with_equal_state_are_not_flagged_as_diverged() {
     }
     let index = cluster.nodes[&1].consensus.state().applied.unwrap();
     let agreed = |id: &MemberId| cluster.nodes[id].consensus.link().agreement.findings().agreed_index >= index;
-    eventually("all are told that they agree", || [1, 2, 3].iter().all(agreed)).await;
+    eventually("all are told that they agree", LONG, async || [1, 2, 3].iter().all(agreed)).await;
     assert!(
         cluster.nodes.values().all(|node| node.consensus.integrity().divergence_status() == DivergenceStatus::Sound)
     );
@@ -141,9 +141,12 @@ async fn suspected_divergence_persists_across_a_restart() {
     let node = Node::restart(&disk).await;
     assert!(is_rejected_as_diverged(node.consensus.read_barrier(LONG).await));
     // A sole voter is its own majority.
-    eventually("it is confirmed", || node.consensus.integrity().divergence_status() == DivergenceStatus::Sound).await;
+    eventually("it is confirmed", LONG, async || {
+        node.consensus.integrity().divergence_status() == DivergenceStatus::Sound
+    })
+    .await;
     node.put("after", "v").await.unwrap();
-    eventually("and that is noted", || {
+    eventually("and that is noted", LONG, async || {
         !SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot").unwrap().is_suspect().unwrap()
     })
     .await;

@@ -80,7 +80,7 @@ async fn assert_long_command_does_not_block_others(busy: NamespaceId, other: Nam
     let mut long = Box::pin(node.consensus.submit(&long, LONG));
     assert!(long.as_mut().now_or_never().is_none());
     let is_away = || node.consensus.link().applier.is_applying_long_command(busy);
-    eventually("it is applied apart", is_away).await;
+    eventually("it is applied apart", LONG, async || is_away()).await;
     for key in ["a", "b"] {
         node.consensus.submit(&build_namespaced_put(quiet, key), LONG).await.unwrap();
         node.consensus.submit(&build_namespaced_put(other, key), LONG).await.unwrap();

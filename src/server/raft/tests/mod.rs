@@ -25,6 +25,8 @@ use prometheus_client::registry::Registry;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use tenure_test_support::wait::eventually;
+
 pub(crate) const LONG: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
@@ -167,13 +169,4 @@ fn unwrap_put_key(outcome: &Outcome) -> String {
         },
         other => panic!("{other:?}"),
     }
-}
-
-pub(crate) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let wait = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    assert!(tokio::time::timeout(LONG, wait).await.is_ok(), "never: {what}");
 }

@@ -129,7 +129,7 @@ async fn the_log_is_purged_up_to_the_older_of_two_snapshots() {
     put_keys(&node, 50, 100).await;
     assert_eq!(node.consensus.state().purged, None, "one snapshot alone lets nothing go");
     let second = write_snapshot(&node).await;
-    eventually("the log is purged", || node.consensus.state().purged == Some(first)).await;
+    eventually("the log is purged", LONG, async || node.consensus.state().purged == Some(first)).await;
     assert_eq!(node.consensus.state().snapshot, Some(second));
     put_keys(&node, 100, 120).await;
     node.stop().await;
@@ -141,7 +141,7 @@ async fn the_log_is_purged_up_to_the_older_of_two_snapshots() {
     }
     let third = write_snapshot(&node).await;
     assert!(third > second);
-    eventually("the log is purged further", || node.consensus.state().purged == Some(second)).await;
+    eventually("the log is purged further", LONG, async || node.consensus.state().purged == Some(second)).await;
     node.stop().await;
 }
 
@@ -153,7 +153,7 @@ async fn log_growth_triggers_snapshots() {
     node.consensus.membership().bootstrap([(1, build_member(1))].into()).await.unwrap();
     assert!(node.consensus.wait_recovered(LONG).await);
     put_keys(&node, 0, 200).await;
-    eventually("snapshots were taken and log purged", || node.consensus.state().purged.is_some()).await;
+    eventually("snapshots were taken and log purged", LONG, async || node.consensus.state().purged.is_some()).await;
     node.stop().await;
 }
 
@@ -178,7 +178,7 @@ async fn a_damaged_newest_snapshot_falls_back_to_the_older_and_the_log() {
     let first = write_snapshot(&node).await;
     put_keys(&node, 50, 100).await;
     write_snapshot(&node).await;
-    eventually("the log is purged", || node.consensus.state().purged == Some(first)).await;
+    eventually("the log is purged", LONG, async || node.consensus.state().purged == Some(first)).await;
     node.stop().await;
     corrupt_newest_snapshot(&disk);
 
@@ -208,7 +208,7 @@ async fn start_fails_when_both_snapshots_are_unusable() {
     let first = write_snapshot(&node).await;
     put_keys(&node, 10, 20).await;
     write_snapshot(&node).await;
-    eventually("the log is purged", || node.consensus.state().purged == Some(first)).await;
+    eventually("the log is purged", LONG, async || node.consensus.state().purged == Some(first)).await;
     node.stop().await;
     corrupt_newest_snapshot(&disk);
     let dir = Path::new(SNAPSHOT_DIR);
@@ -285,6 +285,6 @@ async fn log_failure_is_fatal() {
     disk.cut_power_after(disk.operation_count());
     let answer = node.consensus.submit(&build_put_proposal("k", "v"), Duration::from_secs(2)).await;
     assert!(matches!(answer, Err(Failure::Unavailable { outcome: Known::Unknown, .. })), "{answer:?}");
-    eventually("the log's fault and the end of raft are told", || node.faults.lock().len() >= 2).await;
+    eventually("the log's fault and the end of raft are told", LONG, async || node.faults.lock().len() >= 2).await;
     node.stop_ignoring_faults().await;
 }

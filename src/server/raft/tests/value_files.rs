@@ -98,7 +98,10 @@ async fn value_files_begin_at_level_5_and_take_over_the_earlier_values() {
 
     let node = try_start(&disk).await.unwrap();
     node.run(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_4 }).await.unwrap();
-    eventually("the values move without further writes", || count_bytes(&disk, ".values") > 40 * VALUE_BYTES).await;
+    eventually("the values move without further writes", LONG, async || {
+        count_bytes(&disk, ".values") > 40 * VALUE_BYTES
+    })
+    .await;
     node.put_values_and_snapshot(40..50).await;
     node.stop().await;
     assert!(count_bytes(&disk, ".values") < 51 * VALUE_BYTES, "each value is there once");
@@ -123,7 +126,7 @@ async fn write_until_failure(node: &Node, disk: &SimDisk, operation: u64) -> usi
     let work = async {
         node.delete_and_compact("k00").await?;
         let files = node.consensus.snapshots().store().value_files();
-        eventually("the store lets go of a file", || files.idle_bytes() > 0).await;
+        eventually("the store lets go of a file", LONG, async || files.idle_bytes() > 0).await;
         for _ in 0..3 {
             for _ in 0..4 {
                 node.put(&format!("k{written:03}"), &build_value(written)).await?;
@@ -159,7 +162,7 @@ async fn power_cut_after_any_operation_leaves_whole_snapshots_and_every_write() 
     let prepared = SimDisk::new();
     let node = start_with_values(&prepared, 20).await;
     // Wait for the purge and the log's last mark, so that slow and fast runs start from the same files.
-    eventually("the log is purged", || node.consensus.state().purged.is_some()).await;
+    eventually("the log is purged", LONG, async || node.consensus.state().purged.is_some()).await;
     tokio::time::sleep(Duration::from_millis(3 * crate::model::limits::WAL_IDLE_MARK_MS)).await;
     node.stop().await;
     let (mut has_finished, mut cuts) = (false, 0);
@@ -219,13 +222,13 @@ async fn snapshot_never_refers_to_a_file_whose_sync_has_failed() {
 async fn damage_to_any_value_file_is_found_at_the_start() {
     let prepared = SimDisk::new();
     let node = start_with_values(&prepared, 20).await;
-    eventually("the log is purged", || node.consensus.state().purged.is_some()).await;
+    eventually("the log is purged", LONG, async || node.consensus.state().purged.is_some()).await;
     node.stop().await;
     // After a restart, the next snapshot's values have a file to themselves.
     let node = try_start(&prepared).await.unwrap();
     let older = node.consensus.state().snapshot;
     node.put_values_and_snapshot(20..25).await;
-    eventually("the log is purged", || node.consensus.state().purged == older).await;
+    eventually("the log is purged", LONG, async || node.consensus.state().purged == older).await;
     node.stop().await;
     let files = list_files(&prepared, ".values");
     let other_blocks = prepared.contents(&files[0]).unwrap().repeat(2);
@@ -291,13 +294,13 @@ async fn download_outlasts_its_snapshot_and_an_idle_member_then_frees_the_files(
     let download = node.consensus.snapshots().store().read_raw(id).unwrap();
     node.delete_and_compact("k").await.unwrap();
     let reader = node.consensus.reader();
-    eventually("the index is trimmed", || reader.view().stats().indexed_keys == 1).await;
+    eventually("the index is trimmed", LONG, async || reader.view().stats().indexed_keys == 1).await;
     node.put_values_and_snapshot(40..41).await;
     node.put_values_and_snapshot(41..42).await;
     let mut import = SnapshotStore::open(Arc::new(SimDisk::new()), DIR).unwrap().import().unwrap();
     download.for_each(|chunk| import.write(&chunk.unwrap()).unwrap());
     assert!(import.verify().unwrap().summary().file_bytes > 40 * VALUE_BYTES as u64);
-    eventually("the files are freed", || count_bytes(&disk, ".values") < 20 * VALUE_BYTES).await;
+    eventually("the files are freed", LONG, async || count_bytes(&disk, ".values") < 20 * VALUE_BYTES).await;
     node.stop().await;
 }
 
@@ -312,7 +315,7 @@ async fn log_is_kept_for_a_follower_until_a_snapshot_is_cheaper() {
     let mut written = 203;
     for (values_per_snapshot, is_kept) in [(5, true), (150, false)] {
         let applied = leader.consensus.state().applied;
-        eventually("it has caught up", || follower.consensus.state().applied >= applied).await;
+        eventually("it has caught up", LONG, async || follower.consensus.state().applied >= applied).await;
         cluster.net.partitioned.lock().insert(3);
         let mut snapshots = Vec::new();
         for _ in 0..4 {
@@ -322,10 +325,11 @@ async fn log_is_kept_for_a_follower_until_a_snapshot_is_cheaper() {
         if is_kept {
             assert!(leader.consensus.state().purged <= applied);
         } else {
-            eventually("the log is purged", || leader.consensus.state().purged > applied).await;
+            eventually("the log is purged", LONG, async || leader.consensus.state().purged > applied).await;
         }
         cluster.net.partitioned.lock().clear();
-        eventually("it has caught up", || follower.consensus.state().applied >= Some(snapshots[3].index)).await;
+        eventually("it has caught up", LONG, async || follower.consensus.state().applied >= Some(snapshots[3].index))
+            .await;
         follower.assert_values(0..written);
     }
     cluster.stop().await;

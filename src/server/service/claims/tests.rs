@@ -98,11 +98,11 @@ async fn assert_stale_waiter_never_holds(door: LockApi) {
     let mut waiter = spawn_waiter(third, door, &of);
     // The waiter's member applies the release, but does not wake the waiter yet.
     let claims = |id: u64| list_queued_leases(&members.services[&id], &of);
-    eventually("the waiter is queued", || claims(3) == [HOLDER, WAITER]).await;
+    eventually("the waiter is queued", LONG, async || claims(3) == [HOLDER, WAITER]).await;
     // The waiter has registered two waits: for its own claim and for the one ahead of it.
-    eventually("the waiter waits", || members.count_watchers(3) == 2).await;
+    eventually("the waiter waits", LONG, async || members.count_watchers(3) == 2).await;
     first.claim().release(&anonymous_context(LONG), &of, HOLDER, None).await.unwrap();
-    eventually("its member knows", || claims(3) == [WAITER]).await;
+    eventually("its member knows", LONG, async || claims(3) == [WAITER]).await;
     members.cluster.net.partitioned.lock().insert(3);
     // The other members continue: the waiter's lease is revoked, and another client takes the lock.
     first.lease().revoke(&anonymous_context(LONG), WAITER, None).await.unwrap();
@@ -138,20 +138,20 @@ async fn assert_late_release_grants_no_lock(door: LockApi) {
     let (members, of) = start_cluster_with_held_lock().await;
     let (first, third) = (&members.services[&1], members.services[&3].clone());
     let claims = |id: u64| list_queued_leases(&members.services[&id], &of);
-    eventually("its member knows who holds", || claims(3) == [HOLDER]).await;
+    eventually("its member knows who holds", LONG, async || claims(3) == [HOLDER]).await;
     let late = &members.cluster.nodes[&3];
     late.pause_applying();
     let mut waiter = spawn_waiter(third, door, &of);
-    eventually("the waiter is queued", || claims(1) == [HOLDER, WAITER]).await;
+    eventually("the waiter is queued", LONG, async || claims(1) == [HOLDER, WAITER]).await;
     first.claim().release(&anonymous_context(LONG), &of, HOLDER, None).await.unwrap();
     let released = members.cluster.nodes[&1].consensus.state().applied;
-    eventually("its member has logged that", || late.consensus.state().committed >= released).await;
+    eventually("its member has logged that", LONG, async || late.consensus.state().committed >= released).await;
     members.cluster.net.partitioned.lock().insert(3);
     first.lease().revoke(&anonymous_context(LONG), WAITER, None).await.unwrap();
     acquire_lock(first, &of, NEXT).await;
     assert_eq!(claims(3), [HOLDER], "its member did not wait: nothing was tried");
     late.resume_applying();
-    eventually("its member knows that the lock is free", || claims(3) == [WAITER]).await;
+    eventually("its member knows that the lock is free", LONG, async || claims(3) == [WAITER]).await;
     let told = tokio::time::timeout(Duration::from_secs(1), &mut waiter).await;
     assert!(told.is_err(), "VIOLATION: a waiter was told {told:?} while another holds");
     members.cluster.net.partitioned.lock().clear();

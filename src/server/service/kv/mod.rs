@@ -286,7 +286,7 @@ mod tests {
         assert!(third.core.read_view(&short, STALE).await.is_ok(), "without authentication, anything goes");
         cut_off(false);
         enable_auth_with_root(first).await;
-        eventually("authentication is on there", || third.auth().is_enabled()).await;
+        eventually("authentication is on there", LONG, async || third.auth().is_enabled()).await;
         assert!(third.core.read_view(&anonymous_context(LONG), STALE).await.is_ok());
         cut_off(true);
         let refused = async {
@@ -309,7 +309,7 @@ mod tests {
     async fn txn_that_writes_nothing_is_not_appended_to_the_log() {
         let members = ServiceCluster::start().await;
         members.put_key(1, "k", LeaseChoice::Detach).await;
-        eventually("all have it", || (1..=3).all(|id| members.has_key(id, "k"))).await;
+        eventually("all have it", LONG, async || (1..=3).all(|id| members.has_key(id, "k"))).await;
         let log = || members.cluster.nodes[&1].consensus.state().last_log;
         let key = KeyRange::key("k");
         let is_new = Compare { range: key.clone(), op: CompareOp::Equal, target: CompareTarget::Version(0) };

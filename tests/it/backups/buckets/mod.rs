@@ -8,7 +8,7 @@ mod keys;
 mod refusals;
 mod server;
 
-use crate::support::members::Client;
+use crate::support::rest_client::Api;
 use crate::support::run::CommandOutput;
 use crate::support::{Node, TempDataDir, eventually};
 use serde_json::Value;
@@ -104,12 +104,12 @@ impl Fixture {
 
 /// Writes a key and returns the new revision.
 async fn write_key(node: &Node) -> u64 {
-    let answer: Value = Client::new(&node.url()).request("PUT", "/v1/kv/k", "v").await.json().await.unwrap();
+    let answer: Value = Api::new(&node.url()).request("PUT", "/v1/kv/k", "v").await.json().await.unwrap();
     answer["revision"].as_u64().unwrap()
 }
 
 async fn read_backup_alarm(node: &Node) -> Option<String> {
-    let checks = Client::new(&node.url()).request("GET", "/readyz?verbose", "").await.text().await.unwrap();
+    let checks = Api::new(&node.url()).request("GET", "/readyz?verbose", "").await.text().await.unwrap();
     checks.lines().find_map(|line| line.strip_prefix("[!]backup warning: ")).map(str::to_owned)
 }
 

@@ -2,7 +2,7 @@
 
 use super::server::{CHECKSUM_HEADER, S3Request, build_error_response, with_delay};
 use super::{BACKUP_DEADLINE, Fixture, LONG_TIMEOUT, assert_contains, read_backup_alarm, wait_for_alarm, write_key};
-use crate::support::members::Client;
+use crate::support::rest_client::Api;
 use crate::support::{Node, eventually};
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -148,7 +148,7 @@ async fn large_image_uploads_in_equal_parts_and_retries_only_the_failed_one() {
     rig.set_backup_key("a passphrase");
     let mut node = Node::start_with(&rig.data, &[]).await;
     for key in 0..22 {
-        Client::new(&node.url()).put(&format!("k{key}"), &"v".repeat(500_000)).await;
+        Api::new(&node.url()).put(&format!("k{key}"), &"v".repeat(500_000)).await;
     }
     node.stop().await;
     let mut refusal = Some(with_delay(build_error_response(503, "SlowDown"), Duration::from_secs(6)));

@@ -98,6 +98,7 @@ async fn put_watched_key(bench: &Fixture) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn interrupting_a_command_stops_its_whole_process_tree() {
     if is_skipped_unless_linux("stopping orphans", "a subreaper and setsid") {
         return;

@@ -118,18 +118,21 @@ async fn check_keys_users_and_roles_are_imported(source: &str) {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn users_and_roles_are_imported_without_passwords() {
     let source = Node::start().await;
     check_keys_users_and_roles_are_imported(source.address()).await;
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn users_and_roles_are_imported_from_a_real_etcd() {
     let Some((_etcd, _data, address)) = start_real_etcd().await else { return };
     check_keys_users_and_roles_are_imported(&address).await;
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn source_and_target_credentials_come_from_flags_env_or_url() {
     let (source, target) = (Node::start().await, Node::start().await);
     let root = enable_auth(source.address(), "p:w").await;
@@ -245,12 +248,14 @@ impl PasswordClient {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn import_logs_in_again_and_copies_permissions_at_cutover() {
     let source = Node::start_with(&TempDataDir::new(), &[]).await;
     check_relogin_and_permission_sync(source.address()).await;
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn real_etcd_import_logs_in_again_and_copies_permissions_at_cutover() {
     let Some((_etcd, _data, address)) = start_real_etcd().await else { return };
     check_relogin_and_permission_sync(&address).await;

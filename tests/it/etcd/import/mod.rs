@@ -123,6 +123,7 @@ async fn until_synced_copies_all_keys_and_leases() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn source_changes_are_replicated_until_cutover() {
     let (source, from, target, to) = start_source_and_target().await;
     put_sample_keys(&from).await;
@@ -151,6 +152,7 @@ async fn source_changes_are_replicated_until_cutover() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn lease_renewed_on_the_source_stays_alive_on_the_target() {
     let (source, from, target, to) = start_source_and_target().await;
     let lease = from.grant_lease(3).await;
@@ -168,6 +170,7 @@ async fn lease_renewed_on_the_source_stays_alive_on_the_target() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn key_whose_lease_ends_while_the_import_lags_is_never_written_without_it() {
     let (source, from, target, to) = start_source_and_target().await;
     from.put("owner", "permanent").await;
@@ -193,6 +196,7 @@ async fn key_whose_lease_ends_while_the_import_lags_is_never_written_without_it(
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn import_catches_up_after_the_target_was_paused() {
     let (source, from, target, to) = start_source_and_target().await;
     put_sample_keys(&from).await;
@@ -211,6 +215,7 @@ async fn import_catches_up_after_the_target_was_paused() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn import_into_non_empty_target_requires_replace() {
     let (source, from, target, to) = start_source_and_target().await;
     put_sample_keys(&from).await;
@@ -250,6 +255,7 @@ async fn invalid_sources_fail_with_specific_errors() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn import_copies_and_follows_a_real_etcd() {
     let Some((_etcd, _data, address)) = start_real_etcd().await else { return };
     let target = Node::start_with(&TempDataDir::new(), &[]).await;
@@ -294,6 +300,7 @@ async fn start_real_etcd() -> Option<(Child, TempDataDir, String)> {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn import_into_a_namespace_leaves_the_default_namespace_empty() {
     let (source, target) = (Node::start().await, Node::start().await);
     let [from, to] = [source.address(), target.address()].map(EtcdClient::connect);

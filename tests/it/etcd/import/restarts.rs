@@ -42,6 +42,7 @@ impl SyncedImport {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn import_waits_for_a_target_that_restarts() {
     let mut synced = SyncedImport::start().await;
     synced.target.kill(0);
@@ -51,6 +52,7 @@ async fn import_waits_for_a_target_that_restarts() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn import_waits_for_a_source_that_restarts() {
     let mut synced = SyncedImport::start().await;
     synced.source.kill(0);
@@ -60,6 +62,7 @@ async fn import_waits_for_a_source_that_restarts() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn import_copies_again_if_the_source_restarts_and_compacts() {
     let mut synced = SyncedImport::start().await;
     // The import is paused, so that it cannot reconnect before the compaction.

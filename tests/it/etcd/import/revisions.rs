@@ -13,6 +13,7 @@ async fn open_watch_after(store: &EtcdClient, seen: i64) -> WatchStream {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn watch_from_a_source_revision_resumes_or_is_told_to_relist() {
     for has_history in [false, true] {
         let (source, from, target, to) = start_source_and_target().await;

@@ -20,6 +20,7 @@ use reader::{Reader, SharedState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use tenure_test_support::proxy::{LinkRule, Net};
 use tokio::task::JoinSet;
 
 const MEMBERS: usize = 3;
@@ -116,11 +117,11 @@ impl Nemesis {
                 way => {
                     self.partitions += 1;
                     match way {
-                        7 => cluster.links().cut(member, (member + 1) % MEMBERS),
-                        _ => cluster.links().isolate(member, MEMBERS),
+                        7 => cluster.net().set_link_rule(&[(member, (member + 1) % MEMBERS)], LinkRule::Hold),
+                        _ => cluster.net().isolate(member, MEMBERS),
                     }
                     tokio::time::sleep(lasting).await;
-                    cluster.links().heal();
+                    cluster.net().heal();
                 }
             }
             cluster.wait_until_ready(&[0, 1, 2]).await;
@@ -151,12 +152,11 @@ async fn run_compactor(shared: Arc<SharedState>, stop: Arc<AtomicBool>, mut rng:
 }
 
 /// Samples the members' resident memory, and returns the highest value seen.
-async fn track_peak_memory(pids: Arc<std::sync::Mutex<Vec<Option<u32>>>>, stop: Arc<AtomicBool>) -> u64 {
+async fn track_peak_memory(net: Net, stop: Arc<AtomicBool>) -> u64 {
     let mut most = 0;
     while !stop.load(Ordering::SeqCst) {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        let pids: Vec<u32> = pids.lock().unwrap().iter().flatten().copied().collect();
-        most = pids.into_iter().filter_map(crate::support::resident_bytes).fold(most, u64::max);
+        most = net.list_member_pids().into_iter().filter_map(crate::support::resident_bytes).fold(most, u64::max);
     }
     most
 }
@@ -184,7 +184,7 @@ async fn watches_deliver_every_event_once_and_in_order_under_faults() {
         .collect();
     let compactor =
         tokio::spawn(run_compactor(Arc::clone(&shared), Arc::clone(&stop), StdRng::seed_from_u64(rng.random())));
-    let memory = tokio::spawn(track_peak_memory(cluster.links().pids(), Arc::clone(&stop)));
+    let memory = tokio::spawn(track_peak_memory(cluster.net().clone(), Arc::clone(&stop)));
     let mut nemesis = Nemesis::default();
     let begun = Instant::now();
     let enough = || {

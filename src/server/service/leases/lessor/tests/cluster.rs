@@ -25,7 +25,7 @@ async fn new_leader_restarts_ttls_and_old_leader_cannot_expire_or_renew() {
     }
     first.lease().keep_alive(&anonymous_context(LONG), 8).await.unwrap();
     for id in 2..=3 {
-        eventually("followers apply", || members.has_key(id, "kept")).await;
+        eventually("followers apply", LONG, async || members.has_key(id, "kept")).await;
     }
     tokio::time::sleep(TTL * 3 / 4).await;
     let cut = Instant::now();
@@ -46,17 +46,17 @@ async fn new_leader_restarts_ttls_and_old_leader_cannot_expire_or_renew() {
     }
     assert!(cut.elapsed() >= TTL, "ended {:?} after the old leader could still have renewed it", cut.elapsed());
     assert!(members.has_key(leader, "kept"), "a renewed lease ended with the other");
-    eventually("the other ends too", || !members.has_key(leader, "kept")).await;
+    eventually("the other ends too", LONG, async || !members.has_key(leader, "kept")).await;
     assert!(kept.elapsed() >= TTL, "ended {:?} after it was renewed", kept.elapsed());
     // By the old leader's clock its leases ran out long ago, but it could not expire them.
     assert!(members.has_key(1, "silent") && members.has_key(1, "kept"));
     members.cluster.net.partitioned.lock().clear();
-    eventually("the old leader follows", || !members.has_key(1, "kept")).await;
+    eventually("the old leader follows", LONG, async || !members.has_key(1, "kept")).await;
     let hashes = || {
         let views = members.cluster.nodes.values().map(|node| node.consensus.reader().view());
         views.map(|view| (view.applied().map(|at| at.index), view.state_hash())).collect::<Vec<_>>()
     };
-    eventually("all have the same state", || hashes().windows(2).all(|pair| pair[0] == pair[1])).await;
+    eventually("all have the same state", LONG, async || hashes().windows(2).all(|pair| pair[0] == pair[1])).await;
     members.stop().await;
 }
 
@@ -114,7 +114,7 @@ async fn lease_stays_alive_while_its_renewal_waits_for_a_long_command() {
     members.is_gate_closed.store(true, Ordering::SeqCst);
     let delete = Box::pin(propose(txn(vec![Op::Delete { range: KeyRange::all(), prev_kv: false }])));
     let renew = Box::pin(async {
-        eventually("the delete is under way", || consensus.reads().is_applying_long_command(0)).await;
+        eventually("the delete is under way", LONG, async || consensus.reads().is_applying_long_command(0)).await;
         let mut renewal = Box::pin(leases.keep_alive(&context, 7));
         let early = tokio::time::timeout(TTL * 3 / 2, &mut renewal).await;
         let remaining_ms = leases.remaining_ms(7);

@@ -1,30 +1,32 @@
 //! Runs a `tenure` command and captures its output.
 
+use crate::process::binary_path;
 use serde_json::Value;
 use std::process::Command;
 
-pub(crate) struct CommandOutput {
-    pub(crate) code: i32,
-    pub(crate) stdout: String,
-    pub(crate) stderr: String,
+#[derive(Debug)]
+pub struct CommandOutput {
+    pub code: i32,
+    pub stdout: String,
+    pub stderr: String,
 }
 
 impl CommandOutput {
     #[track_caller]
-    pub(crate) fn assert_exit_code(self, code: i32) -> Self {
+    pub fn assert_exit_code(self, code: i32) -> Self {
         assert_eq!(self.code, code, "{}{}", self.stdout, self.stderr);
         self
     }
 
     #[track_caller]
-    pub(crate) fn json(self) -> Value {
+    pub fn json(self) -> Value {
         serde_json::from_str(&self.assert_exit_code(0).stdout).unwrap()
     }
 }
 
 /// Runs `tenure` with these arguments. `endpoints` may be empty.
-pub(crate) fn run_tenure(endpoints: &str, arguments: &[&str]) -> CommandOutput {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+pub fn run_tenure(endpoints: &str, arguments: &[&str]) -> CommandOutput {
+    let mut command = Command::new(binary_path());
     let output = command.env_clear().args(["--endpoints", endpoints]).args(arguments).output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     CommandOutput {

@@ -5,24 +5,29 @@
 //! connection breaks when it heals. Held, dropped and delayed bytes are counted, because a cut that no traffic hit
 //! proves nothing.
 
+use crate::ports::free_port;
+use crate::sockets::SocketOwners;
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener as Bound};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
-use tenure_test_support::sockets::SocketOwners;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 
-/// The most members that a run can create. Each replacement counts as a new one.
-pub(crate) const MEMBERS_MAX: usize = 256;
 const CHUNK_BYTES: usize = 64 << 10;
 /// The most chunks in flight on a slow link.
 const DELAYED_CHUNKS_MAX: usize = 256;
 
+/// The proxies have their own threads, so that they and a test's clients never wait for each other.
+static RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap());
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum LinkRule {
+pub enum LinkRule {
     #[default]
     Pass,
     Hold,
@@ -30,9 +35,10 @@ pub(crate) enum LinkRule {
     Delay(Duration),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct State {
-    rules: Mutex<Vec<Vec<LinkRule>>>,
+    /// The rules by sender and receiver. Other links pass.
+    rules: Mutex<BTreeMap<(usize, usize), LinkRule>>,
     changed: watch::Sender<u64>,
     /// Each member's process id, used to identify its connections.
     processes: Mutex<Vec<Option<u32>>>,
@@ -42,7 +48,7 @@ struct State {
 
 impl State {
     fn rule(&self, from: usize, to: usize) -> LinkRule {
-        self.rules.lock().unwrap()[from][to]
+        self.rules.lock().unwrap().get(&(from, to)).copied().unwrap_or_default()
     }
 
     fn count_affected_bytes(&self, bytes: usize) {
@@ -51,15 +57,16 @@ impl State {
 }
 
 /// The network between the members.
-#[derive(Debug, Clone)]
-pub(crate) struct Net {
+#[derive(Debug, Clone, Default)]
+pub struct Net {
     state: Arc<State>,
-    runtime: Arc<tokio::runtime::Runtime>,
 }
 
 /// A member's proxy listener. It closes when dropped.
 #[derive(Debug)]
-pub(crate) struct MemberProxy {
+pub struct MemberProxy {
+    /// The peer URL that the member must advertise.
+    pub url: String,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -70,27 +77,25 @@ impl Drop for MemberProxy {
 }
 
 impl Net {
-    pub(crate) fn new() -> Self {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-        let state = State {
-            rules: Mutex::new(vec![vec![LinkRule::Pass; MEMBERS_MAX]; MEMBERS_MAX]),
-            changed: watch::Sender::new(0),
-            processes: Mutex::new(vec![None; MEMBERS_MAX]),
-            socket_owners: SocketOwners::default(),
-            affected_bytes: AtomicU64::new(0),
-        };
-        Self { state: Arc::new(state), runtime: Arc::new(runtime) }
+    pub fn set_member_pid(&self, member: usize, process: Option<u32>) {
+        let mut processes = self.state.processes.lock().unwrap();
+        if processes.len() <= member {
+            processes.resize(member + 1, None);
+        }
+        processes[member] = process;
     }
 
-    pub(crate) fn set_member_pid(&self, member: usize, process: Option<u32>) {
-        self.state.processes.lock().unwrap()[member] = process;
+    pub fn list_member_pids(&self) -> Vec<u32> {
+        self.state.processes.lock().unwrap().iter().flatten().copied().collect()
     }
 
-    /// Forwards connections from the listener `door` to `member`, which listens at `target`.
-    pub(crate) fn start_proxy(&self, member: usize, door: Bound, target: SocketAddr) -> MemberProxy {
+    /// Forwards connections from a new port to `member`, which listens at `target`.
+    pub fn start_proxy(&self, member: usize, target: SocketAddr) -> MemberProxy {
+        let door = Bound::bind((Ipv4Addr::LOCALHOST, free_port())).expect("a free port");
+        let url = format!("http://{}", door.local_addr().unwrap());
         door.set_nonblocking(true).unwrap();
         let state = Arc::clone(&self.state);
-        let task = self.runtime.spawn(async move {
+        let task = RUNTIME.spawn(async move {
             let listener = TcpListener::from_std(door).unwrap();
             while let Ok((stream, from)) = listener.accept().await {
                 let state = Arc::clone(&state);
@@ -106,27 +111,30 @@ impl Net {
                 });
             }
         });
-        MemberProxy { task }
+        MemberProxy { url, task }
     }
 
-    pub(crate) fn set_link_rule(&self, links: &[(usize, usize)], rule: LinkRule) {
-        let mut rules = self.state.rules.lock().unwrap();
-        for (from, to) in links {
-            rules[*from][*to] = rule;
-        }
-        drop(rules);
+    pub fn set_link_rule(&self, links: &[(usize, usize)], rule: LinkRule) {
+        self.state.rules.lock().unwrap().extend(links.iter().map(|link| (*link, rule)));
         self.state.changed.send_modify(|turn| *turn += 1);
     }
 
-    pub(crate) fn heal(&self) {
-        for row in self.state.rules.lock().unwrap().iter_mut() {
-            row.fill(LinkRule::Pass);
-        }
+    /// Holds back all bytes between `member` and the other members below `count`.
+    pub fn isolate(&self, member: usize, count: usize) {
+        let others = (0..count).filter(|other| *other != member);
+        self.set_link_rule(
+            &others.flat_map(|other| [(member, other), (other, member)]).collect::<Vec<_>>(),
+            LinkRule::Hold,
+        );
+    }
+
+    pub fn heal(&self) {
+        self.state.rules.lock().unwrap().clear();
         self.state.changed.send_modify(|turn| *turn += 1);
     }
 
     /// Bytes that were held, lost or delayed so far.
-    pub(crate) fn affected_bytes(&self) -> u64 {
+    pub fn affected_bytes(&self) -> u64 {
         self.state.affected_bytes.load(Ordering::Relaxed)
     }
 }
@@ -211,9 +219,4 @@ async fn forward_bytes(
     };
     // Bytes that were read before the source closed are still written.
     tokio::join!(reading, writing);
-}
-
-/// Binds a proxy listener to `port`.
-pub(crate) fn bind_listener(port: u16) -> Bound {
-    Bound::bind((Ipv4Addr::LOCALHOST, port)).expect("a free port")
 }

@@ -1,7 +1,7 @@
 //! Generates the files in `src/support/generated`, and tests that the committed ones are up to date.
 //!
 //! They are committed because the generators would add 25 crates to everybody's first build.
-//! `TENURE_REGENERATE=1 cargo test --test generated` rewrites them.
+//! `TENURE_REGENERATE=1 cargo test -p tenure-generated` rewrites them.
 #![allow(clippy::unwrap_used, reason = "a test fails by panics")]
 
 use indexmap::IndexMap;
@@ -69,7 +69,7 @@ fn generated_files_are_up_to_date() {
     stale.retain(|file| fs::read(fresh.join(file)).ok() != fs::read(committed.join(file)).ok());
     assert!(
         stale.is_empty() || std::env::var_os("TENURE_REGENERATE").is_some(),
-        "{stale:?} in src/support/generated are out of date: run `TENURE_REGENERATE=1 cargo test --test generated`"
+        "{stale:?} in src/support/generated are out of date: run `TENURE_REGENERATE=1 cargo test -p tenure-generated`"
     );
     for file in stale {
         match fs::read(fresh.join(&file)) {

@@ -1,9 +1,6 @@
 //! Backups to a real local S3 server that is slow, returns errors, drops connections and loses its bucket.
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: it fails by panics and starts tasks")]
 
-use crate::backups::continuous::mark_log_time;
-use crate::support::members::Client;
-use crate::support::run::CommandOutput;
-use crate::support::{Node, TempDataDir, eventually};
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
@@ -16,6 +13,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 use tempfile::TempDir;
+use tenure_test_support::node::{Node, TempDataDir};
+use tenure_test_support::process::binary_path;
+use tenure_test_support::rest_client::Api;
+use tenure_test_support::run::CommandOutput;
+use tenure_test_support::wait::{check_duration, eventually};
 use tokio::net::TcpListener;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -105,7 +107,7 @@ impl FaultyS3Server {
     }
 
     fn run_cli(&self, arguments: &[&str]) -> CommandOutput {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+        let mut command = Command::new(binary_path());
         let output = command.env_clear().envs(self.env_vars()).args(arguments).output().unwrap();
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         CommandOutput {
@@ -116,8 +118,8 @@ impl FaultyS3Server {
     }
 
     /// Waits until everything written before this call can be restored.
-    async fn wait_until_backed_up(&self, client: &Client, what: &str) {
-        let now = mark_log_time(client).await;
+    async fn wait_until_backed_up(&self, client: &Api, what: &str) {
+        let now = client.mark_log_time().await;
         eventually(what, TIMEOUT, async || {
             let lines = self.run_cli(&["backup", "status", "-o", "ndjson"]).stdout;
             let mut lines = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
@@ -128,12 +130,11 @@ impl FaultyS3Server {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn backups_survive_s3_faults_and_catch_up_after_an_outage() {
     let store = FaultyS3Server::start().await;
     let variables = store.env_vars().map(|(name, value)| format!("{name}='{value}'")).join(" ");
     let node = Node::start_in_shell(&TempDataDir::new(), &format!("{variables} exec")).await;
-    let client = Client::new(&node.url());
+    let client = Api::new(&node.url());
     let mut written = 0;
     let mut write = async || {
         written += 1;
@@ -160,13 +161,13 @@ async fn backups_survive_s3_faults_and_catch_up_after_an_outage() {
     eventually("it is an alarm", TIMEOUT, has_alarm).await;
     let begun = std::time::Instant::now();
     write().await;
-    assert!(begun.elapsed() < Duration::from_secs(2), "writes do not wait for the backup");
+    check_duration("a write while the bucket is missing", begun.elapsed(), Duration::from_secs(2));
     // Write more than the log retains, so that the backup has to start over with a full image.
     let long = "v".repeat(20_000);
     for _ in 0..40 {
         client.put("long", &long).await;
     }
-    let meanwhile = mark_log_time(&client).await;
+    let meanwhile = client.mark_log_time().await;
     for _ in 0..40 {
         client.put("long", &long).await;
     }
@@ -180,8 +181,8 @@ async fn backups_survive_s3_faults_and_catch_up_after_an_outage() {
     assert!(missing.stderr.contains("part of the log is missing"), "{}", missing.stderr);
     store.run_cli(&["restore", "--data-dir", &dir]).assert_exit_code(0);
     let restored = Node::start_with(&data, &[]).await;
-    let restored = Client::new(&restored.url());
+    let restored = Api::new(&restored.url());
     for key in 1..=written {
-        assert_eq!(restored.get(&format!("k{key}")).await.as_deref(), Some("v"), "k{key} of {written}");
+        assert_eq!(restored.read_key(&format!("k{key}")).await.as_deref(), Some("v"), "k{key} of {written}");
     }
 }

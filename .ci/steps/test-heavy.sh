@@ -1,0 +1,16 @@
+# shellcheck shell=bash
+# The tests that `cargo test` leaves out to stay short: most with several members, and the most expensive with one.
+
+prepare() {
+    install_c_compiler
+}
+
+check() {
+    local names code=0
+    require_fault_tests
+    # The test runner cannot select tests by the reason for which they are ignored.
+    mapfile -t names < <(grep -rh -A 1 '^#\[ignore = "heavy' tests/it tests/faults | sed -nE 's/^(async )?fn (\w+).*/\2/p')
+    cargo test --locked --no-fail-fast --test it --test faults -- --ignored "${names[@]}" || code=1
+    cargo test --locked --test chaos || code=1
+    return "$code"
+}

@@ -1,0 +1,16 @@
+# shellcheck shell=bash
+# The limits on how long things take, such as a failover. It needs a quiet machine, and runs one test at a time.
+
+prepare() {
+    install_c_compiler
+}
+
+check() {
+    local names
+    require_fault_tests
+    # Find the functions that call `check_duration`.
+    mapfile -t names < <(grep -rhE --include '*.rs' '^ *(async )?fn |check_duration\(' src tests/{it,faults,chaos} |
+        awk -F 'fn |[(<]' '/check_duration\(/ { print name; next } { name = $2 }' | sort -u)
+    TENURE_TIMED=1 cargo test --locked --no-fail-fast --lib --test it --test faults --test chaos -- \
+        --include-ignored --test-threads 1 "${names[@]}"
+}
