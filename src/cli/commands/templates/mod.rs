@@ -149,6 +149,8 @@ fn new_environment<'a>() -> Result<Environment<'a>, Error> {
     let mut environment = Environment::new();
     environment
         .set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build()?);
+    // Without this, an error does not say which name is undefined.
+    environment.set_debug(true);
     environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
     // By default, the file name would select the escaping.
     environment.set_auto_escape_callback(|_| AutoEscape::None);
