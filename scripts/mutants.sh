@@ -1,5 +1,6 @@
 #!/bin/sh
-# Positive controls: with the feature planted-bugs, the server has known bugs that TENURE_MUTANT selects, and the tests must catch each one.
+# Positive controls: with the feature planted-bugs, the server has known bugs that TENURE_MUTANT selects,
+# and the tests must catch each one.
 # A bug that survives, or a control that did not run, fails the script.
 # Needs root for the power cuts and strace for the failing syncs.
 set -eu

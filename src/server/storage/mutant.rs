@@ -1,7 +1,7 @@
 //! Known bugs that a test run can switch on, as positive controls that prove the checks find them.
 //!
-//! Only `scripts/mutants.sh` builds with the feature `planted-bugs`. Without it, nothing reads `TENURE_MUTANT` and no bug
-//! can be switched on. It must not know what the code that plants a bug does.
+//! Only `scripts/mutants.sh` builds with the feature `planted-bugs`. Without it, nothing reads `TENURE_MUTANT` and no
+//! bug can be switched on. It must not know what the code that plants a bug does.
 
 /// One planted bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

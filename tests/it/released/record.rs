@@ -235,7 +235,7 @@ async fn record_what_this_version_writes() {
     std::fs::write(release.file_path("backup.snap"), backup).unwrap();
     let node = Node::start_with(&restore_into_new_dir(&release.backup_path()), SERVER_FLAGS).await;
     let mut from_backup = query_all_contents(&node, &["early", "placed", "large"]).await;
-    // Tokens are not promised to survive a restore, and a restore onto a running cluster keeps that cluster's autopilot.
+    // Tokens are not promised to survive a restore, and neither is the state of autopilot.
     from_backup.remove("GET /v1/tokens");
     from_backup.remove("GET /v1/autopilot");
     let sections = json!({"hash": hash, "data": held, "restored": from_backup});

@@ -27,7 +27,7 @@ pub(crate) struct AutopilotTable {
     pub(crate) departures: BTreeMap<u64, Departure>,
     /// Newest first.
     pub(crate) recent_steps: VecDeque<StepRecord>,
-    /// Whether autopilot has been turned on or off at feature level 6 or later. A change of other settings does not count.
+    /// Whether autopilot has been turned on or off since feature level 6. Changing other settings does not count.
     #[serde(with = "Since::<6>")]
     pub(crate) has_chosen_mode: bool,
 }

@@ -1,5 +1,5 @@
-//! Remembers that this member has created its cluster with `--autopilot`, until the cluster has applied that. Without the
-//! mark, a restart in between could not tell the new cluster from an old one, where the flag has no effect.
+//! Remembers that this member has created its cluster with `--autopilot`, until the cluster has applied that. Without
+//! the mark, a restart in between could not tell the new cluster from an old one, where the flag has no effect.
 //!
 //! Invariant: the mark is durable before the cluster's first log entry. It must not know how autopilot is turned on.
 

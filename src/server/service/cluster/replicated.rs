@@ -115,7 +115,8 @@ impl ClusterSettings<'_> {
                 self.raise_feature_level().await?;
             }
         }
-        Err(Rejection::upgrade_needed().into())
+        let problem = "upgrade all members to this release first, and start any that are down".to_owned();
+        Err(Rejection::Invalid { field: "feature_level".to_owned(), problem }.into())
     }
 
     /// Raises the level to the highest that every member supports. Beyond that, a member could not follow the log.
