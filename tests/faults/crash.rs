@@ -6,6 +6,7 @@ use super::server::{LaunchConfig, crash};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::time::Duration;
+use tenure_test_support::process::PROCESS_TIMEOUT;
 
 #[test]
 fn kills_cause_no_lost_or_phantom_writes() {
@@ -18,7 +19,9 @@ fn kills_cause_no_lost_or_phantom_writes() {
     let mut server = campaign.setup.start();
     for _ in 0..super::size_for_run("TENURE_FAULT_KILLS", 15, 100) {
         let delay = Duration::from_millis(rng.random_range(1..=400));
-        let ops = campaign.run_load_during_fault(server, |server, _| {
+        let ops = campaign.run_load_during_fault(server, |server, answered| {
+            // On a busy machine, the delay alone may pass before the clients have done anything.
+            super::eventually_blocking("the load has begun", PROCESS_TIMEOUT, || (answered() >= 20).then_some(()));
             std::thread::sleep(delay);
             crash(server);
         });
