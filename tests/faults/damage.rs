@@ -4,7 +4,11 @@
 use super::eventually_blocking;
 use super::server::{LaunchConfig, assert_writes_present, crash, put_numbered_keys, stop};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
+use tenure::model::Fault;
+use tenure::storage::realdisk::RealDisk;
+use tenure::storage::wal::{Wal, WalOptions};
 use tenure_test_support::process::ServerProcess;
 
 fn flip_bit(path: &Path, at: usize) {
@@ -105,11 +109,31 @@ fn start_with_value_files(scratch: &Path) -> (LaunchConfig, ServerProcess, Vec<(
     (setup, server, acknowledged)
 }
 
+/// Whether the log of a stopped member has lost its first entries.
+fn is_log_purged(setup: &LaunchConfig) -> bool {
+    let options = WalOptions::new(setup.data_dir.join("wal"), Arc::new(|fault: &Fault| panic!("{fault}")));
+    let (wal, recovered) = Wal::open(Arc::new(RealDisk), options).unwrap();
+    wal.close();
+    recovered.purged.is_some()
+}
+
 #[test]
 fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file() {
     let scratch = tempfile::tempdir().unwrap();
-    let (setup, server, acknowledged) = start_with_value_files(scratch.path());
+    let (setup, server, mut acknowledged) = start_with_value_files(scratch.path());
     crash(server);
+    // The log is purged in the background. Until then, the member can start from the log alone.
+    let mut round = 0;
+    eventually_blocking("the log is purged", Duration::from_secs(60), || {
+        if is_log_purged(&setup) {
+            return Some(());
+        }
+        round += 1;
+        let server = setup.start();
+        acknowledged.extend(put_numbered_keys(&mut setup.client(), &format!("more/{round}"), 40, 8_000));
+        crash(server);
+        None
+    });
     let file = setup.list_files("snapshot", ".values").remove(0);
     flip_bit(&file, 1_000);
     let said = setup.start_expecting_failure();
