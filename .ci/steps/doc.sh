@@ -6,6 +6,5 @@ prepare() {
 }
 
 check() {
-    # Asking for the examples selects the features that clippy has already checked the dependencies with.
     RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps --quiet --lib --examples
 }
