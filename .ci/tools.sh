@@ -105,3 +105,13 @@ require_fault_tests() {
 allow_skipped_parts() {
     "$@" || [ $? = 77 ]
 }
+
+# install_console DIR: installs the console's packages in a copy, which keeps node_modules out of the sources. The copy
+# also has the other files that the tests read.
+install_console() {
+    require_program npm
+    rm -rf "$1"
+    mkdir -p "$1"
+    cp -r --parents src/console openapi.yaml tests/it/auth/rights.txt "$1"
+    npm --prefix "$1/src/console" ci --no-audit --no-fund --silent
+}

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The Rust documentation builds without warnings.
+# The Rust documentation builds without warnings. For changes to doc comments that contain links.
 
 prepare() {
     install_c_compiler

@@ -1,0 +1,12 @@
+# shellcheck shell=bash
+# The web console works in Chromium. For changes to the console or to the routes that it uses.
+
+prepare() {
+    require_program chromium chromium
+    build_binary
+    install_console "$TOOLS/console-pages"
+}
+
+check() {
+    npm --prefix "$TOOLS/console-pages/src/console" run --silent browse
+}
