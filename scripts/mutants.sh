@@ -114,7 +114,6 @@ simulated KeepAliveWithoutQuorum leases
 simulated SnapshotForgetsRequests
 simulated SnapshotForgetsLeases
 simulated ValueFileNotSynced
-# One in some forty of such runs finds it.
 export TENURE_SIM_FAULTS=Late
 simulated LateAnswersConfirm "$stale"
 # One in some twenty.

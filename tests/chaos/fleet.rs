@@ -447,7 +447,8 @@ impl Fleet {
 
     /// Counts the snapshots installed by all members, past and present.
     pub(crate) fn snapshots_installed(&self) -> usize {
-        self.count_in_logs("caught up from a snapshot")
+        // The second is the message of 0.1.0 and 0.2.0.
+        self.count_in_logs("caught up from a snapshot") + self.count_in_logs("brought up to the others by a snapshot")
     }
 
     /// Counts how often `text` appears in the output of all members, past and present.

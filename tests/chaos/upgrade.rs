@@ -2,7 +2,8 @@
 //! the same data. Clients must not notice. The campaign's checkers verify every response and every watch, a retried
 //! request is applied exactly once, a renewed lease does not expire, and no member's state ever diverges.
 //!
-//! An upgrade may also stop halfway, so clusters of two versions get the short forms of the campaign and of the moves.
+//! An upgrade may also stop halfway, so clusters of two versions get the short forms of the campaign and of the moves,
+//! and send each other snapshots.
 //!
 //! `TENURE_RELEASED` lists the released binaries, separated by colons. The tests run with each of them.
 
@@ -141,6 +142,34 @@ fn namespaces_move_between_groups_of_two_versions() {
         if has_groups {
             moves::run_with_release(released);
         }
+    });
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn each_version_installs_a_snapshot_of_the_other() {
+    run_with_each_release(|released| {
+        let mut fleet = Fleet::start_mixed(released, 3, &["--snapshot-bytes=16KiB"], false);
+        let mut keys = 20;
+        // Slot 0 runs the release, and slot 1 this version.
+        for (sender, receiver) in [(0, 1), (1, 0)] {
+            let installed = fleet.snapshots_installed();
+            // The log is purged in the background, so the receiver may have to miss more than one round.
+            eventually_blocking("a snapshot is installed", 4 * RECOVERY_TIMEOUT, || {
+                fleet.make_leader("/v1/cluster/leader", sender);
+                assert!(fleet.terminate(receiver).success());
+                // A purge needs two snapshots, and each comes once the store has grown by half.
+                for number in keys..4 * keys {
+                    fleet.put(sender, &format!("k/{number}"), &"x".repeat(2_000));
+                }
+                keys *= 4;
+                fleet.launch(receiver);
+                fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+                fleet.assert_same_state_hash(&[0, 1, 2]);
+                (fleet.snapshots_installed() > installed && fleet.wait_for_leader().0 == sender).then_some(())
+            });
+        }
+        assert!(fleet.find_panic_lines().is_empty(), "{:?}", fleet.find_panic_lines());
     });
 }
 

@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("model", &[]),
     ("env", &[]),
-    ("histograms", &[]),
     ("dial", &[]),
     // The client library is a crate of its own, and these are its own modules.
     ("clients", &["client", "watch"]),

@@ -19,4 +19,4 @@ pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
 pub use files::{read_small_file, read_small_text};
 pub use signal::Signal;
 pub use tasks::TaskSet;
-pub(crate) use timer_grid::{align_to_grid, set_timer_grid, start_aligned_interval};
+pub(crate) use timer_grid::{set_timer_grid, start_aligned_interval};

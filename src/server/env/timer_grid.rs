@@ -1,31 +1,27 @@
 //! Lets periodic timers fire together. An idle member spends most of its CPU time on waking up, and each of its Raft
 //! groups has timers of its own.
 //!
-//! Invariant: a deadline or a period only ever grows, by less than one step of the grid. This module must not know what the
-//! timers are for.
+//! Invariant: a period only ever grows, by less than one step of the grid. This module must not know what the timers
+//! are for.
 
 use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The grid's origin and step. It is global because openraft's timers can be given no state.
+/// The grid's origin and step. All groups of the process share it.
 static GRID: OnceLock<(Instant, Duration)> = OnceLock::new();
 
-/// Only the first call counts. Until then, deadlines are left as they are.
+/// Only the first call counts. Until then, intervals are not aligned.
 pub(crate) fn set_timer_grid(step: Duration) {
     GRID.get_or_init(|| (Instant::now(), step));
 }
 
-/// Returns the first point of the grid that is at least `delay` from now.
-pub(crate) fn align_to_grid(delay: Duration) -> Instant {
-    let deadline = Instant::now() + delay;
-    GRID.get().map_or(deadline, |(origin, step)| deadline + pad_to_multiple(deadline.duration_since(*origin), *step))
-}
-
 /// Returns an interval that ticks on the grid, with `period` rounded up to whole steps. It skips missed ticks.
 pub(crate) fn start_aligned_interval(period: Duration) -> tokio::time::Interval {
-    let period = GRID.get().map_or(period, |(_, step)| period + pad_to_multiple(period, *step));
-    let mut interval = tokio::time::interval_at(align_to_grid(Duration::ZERO), period);
+    let now = Instant::now();
+    let (origin, step) = GRID.get().copied().unwrap_or((now, period));
+    let start = now + pad_to_multiple(now.duration_since(origin), step);
+    let mut interval = tokio::time::interval_at(start, period + pad_to_multiple(period, step));
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     interval
 }

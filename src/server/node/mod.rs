@@ -49,9 +49,6 @@ use tokio_util::sync::CancellationToken;
 
 /// The share of the shutdown timeout that open requests may take.
 const DRAIN_PERCENT: u32 = 60;
-/// The distance between the points of the timer grid, in percent of the heartbeat interval. It is a little more than a
-/// third, so that every third point sends a heartbeat, even if the previous heartbeat was a little late.
-const TIMER_GRID_PERCENT: u32 = 35;
 /// How long the audit log may take to write its last lines.
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -94,7 +91,7 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     // From here on SIGHUP does not end the process. It is handled once there is something to reload.
     let hangup = listen_for_signal(SignalKind::hangup())?;
     data_dir::etcd_dir::refuse_new_store_in_place_of_etcd(&config)?;
-    set_timer_grid(config.heartbeat * TIMER_GRID_PERCENT / 100);
+    set_timer_grid(config.heartbeat);
     let ports = start::bind_ports(config).await?;
     let mut registry = Registry::default();
     let node = start::open_data_dir(ports.config, Metrics::new(&mut registry))?;

@@ -22,7 +22,7 @@ pub enum Mutant {
     LocalReads,
     /// A read barrier stays valid for an election timeout, measured by the wall clock.
     LeaseReadsOnWallClock,
-    /// A read barrier trusts openraft's own leadership check, which late replies to earlier appends can satisfy.
+    /// A late response to an append that was sent before a read counts as that read's barrier.
     LateAnswersConfirm,
     /// An entry counts as applied before its data can be read.
     AppliedAheadOfData,

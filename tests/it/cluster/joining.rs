@@ -188,11 +188,12 @@ async fn copy_of_a_running_members_data_dir_fails_to_start() {
     let dir = TempDir::new().unwrap();
     let copied = Command::new("cp").arg("-r").arg(cluster.data_dir(2)).arg(dir.path().join("copy")).status().unwrap();
     assert!(copied.success());
-    let copy = Command::new(binary_path())
+    let copy = tokio::process::Command::new(binary_path())
         .args(["serve", "--name", "n3", "--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0", "--data-dir"])
         .arg(dir.path().join("copy"))
-        .output()
-        .unwrap();
+        .kill_on_drop(true)
+        .output();
+    let copy = tokio::time::timeout(TIMEOUT, copy).await.expect("the copy keeps running").unwrap();
     let said = String::from_utf8_lossy(&copy.stderr);
     assert!(said.contains("another process is running with a copy of this data directory"), "{said}");
     assert_eq!(cluster.client(2).put("k", "v").await, Outcome::Done);

@@ -22,7 +22,7 @@ use crate::raft::handle::rollback;
 use crate::raft::handle::roster::Roster;
 use crate::raft::handle::storage::Storage;
 use crate::raft::link::agreement::Agreement;
-use crate::raft::link::network::{AddressBook, Network};
+use crate::raft::link::network::Network;
 use crate::raft::link::{LeaderContact, Link, stall};
 use crate::raft::log::store::LogStore;
 use crate::raft::proposals::batcher::Batcher;
@@ -38,6 +38,7 @@ use crate::storage::snapshot::SnapshotStore;
 use crate::storage::wal::{Recovered, Wal};
 use crate::telemetry::metrics::Metrics;
 use openraft::Raft;
+use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
@@ -152,8 +153,7 @@ impl Consensus {
                 fatal: fatal.clone(),
             },
         ));
-        let directory = AddressBook::default();
-        let network = Network::new(transport.clone(), directory.clone(), log.clone(), metrics.peers.clone());
+        let network = Network::new(transport.clone(), log.clone(), metrics.peers.clone());
         let start_raft = || {
             let state_machine = StateMachine { applier: applier.clone(), snapshots: snapshots.clone() };
             Raft::new(options.id, raft_config.clone(), network.clone(), log.clone(), state_machine)
@@ -167,8 +167,9 @@ impl Consensus {
                 start_raft().await
             }
         };
-        let raft = raft.map_err(|error| Fault::Invariant(format!("raft did not start: {error}")))?;
-        directory.attach_metrics(raft.server_metrics());
+        let raft = raft.map_err(start_error)?;
+        // Until Raft first publishes its metrics, they show an empty log and no members.
+        raft.metrics().changed().await.map_err(start_error)?;
         let heard = LeaderContact::new(clock.clone(), LEADER_SILENCE_FACTOR * options.election_max);
         let link = Arc::new(Link {
             id: options.id,
@@ -182,8 +183,9 @@ impl Consensus {
             agreement,
             commit_notices: network.commit_notices.clone(),
             confirmed_by: Mutex::default(),
+            #[cfg(feature = "planted-bugs")]
+            acceptances: network.acceptances.clone(),
         });
-        link.elect_if_alone().await;
         let answering = TaskSet::new();
         let batcher = Batcher::start(link.clone(), clock, metrics.clone(), &answering);
         let (done, recovered) = watch::channel(false);
@@ -394,6 +396,10 @@ impl Consensus {
     pub(in crate::raft) fn snapshots(&self) -> &Arc<Snapshots> {
         &self.0.replica.snapshots
     }
+}
+
+fn start_error(error: impl fmt::Display) -> Fault {
+    Fault::Invariant(format!("raft did not start: {error}"))
 }
 
 /// Checks that the log and the restored snapshot fit together.

@@ -130,22 +130,15 @@ impl Leadership {
     /// Transfers leadership to the most up-to-date voter, if this member leads and a voter can take over.
     pub async fn transfer(&self) {
         let (link, options) = (&self.replica.link, &self.replica.options);
-        let mut asked = None;
         for heir in link.transfer_candidates().into_iter().take(CANDIDATES_MAX) {
             let name = self.display_name(heir);
             match link.transfer_leadership_to(heir, options.election_max).await {
                 TransferOutcome::SteppedDown => return,
-                TransferOutcome::Incomplete => {
-                    tracing::warn!(heir = name, "leadership transfer timed out");
-                    asked = Some(heir);
-                }
+                TransferOutcome::Incomplete => tracing::warn!(heir = name, "leadership transfer timed out"),
                 TransferOutcome::Declined => {
                     tracing::info!(heir = name, "cannot transfer leadership: the voter is unreachable or declined")
                 }
             }
-        }
-        if let Some(heir) = asked {
-            link.abort_transfer(heir).await;
         }
     }
 
@@ -160,8 +153,7 @@ impl Leadership {
             match link.transfer_leadership_to(to, options.election_max).await {
                 TransferOutcome::SteppedDown => break,
                 TransferOutcome::Incomplete => {
-                    tracing::warn!(to = self.display_name(to), "leadership transfer timed out, aborting it");
-                    link.abort_transfer(to).await;
+                    tracing::warn!(to = self.display_name(to), "leadership transfer timed out");
                     break;
                 }
                 TransferOutcome::Declined if clock.monotonic().saturating_sub(began) < options.election_max => {

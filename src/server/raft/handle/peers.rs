@@ -11,8 +11,8 @@ use crate::raft::link::agreement::DivergenceStatus;
 use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Change, Head, Purpose};
 use crate::raft::protocol::transport::{Lane, ResponseStream, TransportError, to_transport_error};
-use crate::raft::protocol::types::{MemberId, Types, Vote};
-use crate::raft::protocol::wire::{self, Portable};
+use crate::raft::protocol::types::{MemberId, Types};
+use crate::raft::protocol::wire::{self, Portable, WireHeartbeatResponse, WireVoteRequest};
 use crate::raft::snapshots::spool::Spool;
 use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::state::restored::RestoreTarget;
@@ -20,9 +20,8 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use openraft::Snapshot;
-use openraft::alias::SnapshotOf;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError};
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteResponse};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -52,10 +51,9 @@ impl Responder<'_> {
             return Err(to_transport_error("this member shuts down"));
         }
         match call {
-            Call::Vote(vote) => {
-                encode_response(&replica.link.raft.vote(vote).await.map_err(to_transport_error)?.to_wire())
-            }
+            Call::Vote(vote) => encode_response(&self.answer_vote(vote).await?.to_wire()),
             Call::PreVote(vote) => {
+                let vote = vote.into_request(None);
                 encode_response(&replica.link.raft.pre_vote(vote).await.map_err(to_transport_error)?.to_wire())
             }
             Call::TransferLeader(transfer) => {
@@ -67,11 +65,15 @@ impl Responder<'_> {
             Call::Heartbeat(beat) => {
                 let response = replica.link.raft.append_entries(beat).await.map_err(to_transport_error)?;
                 match response {
-                    AppendEntriesResponse::HigherVote(_) => {}
-                    AppendEntriesResponse::Conflict => replica.rolled_back.cancel(),
-                    _ => replica.link.leader_contact.record(),
+                    Ok(_) => replica.link.leader_contact.record(),
+                    Err(AppendError::Conflict { .. }) => replica.rolled_back.cancel(),
+                    Err(AppendError::HigherVote(_)) => {}
                 }
-                encode_response(&response.to_wire())
+                // A heartbeat needs no disk, but the leader must not count on a member that cannot store entries.
+                if response.is_ok() && replica.is_disk_stalled() {
+                    return Err(to_transport_error("this member's disk is stalled"));
+                }
+                encode_response(&WireHeartbeatResponse::from(response))
             }
             Call::Propose(batch) => encode_response(&match replica.ensure_writable() {
                 Ok(()) => replica.batcher.propose_while_leading(batch, consensus.leader().watch_term()).await,
@@ -111,6 +113,13 @@ impl Responder<'_> {
             }
             Call::WallClock => encode_response(&replica.clock().wall_ms()),
         }
+    }
+
+    async fn answer_vote(self, request: WireVoteRequest) -> Result<VoteResponse<Types>, TransportError> {
+        let raft = &self.0.replica().link.raft;
+        // Ask Raft directly: its metrics show a vote only once that is flushed.
+        let followed = raft.with_raft_state(|state| *state.vote_ref()).await.ok();
+        raft.vote(request.into_request(followed)).await.map_err(to_transport_error)
     }
 
     /// Encodes a read index, and releases the commit notice that the follower needs to reach that index.
@@ -153,7 +162,7 @@ impl Responder<'_> {
         let answers = self.0.replica().link.raft.stream_append(requests).map(move |answer| {
             let answer = answer.map_err(to_transport_error)?;
             // A conflict also counts as contact with the leader. Only a sender with an older term does not.
-            if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
+            if !matches!(answer, Err(AppendError::HigherVote(_))) {
                 consensus.replica().link.leader_contact.record();
             }
             encode_response(&answer.to_wire())
@@ -210,7 +219,10 @@ impl Responder<'_> {
         match head.purpose {
             Purpose::Install(vote) => {
                 let snapshot = Snapshot { meta: head.meta, snapshot: SnapshotHandle::Received(import.into()) };
-                encode_response(&self.install_snapshot(vote, snapshot).await?.to_wire())
+                let link = &self.0.replica().link;
+                link.leader_contact.record();
+                let response = link.raft.install_full_snapshot(vote, snapshot).await.map_err(to_transport_error)?;
+                encode_response(&response.to_wire())
             }
             Purpose::Repair => {
                 encode_response(&self.0.integrity().install_repair_snapshot(import).await.map_err(to_transport_error)?)
@@ -223,22 +235,6 @@ impl Responder<'_> {
             }
             Purpose::Export(_) => Err(to_transport_error("an export sends no snapshot")),
         }
-    }
-
-    async fn install_snapshot(
-        self,
-        vote: Vote,
-        snapshot: SnapshotOf<Types, SnapshotHandle>,
-    ) -> Result<SnapshotResponse<Types>, TransportError> {
-        let (link, index) = (&self.0.replica().link, snapshot.meta.last_log_id.map_or(0, |last| last.index));
-        link.leader_contact.record();
-        let response = link.raft.install_full_snapshot(vote, snapshot).await.map_err(to_transport_error)?;
-        // openraft skips a snapshot of entries that are committed here. Before 0.10.2, it then acknowledges them even if
-        // they are not flushed yet.
-        if response.vote == vote && !link.applier.progress().covers(index) {
-            link.applier.flush_tracker.wait_for_index(index).await;
-        }
-        Ok(response)
     }
 }
 

@@ -109,10 +109,14 @@ impl Replica {
         if !self.link.agreement.divergence_status().may_serve() {
             return Err(Failure::not_proposed(Why::Diverged));
         }
-        match self.options.disk.as_ref().and_then(DiskStall::stalled_for) {
-            Some(_) => Err(Failure::not_proposed(Why::DiskStalled)),
-            None => Ok(()),
+        match self.is_disk_stalled() {
+            true => Err(Failure::not_proposed(Why::DiskStalled)),
+            false => Ok(()),
         }
+    }
+
+    pub(super) fn is_disk_stalled(&self) -> bool {
+        self.options.disk.as_ref().and_then(DiskStall::stalled_for).is_some()
     }
 
     pub(super) fn state(&self) -> State {

@@ -80,7 +80,7 @@ impl Roster {
         let membership = latest.membership();
         let [voters] = membership.get_joint_config().as_slice() else { return None };
         let index = latest.log_id().filter(|at| Some(*at) == *committed.log_id())?.index;
-        Some(GroupMembership { index, voters: voters.clone(), learners: membership.learner_ids().collect() })
+        Some(GroupMembership { index, voters: voters.clone(), learners: membership.non_write_voter_ids().collect() })
     }
 
     /// The log index of the membership that `list` returns.

@@ -14,7 +14,6 @@ use crate::model::log::Command;
 use crate::model::{Failure, Outcome, Why, codec};
 use crate::raft::link::agreement::Agreement;
 use crate::raft::link::commit_notices::CommitNotices;
-use crate::raft::link::network::ServerMetrics;
 use crate::raft::link::stall::TransferLeadership;
 use crate::raft::log::store::LogStore;
 use crate::raft::proposals::answer::ProposalResult;
@@ -22,15 +21,16 @@ use crate::raft::proposals::batcher::{self, Route};
 use crate::raft::proposals::log_clock::median;
 use crate::raft::protocol::message::{Call, Forwarded};
 use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError, to_transport_error};
-use crate::raft::protocol::types::{Callback, LogBatch, Member, MemberId, Types};
+use crate::raft::protocol::types::{Callback, LogBatch, MemberId, Membership, Types};
 use crate::raft::snapshots::state_machine::RaftNode;
 use crate::raft::state::applier::Applier;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::metrics::RaftMetrics;
+use openraft::metrics::{RaftMetrics, RaftServerMetrics};
 use openraft::raft::ClientWriteResult;
-use openraft::{Instant, Membership, ServerState};
+use openraft::{Instant, ServerState};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -47,7 +47,7 @@ pub(crate) struct Link {
     pub(crate) raft: RaftNode,
     /// Raft's server metrics, which every request reads. The receiver is shared, because creating one per request would
     /// make all threads contend on one counter.
-    pub(crate) server_metrics: ServerMetrics,
+    pub(crate) server_metrics: WatchReceiverOf<Types, RaftServerMetrics<Types>>,
     pub(crate) applier: Arc<Applier>,
     pub(crate) log: LogStore,
     pub(crate) transport: Arc<dyn Transport>,
@@ -58,6 +58,8 @@ pub(crate) struct Link {
     pub(crate) commit_notices: CommitNotices,
     /// The members that most recently confirmed this member's leadership.
     pub(crate) confirmed_by: Mutex<BTreeSet<MemberId>>,
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) acceptances: tokio::sync::watch::Sender<()>,
 }
 
 /// Tracks when this member last heard from a leader.
@@ -94,17 +96,6 @@ fn is_sole_voter(mut voters: impl Iterator<Item = MemberId>, id: MemberId) -> bo
 }
 
 impl Link {
-    /// Starts an election at once if this member is the only voter. No other member can lead, so there is no reason to
-    /// wait for the election timeout.
-    pub(crate) async fn elect_if_alone(&self) {
-        let id = self.id;
-        let alone =
-            self.raft.with_raft_state(move |state| is_sole_voter(state.membership_state.effective().voter_ids(), id));
-        if alone.await.unwrap_or(false) {
-            drop(self.raft.trigger().elect(false).await);
-        }
-    }
-
     /// Whether this member leads as the only voter. Then no other member can lead, or has led since this one recovered.
     /// Every acknowledged write is already applied here, so a read needs no barrier.
     ///
@@ -223,17 +214,9 @@ impl batcher::Log for Link {
 }
 
 impl Link {
-    fn other_voters(&self, membership: &Membership<MemberId, Member>) -> Vec<Peer> {
+    fn other_voters(&self, membership: &Membership) -> Vec<Peer> {
         let voters = membership.voter_ids().filter(|id| *id != self.id);
         voters.filter_map(|id| Some(Peer { id, member: membership.get_node(&id)?.clone() })).collect()
-    }
-
-    /// A planted bug: uses openraft's own leadership confirmation, which accepts late responses.
-    #[cfg(feature = "planted-bugs")]
-    pub(crate) async fn confirm_by_any_answer(&self) -> Result<(), Failure> {
-        let confirmed = self.raft.get_read_log_id(openraft::ReadPolicy::ReadIndex).await;
-        let (read, _) = confirmed.map_err(|_| no_leader_error())?;
-        self.wait_until_applied(read.index()).await.map(drop)
     }
 
     pub(crate) async fn wait_until_applied(&self, index: u64) -> Result<u64, Failure> {

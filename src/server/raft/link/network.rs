@@ -2,8 +2,8 @@
 //!
 //! openraft's messages are encoded with `protocol::wire`, so a transport need not understand them. Invariants: an
 //! unreachable peer never counts as granting a vote (openraft's default for pre-vote would count it); the appends of
-//! one stream are answered in order, and the responses end when the stream does; no append carries a commit index from
-//! a later term than its vote; a member that has lost entries that it acknowledged counts as unreachable.
+//! one stream are answered in order, and the responses end when the stream does; a member that has lost entries that
+//! it acknowledged counts as unreachable.
 
 use crate::model::{Fault, codec};
 use crate::raft::link::commit_notices::CommitNotices;
@@ -12,87 +12,75 @@ use crate::raft::log::store::LogStore;
 use crate::raft::protocol::message::{Call, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError};
 use crate::raft::protocol::types::{LogId, Member, MemberId, Types, Vote};
-use crate::raft::protocol::wire::{self, Portable};
+use crate::raft::protocol::wire::{self, Portable, WireHeartbeatResponse};
 use crate::raft::snapshots::stored::SnapshotHandle;
 #[cfg(feature = "planted-bugs")]
 use crate::storage::mutant::{self, Mutant};
 use crate::telemetry::peers::{PeerCalls, PeerMetrics};
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
-use openraft::alias::{SnapshotOf, WatchReceiverOf};
-use openraft::async_runtime::watch::WatchReceiver;
+use futures_util::StreamExt;
+use openraft::alias::SnapshotOf;
 use openraft::base::{BoxFuture as RaftFuture, BoxStream as RaftStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::metrics::RaftServerMetrics;
 use openraft::network::{
     Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption, RaftNetworkFactory,
 };
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::type_config::TypeConfigExt;
 use openraft::{Instant, OptionalSend};
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-/// The pause before retrying an append stream that could not be opened.
-const REOPEN_PAUSE: Duration = Duration::from_millis(50);
-
-/// Looks up the current address of a member. openraft keeps one client for as long as a member exists, and does not
-/// update it when the member's address changes.
-#[derive(Clone, Default)]
-pub(crate) struct AddressBook(Arc<OnceLock<ServerMetrics>>);
-
-pub(crate) type ServerMetrics = WatchReceiverOf<Types, RaftServerMetrics<Types>>;
-
-impl AddressBook {
-    /// Connects the directory to Raft's metrics, once Raft has started.
-    pub(crate) fn attach_metrics(&self, metrics: ServerMetrics) {
-        self.0.get_or_init(|| metrics);
-    }
-
-    fn find_member(&self, id: MemberId) -> Option<Member> {
-        self.0.get()?.borrow_watched().membership_config.membership().get_node(&id).cloned()
-    }
-}
+/// The last entry that a member has acknowledged to this leader.
+type Acknowledged = Arc<Mutex<Option<LogId>>>;
 
 #[derive(Clone)]
 pub(crate) struct Network {
     transport: Arc<dyn Transport>,
-    address_book: AddressBook,
     log: LogStore,
     /// Records the round-trip times of heartbeats.
     metrics: PeerMetrics,
     pub(crate) commit_notices: CommitNotices,
+    /// By term and member. It outlives a client, because openraft replaces that when the member's details change.
+    acknowledged: BTreeMap<(u64, MemberId), Acknowledged>,
+    /// For a planted bug: changes whenever a member accepts an append or a heartbeat.
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) acceptances: tokio::sync::watch::Sender<()>,
 }
 
 impl Network {
-    pub(crate) fn new(
-        transport: Arc<dyn Transport>,
-        directory: AddressBook,
-        log: LogStore,
-        metrics: PeerMetrics,
-    ) -> Self {
-        Self { transport, address_book: directory, log, metrics, commit_notices: CommitNotices::default() }
+    pub(crate) fn new(transport: Arc<dyn Transport>, log: LogStore, metrics: PeerMetrics) -> Self {
+        Self {
+            transport,
+            log,
+            metrics,
+            commit_notices: CommitNotices::default(),
+            acknowledged: BTreeMap::new(),
+            #[cfg(feature = "planted-bugs")]
+            acceptances: tokio::sync::watch::Sender::default(),
+        }
     }
 
-    fn build_client(&self, id: MemberId, member: &Member, append_lane: Lane) -> Client {
-        let Self { transport, address_book: directory, log, metrics, commit_notices } = self.clone();
-        let calls = metrics.calls_to(id);
+    fn build_client(&mut self, id: MemberId, member: &Member, append_lane: Lane) -> Client {
+        let term = self.log.vote_term();
+        self.acknowledged.retain(|(acknowledged_in, _), _| *acknowledged_in == term);
         Client {
-            transport,
-            address_book: directory,
-            log,
-            id,
-            member: member.clone(),
+            transport: self.transport.clone(),
+            peer: Peer { id, member: member.clone() },
             append_lane,
-            acknowledged: None,
+            acknowledged: self.acknowledged.entry((term, id)).or_default().clone(),
             has_refreshed_snapshot: false,
-            call_metrics: calls,
-            commit_notices,
+            call_metrics: self.metrics.calls_to(id),
+            commit_notices: self.commit_notices.clone(),
+            #[cfg(feature = "planted-bugs")]
+            acceptances: self.acceptances.clone(),
         }
     }
 }
@@ -115,29 +103,26 @@ impl RaftNetworkFactory<Types> for Network {
 
 pub(crate) struct Client {
     transport: Arc<dyn Transport>,
-    address_book: AddressBook,
-    log: LogStore,
-    id: MemberId,
-    /// The member's details from when this client was created.
-    member: Member,
+    peer: Peer,
     append_lane: Lane,
-    /// The last entry that the member has acknowledged to this client.
-    acknowledged: Option<LogId>,
+    acknowledged: Acknowledged,
     /// Whether a fresh snapshot was already written for this member. Once is enough, however fast the log grows.
     has_refreshed_snapshot: bool,
     call_metrics: PeerCalls,
     commit_notices: CommitNotices,
+    #[cfg(feature = "planted-bugs")]
+    acceptances: tokio::sync::watch::Sender<()>,
 }
 
 impl Client {
-    fn peer(&self) -> Peer {
-        Peer { id: self.id, member: self.address_book.find_member(self.id).unwrap_or_else(|| self.member.clone()) }
+    async fn call<T: DeserializeOwned>(&self, call: &Call, timeout: Duration) -> Result<T, RPCError<Types>> {
+        let request = codec::encode(call).map_err(map_codec_error)?;
+        let answer = self.transport.call(self.peer.clone(), Lane::Control, request.into(), timeout);
+        codec::decode("peer's answer", &answer.await.map_err(map_transport_error)?).map_err(map_codec_error)
     }
 
-    async fn call<T: Portable>(&self, call: &Call, timeout: Duration) -> Result<T, RPCError<Types>> {
-        let request = codec::encode(call).map_err(map_codec_error)?;
-        let answer = self.transport.call(self.peer(), Lane::Control, request.into(), timeout);
-        wire::decode("peer's answer", &answer.await.map_err(map_transport_error)?).map_err(map_codec_error)
+    async fn call_and_convert<T: Portable>(&self, call: &Call, option: RPCOption) -> Result<T, RPCError<Types>> {
+        T::from_wire(self.call(call, option.soft_ttl()).await?).map_err(map_codec_error)
     }
 
     /// Sends a heartbeat as a single call, because openraft would otherwise open a new stream for each one.
@@ -145,38 +130,39 @@ impl Client {
         &self,
         beat: AppendEntriesRequest<Types>,
         timeout: Duration,
-    ) -> Result<StreamAppendResult<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let (prev_log_id, begun) = (beat.prev_log_id, Types::now());
-        let answer = self.call::<AppendEntriesResponse<Types>>(&Call::Heartbeat(beat), timeout).await?;
+        let answer = self.call(&Call::Heartbeat(beat), timeout).await?;
         self.call_metrics.round_trip.observe(begun.elapsed().as_secs_f64());
         match answer {
-            AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => Ok(Ok(prev_log_id)),
-            AppendEntriesResponse::HigherVote(vote) => Ok(Err(StreamAppendError::HigherVote(vote))),
+            WireHeartbeatResponse::Success | WireHeartbeatResponse::PartialSuccess(_) => Ok(Ok(prev_log_id)),
+            WireHeartbeatResponse::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.into()))),
             // A heartbeat names the last entry that the member has acknowledged.
-            AppendEntriesResponse::Conflict => Err(lost_entries_error()),
+            WireHeartbeatResponse::Conflict => Err(lost_entries_error()),
         }
+    }
+
+    /// For a planted bug: reports each response that accepts its request.
+    #[cfg(feature = "planted-bugs")]
+    fn report_acceptances<'s>(&self, answers: AppendResults<'s>) -> AppendResults<'s> {
+        let acceptances = self.acceptances.clone();
+        Box::pin(answers.inspect(move |answer| {
+            acceptances.send_if_modified(|()| matches!(answer, Ok(Ok(_))));
+        }))
     }
 }
 
-/// Removes a commit index that belongs to a later leadership of this member.
-///
-/// openraft checks that a stream's leadership still holds, and only then reads the commit index (its issue 2245). If
-/// this member is elected again in between, a follower of the old term would apply entries that were never committed.
-/// A leader advances the commit index only to entries of its own, so the entry's leader reveals this case.
-fn drop_later_commit(mut append: AppendEntriesRequest<Types>) -> AppendEntriesRequest<Types> {
-    append.leader_commit = append.leader_commit.filter(|commit| commit.leader_id <= append.vote.leader_id);
-    append
-}
+type AppendResults<'s> = RaftStream<'s, Result<AppendResult<Types>, RPCError<Types>>>;
 
 /// Records an acknowledgement, and turns a conflict with an acknowledged entry into an error. openraft would count such
 /// a conflict as a sign of life.
 fn check_append_result(
     acknowledged: &mut Option<LogId>,
-    result: StreamAppendResult<Types>,
-) -> Result<StreamAppendResult<Types>, RPCError<Types>> {
+    result: AppendResult<Types>,
+) -> Result<AppendResult<Types>, RPCError<Types>> {
     match &result {
         Ok(matching) => *acknowledged = (*acknowledged).max(*matching),
-        Err(StreamAppendError::Conflict(at)) if Some(*at) <= *acknowledged => return Err(lost_entries_error()),
+        Err(AppendError::Conflict { log_id, .. }) if Some(*log_id) <= *acknowledged => return Err(lost_entries_error()),
         Err(_) => {}
     }
     Ok(result)
@@ -209,7 +195,7 @@ impl NetVote<Types> for Client {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.call(&Call::Vote(rpc), option.soft_ttl()).await
+        self.call_and_convert(&Call::Vote(rpc.into()), option).await
     }
 
     async fn pre_vote(
@@ -217,7 +203,7 @@ impl NetVote<Types> for Client {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.call(&Call::PreVote(rpc), option.soft_ttl()).await
+        self.call_and_convert(&Call::PreVote(rpc.into()), option).await
     }
 }
 
@@ -227,7 +213,7 @@ impl NetTransferLeader<Types> for Client {
         req: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        self.call(&Call::TransferLeader(req), option.soft_ttl()).await
+        self.call_and_convert(&Call::TransferLeader(req), option).await
     }
 }
 
@@ -236,59 +222,36 @@ impl NetStreamAppend<Types> for Client {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> RaftFuture<'s, Result<RaftStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
+    ) -> RaftFuture<'s, Result<AppendResults<'s>, RPCError<Types>>>
     where
         S: futures_util::Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let input = input.map(drop_later_commit);
-        if self.append_lane == Lane::Control {
-            let this = &*self;
-            let answers: RaftStream<'s, _> =
+        let this = &*self;
+        if this.append_lane == Lane::Control {
+            let answers: AppendResults<'s> =
                 Box::pin(input.then(move |beat| this.send_heartbeat(beat, option.hard_ttl())));
+            #[cfg(feature = "planted-bugs")]
+            let answers = this.report_acceptances(answers);
             return Box::pin(std::future::ready(Ok(answers)));
         }
         #[cfg(feature = "planted-bugs")]
         let (input, sent) = track_sent_appends(input);
-        // Entries that have been purged in the meantime can no longer be sent.
-        let log = self.log.clone();
-        let gap = Arc::new(AtomicBool::new(false));
-        let found = gap.clone();
-        let input = input.take_while(move |request| {
-            let is_gap = log.is_next_entry_purged(request.prev_log_id);
-            found.fetch_or(is_gap, Ordering::Relaxed);
-            std::future::ready(!is_gap)
-        });
         // A request that cannot be encoded ends the request stream, and so the response stream too.
-        let requests = self.commit_notices.coalesce(input).map(|request| wire::encode(&request).map(Bytes::from));
+        let requests = this.commit_notices.coalesce(input).map(|request| wire::encode(&request).map(Bytes::from));
         let requests = requests.take_while(|request| std::future::ready(request.is_ok()));
         let requests = requests.filter_map(|request| std::future::ready(request.ok())).boxed();
-        let answers = self.transport.stream(self.peer(), Lane::Append, requests, option.soft_ttl());
-        let acknowledged = &mut self.acknowledged;
+        let answers = this.transport.stream(this.peer.clone(), Lane::Append, requests, option.soft_ttl());
         Box::pin(async move {
-            let answers = match answers.await {
-                Ok(answers) => answers,
-                Err(error) => {
-                    // openraft only backs off before it hands out a request. None was taken here, so it would open the
-                    // next stream at once.
-                    tokio::time::sleep(REOPEN_PAUSE).await;
-                    return Err(map_transport_error(error));
-                }
-            };
-            let answers = answers.map(move |answer| {
+            let answers = answers.await.map_err(map_transport_error)?.map(|answer| {
                 let result = wire::decode("peer's answer", &answer.map_err(map_transport_error)?);
-                check_append_result(acknowledged, result.map_err(map_codec_error)?)
+                check_append_result(&mut this.acknowledged.lock(), result.map_err(map_codec_error)?)
             });
+            let answers: AppendResults<'s> = Box::pin(answers);
             #[cfg(feature = "planted-bugs")]
-            if mutant::is_active(Mutant::AckBeforeQuorum) {
-                let answers: RaftStream<'s, _> = Box::pin(ack_appends_on_send(sent, answers));
-                return Ok(answers);
-            }
-            let ended = stream::once(async move {
-                let why = "entries to send have been purged";
-                gap.load(Ordering::Relaxed).then(|| Err(map_transport_error(TransportError::Failed(why.into()))))
-            });
-            let answers = answers.chain(ended.filter_map(std::future::ready));
-            let answers: RaftStream<'s, _> = Box::pin(answers);
+            let answers = match mutant::is_active(Mutant::AckBeforeQuorum) {
+                true => ack_appends_on_send(sent, answers),
+                false => this.report_acceptances(answers),
+            };
             Ok(answers)
         })
     }
@@ -316,13 +279,11 @@ where
 
 /// For a planted bug: acknowledges appends as soon as they are sent, and discards the peer's real responses.
 #[cfg(feature = "planted-bugs")]
-fn ack_appends_on_send<'s>(
-    sent: SentLogIds,
-    answers: impl futures_util::Stream<Item = Result<StreamAppendResult<Types>, RPCError<Types>>> + Send + 's,
-) -> impl futures_util::Stream<Item = Result<StreamAppendResult<Types>, RPCError<Types>>> + Send + 's {
+fn ack_appends_on_send(sent: SentLogIds, answers: AppendResults<'_>) -> AppendResults<'_> {
+    use futures_util::stream;
     let sent = stream::unfold(sent, |mut sent| async move { Some((Some(Ok(Ok(sent.recv().await?))), sent)) });
     let forgotten = answers.map(|answer| answer.err().map(Err));
-    stream::select(sent, forgotten).filter_map(std::future::ready)
+    Box::pin(stream::select(sent, forgotten).filter_map(std::future::ready))
 }
 
 impl NetSnapshot<Types> for Client {
@@ -339,7 +300,7 @@ impl NetSnapshot<Types> for Client {
         let exchange = async {
             let offer = send_snapshot::announce_snapshot(
                 &*self.transport,
-                self.peer(),
+                self.peer.clone(),
                 Purpose::Install(vote),
                 snapshot,
                 option.soft_ttl(),
@@ -355,7 +316,7 @@ impl NetSnapshot<Types> for Client {
                     "the log was too long for the snapshot there was".into(),
                 )));
             }
-            stored.note_sent_to(self.id);
+            stored.note_sent_to(self.peer.id);
             let response = offer.send_remaining().await.map_err(map_transport_error)?;
             SnapshotResponse::from_wire(response).map_err(map_codec_error)
         };
@@ -377,26 +338,10 @@ mod tests {
     }
 
     #[test]
-    fn append_keeps_its_commit_index_unless_that_is_from_a_later_term() {
-        let send = |commit| {
-            let append = AppendEntriesRequest {
-                vote: Vote::new_committed(5, 1),
-                prev_log_id: Some(log_id(5, 9)),
-                entries: Vec::new(),
-                leader_commit: Some(commit),
-            };
-            drop_later_commit(append).leader_commit
-        };
-        assert_eq!(send(log_id(4, 7)), Some(log_id(4, 7)));
-        assert_eq!(send(log_id(5, 8)), Some(log_id(5, 8)));
-        assert_eq!(send(log_id(7, 8)), None);
-    }
-
-    #[test]
     fn conflict_is_an_error_only_at_an_acknowledged_entry() {
         let mut acknowledged = None;
         let mut is_passed_on = |result| check_append_result(&mut acknowledged, result).is_ok();
-        let conflict = |index| Err(StreamAppendError::Conflict(log_id(5, index)));
+        let conflict = |index| Err(AppendError::Conflict { log_id: log_id(5, index), hint: None });
         assert!(is_passed_on(conflict(8)));
         assert!(is_passed_on(Ok(Some(log_id(5, 6)))));
         assert!(is_passed_on(conflict(7)));

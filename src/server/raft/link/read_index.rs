@@ -1,8 +1,8 @@
 //! Finds the log index to apply before a read, and confirms that the leader still leads.
 //!
 //! This is the read index protocol from section 6.4 of Ongaro's dissertation, asking only as many members as a quorum
-//! needs. Invariant: every member that counts towards the quorum reported its latest term after the read arrived. It
-//! must not know who reads, or which reads share a round.
+//! needs, where openraft's own would ask all. Invariant: every member that counts towards the quorum reported its latest
+//! term after the read arrived. It must not know who reads, or which reads share a round.
 
 use crate::model::{Failure, LogPosition, Why};
 use crate::raft::link::barrier::ReadIndex;
@@ -10,10 +10,10 @@ use crate::raft::link::{Link, no_leader_error, to_millis};
 use crate::raft::proposals::batcher::Route;
 use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer, TransportError};
-use crate::raft::protocol::types::{Member, MemberId, StoredMembership, to_position};
+use crate::raft::protocol::types::{MemberId, Membership, StoredMembership, to_position};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use openraft::{Membership, ServerState};
+use openraft::ServerState;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -45,9 +45,6 @@ struct LeaderState {
 
 impl Link {
     /// Returns the commit index at the time of the call, once a quorum has confirmed that this member still leads.
-    ///
-    /// openraft's own implementation counts the response to one append for every later empty append too. So a late
-    /// response could confirm a leader that has been replaced.
     pub(super) async fn confirm_read_index(&self) -> Result<u64, Failure> {
         let LeaderState { term, committed, membership } = self.require_leader_state().await?;
         match self.confirm_term_with_quorum(term, membership.membership()).await {
@@ -63,6 +60,14 @@ impl Link {
         let agreed = BTreeSet::from([self.id, asker.id]);
         let is_sure = asker.term.max(self.log.vote_term()) <= term && is_quorum(membership.membership(), &agreed);
         Ok(is_sure.then_some(committed))
+    }
+
+    /// A planted bug: takes the next response of any member for a confirmation, however old its request is.
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) async fn confirm_by_any_answer(&self) -> Result<(), Failure> {
+        let LeaderState { committed, .. } = self.require_leader_state().await?;
+        self.acceptances.subscribe().changed().await.map_err(|_| no_leader_error())?;
+        self.wait_until_applied(committed).await.map(drop)
     }
 
     async fn require_leader_state(&self) -> Result<LeaderState, Failure> {
@@ -83,7 +88,7 @@ impl Link {
     }
 
     /// Asks a quorum whether `term` is still the latest. If so, no member has led in a later term before this call.
-    async fn confirm_term_with_quorum(&self, term: u64, membership: &Membership<MemberId, Member>) -> bool {
+    async fn confirm_term_with_quorum(&self, term: u64, membership: &Membership) -> bool {
         if self.log.vote_term() > term {
             return false;
         }
@@ -122,7 +127,7 @@ impl Link {
     }
 }
 
-fn is_quorum(membership: &Membership<MemberId, Member>, agreed: &BTreeSet<MemberId>) -> bool {
+fn is_quorum(membership: &Membership, agreed: &BTreeSet<MemberId>) -> bool {
     membership.get_joint_config().iter().all(|voters| voters.intersection(agreed).count() * 2 > voters.len())
 }
 

@@ -1,19 +1,13 @@
-//! Transfers leadership to another member, and takes it back if the transfer fails.
+//! Transfers leadership to another member.
 //!
-//! Once a leader has started a transfer, it accepts no more writes in its term, and openraft cannot cancel the
-//! transfer. So the target is first asked whether it is willing, and the wait is bounded. If the target does not take
-//! over within an election timeout, this member tries the next voter or ends the transfer. To end it, this member steps
-//! down by voting for the target in the next term, and then starts an election for the term after that.
-//!
-//! Invariant: each step is an ordinary Raft step (granting a vote, starting an election), so nothing here can produce
-//! two leaders in one term.
+//! Once a leader has started a transfer, it accepts no more writes in its term. So the target is first asked whether it
+//! is willing. If it does not take over within an election timeout, openraft makes this member stand for election again.
 
 use crate::raft::link::Link;
 use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer, TransportError};
-use crate::raft::protocol::types::{MemberId, Types, Vote, to_log_id};
+use crate::raft::protocol::types::MemberId;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::raft::VoteRequest;
 use openraft::{Instant, ServerState};
 use std::pin::pin;
 use std::time::Duration;
@@ -24,9 +18,9 @@ const TRANSFER_ATTEMPTS: u32 = 3;
 /// The outcome of a leadership transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TransferOutcome {
-    /// This member has stepped down: another member is a candidate or already leads.
+    /// This member no longer leads.
     SteppedDown,
-    /// The transfer started but did not complete. This member still leads, but accepts no writes.
+    /// The transfer started but did not complete. This member accepts no writes until it has been elected again.
     Incomplete,
     /// The target is unreachable or unwilling. This member leads as before.
     Declined,
@@ -53,6 +47,7 @@ impl Link {
     }
 
     /// Transfers leadership to `heir` if it is willing, and waits up to `patience` for this member to step down.
+    /// Then it waits as long for the next leader.
     ///
     /// The request is a single message that may be lost, so it is repeated meanwhile. A duplicate is harmless, because
     /// it belongs to a past term.
@@ -62,7 +57,7 @@ impl Link {
             return TransferOutcome::Declined;
         };
         let (heir_at, mut passed) = (Peer { id: heir, member }, TransferOutcome::Declined);
-        let mut server = self.raft.server_metrics();
+        let (term, mut server) = (self.term(), self.raft.server_metrics());
         for _ in 0..TRANSFER_ATTEMPTS {
             let mut round = pin!(tokio::time::sleep(patience / TRANSFER_ATTEMPTS));
             let willing = tokio::select! {
@@ -71,7 +66,7 @@ impl Link {
             };
             match willing {
                 Ok(true) => {}
-                Ok(false) | Err(TransportError::Unreachable(_)) => return passed,
+                Ok(false) | Err(TransportError::Unreachable(_)) => break,
                 Err(TransportError::Failed(_)) => {
                     round.await;
                     continue;
@@ -82,38 +77,18 @@ impl Link {
                 return TransferOutcome::SteppedDown;
             }
             passed = TransferOutcome::Incomplete;
-            let taken = async {
-                while server.borrow_watched().state == ServerState::Leader {
-                    if server.changed().await.is_err() {
-                        return;
-                    }
-                }
-            };
             tokio::select! {
-                () = taken => return TransferOutcome::SteppedDown,
+                _ = server.wait_until(|now| now.state != ServerState::Leader || now.vote.leader_id.term > term) => break,
                 () = round => {}
             }
         }
-        passed
-    }
-
-    /// Ends a failed transfer to `heir`: this member steps down and starts an election.
-    pub(crate) async fn abort_transfer(&self, heir: MemberId) {
-        let term = {
-            let server = self.server_metrics.borrow_watched();
-            if server.state != ServerState::Leader {
-                return;
-            }
-            server.vote.leader_id.term
-        };
-        let step_down = VoteRequest::<Types> {
-            vote: Vote::new(term + 1, heir),
-            last_log_id: self.log.last_position().map(to_log_id),
-            leadership_transfer: true,
-        };
-        // If either call fails, Raft has stopped or another member was faster.
-        drop(self.raft.vote(step_down).await);
-        drop(self.raft.trigger().elect(false).await);
+        if passed == TransferOutcome::Declined || (self.is_leader() && self.term() == term) {
+            return passed;
+        }
+        match self.wait_for_leader_after(term, patience).await {
+            Some(leader) if leader == self.id => TransferOutcome::Incomplete,
+            _ => TransferOutcome::SteppedDown,
+        }
     }
 
     pub(crate) fn term(&self) -> u64 {

@@ -97,11 +97,6 @@ impl LogStore {
         self.state.lock().purged.as_ref().map(to_position)
     }
 
-    /// Whether the entry that follows `id` has been purged.
-    pub(crate) fn is_next_entry_purged(&self, id: Option<LogId>) -> bool {
-        next_index(id) < next_index(self.state.lock().purged)
-    }
-
     /// Reads entries from the log without decoding them.
     pub(crate) fn read_raw_entries(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<WalEntry>, Fault> {
         self.wal.read(from, to, max_bytes)
@@ -191,8 +186,7 @@ impl RaftLogReader<Types> for LogStore {
             return Ok(Vec::new());
         }
         let mut found = self.read_entries(start, end, REPLICATE_BYTES)?;
-        // The range was purged before replication could send it. Return no entries rather than later ones. The network
-        // then ends the stream (`is_next_entry_purged`), and the leader falls back to a snapshot.
+        // openraft does not purge what it still reads. If it did, later entries must not take their place.
         if found.first().is_some_and(|entry| entry.log_id.index != start) {
             found.clear();
         }

@@ -9,18 +9,18 @@ use crate::model::namespace::{DEFAULT_ID, NamespaceId};
 use crate::model::{Fault, LogPosition};
 use crate::raft::protocol::incarnation::Incarnation;
 use crate::raft::protocol::types::{Member, MemberId, Types, Vote};
-use crate::raft::protocol::wire::{self, Portable};
+use crate::raft::protocol::wire::{self, Portable, WireVoteRequest};
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 use serde::{Deserialize, Serialize};
 
 /// A request sent with `Transport::call`. `remaining_ms` is the time left until the caller's deadline.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Call {
-    Vote(#[serde(with = "wire")] VoteRequest<Types>),
-    PreVote(#[serde(with = "wire")] VoteRequest<Types>),
+    Vote(WireVoteRequest),
+    PreVote(WireVoteRequest),
     TransferLeader(#[serde(with = "wire")] TransferLeaderRequest<Types>),
-    /// An append without entries. Response: `AppendEntriesResponse`.
+    /// An append without entries. Response: `WireHeartbeatResponse`.
     Heartbeat(#[serde(with = "wire")] AppendEntriesRequest<Types>),
     /// Forwards proposals to the leader. Response: `Vec<ProposalResult>`.
     Propose(Vec<Forwarded>),

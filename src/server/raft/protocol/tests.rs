@@ -3,11 +3,11 @@
 use super::incarnation::Incarnation;
 use super::message::{Call, Change, Forwarded, Head, Meta, Purpose};
 use super::types::{LogBatch, LogId, Member, Membership, Payload, StoredMembership, Types, Vote, to_log_id};
-use super::wire::{self, Portable};
+use super::wire::{self, Portable, WireHeartbeatResponse, WireVoteRequest};
 use crate::model::{LogPosition, codec};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -65,10 +65,11 @@ fn stored_vote_and_membership_keep_their_bytes() {
 
 #[test]
 fn elections_and_transfers_keep_their_bytes() {
-    let request =
-        |last_log_id, leadership_transfer| VoteRequest { vote: candidate(), last_log_id, leadership_transfer };
-    check_message("request-vote", &Call::Vote(request(Some(entry(7)), true)));
-    check_message("request-pre-vote", &Call::PreVote(request(None, false)));
+    let request = |last_log_id, leadership_transfer_from| {
+        WireVoteRequest::from(VoteRequest { vote: candidate(), last_log_id, leadership_transfer_from })
+    };
+    check_message("request-vote", &Call::Vote(request(Some(entry(7)), Some(leader()))));
+    check_message("request-pre-vote", &Call::PreVote(request(None, None)));
     check_value("vote-response", &VoteResponse { vote: candidate(), vote_granted: true, last_log_id: Some(entry(7)) });
     check_message("transfer", &Call::TransferLeader(TransferLeaderRequest::new(leader(), 2, Some(entry(7)))));
     let responses: [(_, TransferLeaderResponse<Types>); 3] = [
@@ -80,6 +81,18 @@ fn elections_and_transfers_keep_their_bytes() {
 }
 
 #[test]
+fn vote_request_is_a_transfer_only_from_the_leader_of_the_term_before() {
+    let receive = |leadership_transfer_from, followed| {
+        let sent = VoteRequest { vote: candidate(), last_log_id: None, leadership_transfer_from };
+        WireVoteRequest::from(sent).into_request(Some(followed)).leadership_transfer_from
+    };
+    assert_eq!(receive(Some(leader()), leader()), Some(leader()));
+    assert_eq!(receive(None, leader()), None);
+    assert_eq!(receive(Some(leader()), Vote::new_committed(4, 300)), None);
+    assert_eq!(receive(Some(leader()), Vote::new_committed(6, 1)), None);
+}
+
+#[test]
 fn heartbeats_and_appends_keep_their_bytes() {
     let append = |entries| AppendEntriesRequest {
         vote: leader(),
@@ -88,19 +101,19 @@ fn heartbeats_and_appends_keep_their_bytes() {
         leader_commit: Some(entry(6)),
     };
     check_message("heartbeat", &Call::Heartbeat(append(Vec::new())));
-    check_value("heartbeat-accepted", &AppendEntriesResponse::Success);
-    check_value("heartbeat-conflict", &AppendEntriesResponse::Conflict);
-    check_value("heartbeat-higher-vote", &AppendEntriesResponse::HigherVote(candidate()));
     let payloads =
         [Payload::Blank, Payload::Normal(LogBatch { bytes: "batch".into() }), Payload::Membership(membership())];
     let entries = (8..).zip(payloads).map(|(index, payload)| openraft::Entry { log_id: entry(index), payload });
     check_value("append", &append(entries.collect()));
-    let results: [(_, StreamAppendResult<Types>); 3] = [
-        ("append-accepted", Ok(Some(entry(10)))),
-        ("append-conflict", Err(StreamAppendError::Conflict(entry(7)))),
-        ("append-higher-vote", Err(StreamAppendError::HigherVote(candidate()))),
+    let results: [(_, AppendResult<Types>); 3] = [
+        ("accepted", Ok(Some(entry(10)))),
+        ("conflict", Err(AppendError::Conflict { log_id: entry(7), hint: None })),
+        ("higher-vote", Err(AppendError::HigherVote(candidate()))),
     ];
-    results.iter().for_each(|(name, result)| check_value(name, result));
+    for (name, result) in results {
+        check_value(&format!("append-{name}"), &result);
+        check_message(&format!("heartbeat-{name}"), &WireHeartbeatResponse::from(result));
+    }
 }
 
 #[test]

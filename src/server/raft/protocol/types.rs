@@ -6,12 +6,11 @@
 use crate::model::LogPosition;
 use crate::model::log::Outcome;
 use crate::raft::protocol::incarnation::Incarnation;
-use crate::raft::protocol::runtime::AlignedRuntime;
 use bytes::Bytes;
 use openraft::alias::{LogIdOf, StoredMembershipOf, VoteOf};
-use openraft::impls::{BoxedErrorSource, InlineBatch, leader_id_adv};
+use openraft::impls::{BoxedErrorSource, InlineBatch, TokioRuntime, leader_id_adv};
 use openraft::raft::responder::Responder;
-use openraft::{EntryPayload, RaftTypeConfig};
+use openraft::{ChangeMembers, EntryPayload, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Debug};
 
@@ -41,9 +40,11 @@ impl RaftTypeConfig for Types {
     type Term = u64;
     type LeaderId = leader_id_adv::LeaderId<u64, MemberId>;
     type Vote = openraft::Vote<Self::LeaderId>;
+    type Membership = Membership;
+    type MembershipEdit = ChangeMembers<MemberId, Member>;
     type Payload = Payload;
     type Entry = openraft::Entry<Self::LeaderId, Payload>;
-    type AsyncRuntime = AlignedRuntime;
+    type AsyncRuntime = TokioRuntime;
     type Responder<T>
         = Callback<T>
     where
@@ -55,7 +56,7 @@ impl RaftTypeConfig for Types {
     type ErrorSource = BoxedErrorSource;
 }
 
-pub(crate) type Payload = EntryPayload<LogBatch, MemberId, Member>;
+pub(crate) type Payload = EntryPayload<LogBatch, Membership>;
 pub(crate) type LogId = LogIdOf<Types>;
 pub(crate) type Vote = VoteOf<Types>;
 pub(crate) type Membership = openraft::Membership<MemberId, Member>;

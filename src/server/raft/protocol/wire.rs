@@ -10,8 +10,8 @@ use crate::raft::protocol::types::{
 use bytes::Bytes;
 use openraft::alias::{EntryOf, SnapshotMetaOf};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, TransferLeaderError,
-    TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
 };
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -130,16 +130,24 @@ pub(crate) struct WireVoteRequest {
     is_transfer: bool,
 }
 
-impl Portable for VoteRequest<Types> {
-    type Wire = WireVoteRequest;
-
-    fn to_wire(&self) -> WireVoteRequest {
-        let Self { vote, last_log_id, leadership_transfer } = self;
-        WireVoteRequest { vote: vote.to_wire(), last_entry: last_log_id.to_wire(), is_transfer: *leadership_transfer }
+impl From<VoteRequest<Types>> for WireVoteRequest {
+    fn from(VoteRequest { vote, last_log_id, leadership_transfer_from }: VoteRequest<Types>) -> Self {
+        Self {
+            vote: vote.to_wire(),
+            last_entry: last_log_id.to_wire(),
+            is_transfer: leadership_transfer_from.is_some(),
+        }
     }
+}
 
-    fn from_wire(WireVoteRequest { vote, last_entry, is_transfer }: WireVoteRequest) -> Result<Self, Fault> {
-        Ok(Self { vote: vote.into(), last_log_id: last_entry.map(to_log_id), leadership_transfer: is_transfer })
+impl WireVoteRequest {
+    /// openraft needs to know which leader asked for a transfer, and the message does not name it. The candidate stands
+    /// in the term after that leader's. So it is taken to be the receiver's leader, `followed`, if the terms fit.
+    pub(crate) fn into_request(self, followed: Option<Vote>) -> VoteRequest<Types> {
+        let is_author =
+            |leader: &Vote| self.is_transfer && self.vote.term.checked_sub(1) == Some(leader.leader_id.term);
+        let leadership_transfer_from = followed.filter(is_author);
+        VoteRequest { vote: self.vote.into(), last_log_id: self.last_entry.map(to_log_id), leadership_transfer_from }
     }
 }
 
@@ -287,19 +295,20 @@ pub(crate) enum WireAppendError {
     HigherVote(WireVote),
 }
 
-impl Portable for StreamAppendError<Types> {
+/// The message has no room for the hint of a conflict. Without it, the leader finds the match by binary search.
+impl Portable for AppendError<Types> {
     type Wire = WireAppendError;
 
     fn to_wire(&self) -> WireAppendError {
         match self {
-            Self::Conflict(at) => WireAppendError::Conflict(to_position(at)),
+            Self::Conflict { log_id, hint: _ } => WireAppendError::Conflict(to_position(log_id)),
             Self::HigherVote(vote) => WireAppendError::HigherVote(vote.to_wire()),
         }
     }
 
     fn from_wire(wire: WireAppendError) -> Result<Self, Fault> {
         Ok(match wire {
-            WireAppendError::Conflict(at) => Self::Conflict(to_log_id(at)),
+            WireAppendError::Conflict(at) => Self::Conflict { log_id: to_log_id(at), hint: None },
             WireAppendError::HigherVote(vote) => Self::HigherVote(vote.into()),
         })
     }
@@ -308,30 +317,19 @@ impl Portable for StreamAppendError<Types> {
 #[derive(Serialize, Deserialize)]
 pub(crate) enum WireHeartbeatResponse {
     Success,
+    /// Never sent. It keeps the tags of the later variants.
     PartialSuccess(Option<LogPosition>),
     Conflict,
     HigherVote(WireVote),
 }
 
-impl Portable for AppendEntriesResponse<Types> {
-    type Wire = WireHeartbeatResponse;
-
-    fn to_wire(&self) -> WireHeartbeatResponse {
-        match self {
-            Self::Success => WireHeartbeatResponse::Success,
-            Self::PartialSuccess(matched) => WireHeartbeatResponse::PartialSuccess(matched.to_wire()),
-            Self::Conflict => WireHeartbeatResponse::Conflict,
-            Self::HigherVote(vote) => WireHeartbeatResponse::HigherVote(vote.to_wire()),
+impl From<AppendResult<Types>> for WireHeartbeatResponse {
+    fn from(result: AppendResult<Types>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.to_wire()),
         }
-    }
-
-    fn from_wire(wire: WireHeartbeatResponse) -> Result<Self, Fault> {
-        Ok(match wire {
-            WireHeartbeatResponse::Success => Self::Success,
-            WireHeartbeatResponse::PartialSuccess(matched) => Self::PartialSuccess(matched.map(to_log_id)),
-            WireHeartbeatResponse::Conflict => Self::Conflict,
-            WireHeartbeatResponse::HigherVote(vote) => Self::HigherVote(vote.into()),
-        })
     }
 }
 

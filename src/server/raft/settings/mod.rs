@@ -13,10 +13,6 @@ use std::time::Duration;
 
 /// The maximum number of entries in one message to a follower. The log store limits their size.
 const APPEND_ENTRIES_MAX: u64 = 256;
-/// The lag, in entries, at which openraft would send a follower a snapshot. It is far more than the log holds between
-/// two snapshots, so a follower only gets one if the entries it needs are purged.
-const LAG_ENTRIES: u64 = 1 << 40;
-
 /// The backoff before retrying a follower. A follower that has just installed a snapshot or come back waits this long.
 const BACKOFF: &str = "50ms 100ms ..200ms";
 
@@ -63,8 +59,7 @@ pub(crate) fn build_raft_config(options: &Options) -> Result<Arc<Config>, Fault>
         election_timeout_max: election_max_ms,
         install_snapshot_timeout: 60_000,
         max_payload_entries: APPEND_ENTRIES_MAX,
-        replication_lag_threshold: LAG_ENTRIES,
-        backoff: BACKOFF.into(),
+        backoff: Some(BACKOFF.into()),
         // `snapshots` triggers snapshots by log size, and purges the log up to the second-newest verified snapshot. So
         // openraft must do neither by itself.
         snapshot_policy: SnapshotPolicy::Never,

@@ -5,12 +5,15 @@ use crate::env::Clock as _;
 use crate::model::{Outcome as Known, Why, codec};
 use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Head, Purpose};
+use crate::raft::protocol::types::Types;
+use crate::raft::protocol::wire;
 use crate::storage::mutant::Mutant;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::AppendEntriesRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tenure_test_support::wait::check_duration;
@@ -30,6 +33,10 @@ pub(crate) struct Net {
     is_old_release: AtomicBool,
     /// The directions in which messages are held back until they are released.
     held: watch::Sender<BTreeSet<Direction>>,
+    /// The receiver of each stream that a member has tried to open.
+    streams_opened: Mutex<Vec<Peer>>,
+    /// The appends that a follower could not safely have applied.
+    wrong_appends: Mutex<Vec<String>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +64,16 @@ impl Net {
         match member {
             Some(member) if !cut.contains(&from) && !cut.contains(&to) => Ok(member),
             _ => Err(TransportError::Unreachable(format!("no way to {to}"))),
+        }
+    }
+
+    /// The entries must follow the previous one without a gap, and the commit index must not be from a later term.
+    fn check_append(&self, bytes: &[u8]) {
+        let append: AppendEntriesRequest<Types> = wire::decode("append", bytes).unwrap();
+        let next = append.prev_log_id.map_or(0, |previous| previous.index + 1);
+        let has_gap = append.entries.first().is_some_and(|first| first.log_id.index != next);
+        if has_gap || append.leader_commit.is_some_and(|commit| commit.leader_id > append.vote.leader_id) {
+            self.wrong_appends.lock().push(append.to_string());
         }
     }
 
@@ -110,9 +127,13 @@ impl Transport for MemoryTransport {
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError>> {
         let wire = self.clone();
         Box::pin(async move {
+            wire.net.streams_opened.lock().push(peer.clone());
             let member = wire.net.connect(wire.from, peer.id)?;
             let there = wire.clone();
-            let requests = requests.take_while(move |_| {
+            let requests = requests.take_while(move |request| {
+                if lane == Lane::Append {
+                    there.net.check_append(request);
+                }
                 let there = there.clone();
                 async move {
                     there.net.wait_until_released(Direction::Request { from: there.from, to: peer.id }).await;
@@ -231,6 +252,7 @@ impl Cluster {
             self.net.partitioned.lock().insert(node.consensus.state().id);
             node.stop().await;
         }
+        assert_eq!(*self.net.wrong_appends.lock(), [""; 0]);
     }
 
     pub(crate) async fn wait_for_leader_among(&self, ids: &[MemberId]) -> MemberId {
@@ -304,6 +326,39 @@ async fn lagging_member_catches_up_from_a_snapshot() {
     let node = Node::start(&disk, Options { mutant: None, ..Options::new(3) }).await.unwrap();
     assert!(node.get("r2-19").is_some());
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_catches_up_if_its_stream_hangs_across_a_purge() {
+    let cluster = Cluster::start(None).await;
+    let first = &cluster.nodes[&1];
+    let to_third = Direction::Request { from: 1, to: 3 };
+    cluster.net.hold_messages(to_third);
+    for key in ["a", "b", "c"] {
+        first.put(key, "v").await.unwrap();
+        first.consensus.storage().write_snapshot(LONG).await.unwrap();
+    }
+    first.put("last", "v").await.unwrap();
+    cluster.net.release_messages(to_third);
+    eventually("the third catches up", LONG, async || cluster.nodes[&3].get("last").is_some()).await;
+    eventually("the log is purged", LONG, async || first.consensus.state().purged.is_some()).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unreachable_member_is_retried_with_pauses_at_its_newest_address() {
+    let cluster = Cluster::start(None).await;
+    let first = &cluster.nodes[&1];
+    cluster.net.partitioned.lock().insert(3);
+    let (clock, url) = (SystemClock::new(), "http://moved:2380");
+    let begun = clock.monotonic();
+    let change = Change::Update { id: 3, name: None, peer_url: Some(url.into()), client_url: None };
+    first.consensus.membership().change(change, LONG).await.unwrap();
+    let attempts = || cluster.net.streams_opened.lock().iter().filter(|peer| peer.member.peer_url == url).count();
+    eventually("it is tried five times", LONG, async || attempts() >= 5).await;
+    let (attempts, elapsed) = (attempts(), clock.monotonic().saturating_sub(begun));
+    assert!(attempts as u128 <= 1 + elapsed.as_millis() / 50, "{attempts} attempts in {elapsed:?}");
+    cluster.stop().await;
 }
 
 /// Otherwise the member would have to apply the whole log since the last snapshot.
@@ -386,6 +441,34 @@ async fn leader_with_hung_disk_transfers_leadership_and_rejects_requests() {
     cluster.stall.write_ended();
     eventually("it follows", LONG, async || first.get("meanwhile").is_some()).await;
     assert!(first.get("refused").is_none());
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_answers_heartbeats_during_a_flush_until_its_disk_counts_as_stalled() {
+    let cluster = Cluster::start(None).await;
+    let (follower, leader) = (&cluster.nodes[&1].consensus, &cluster.nodes[&2]);
+    follower.membership().change(Change::Lead { to: Some(2) }, LONG).await.unwrap();
+    leader.put("before", "v").await.unwrap();
+    eventually("it follows", LONG, async || cluster.nodes[&1].get("before").is_some()).await;
+    cluster.wal_driver.set_hung(true);
+    leader.put("unflushed", "v").await.unwrap();
+    let last = leader.consensus.state().last_log;
+    eventually("it has the entry", LONG, async || follower.state().last_log >= last).await;
+
+    let flush_began = tokio::time::Instant::now();
+    let find_state =
+        || leader.consensus.roster().local_states().unwrap().into_iter().find(|state| state.id == 1).unwrap();
+    eventually("it answers a heartbeat that was sent during the flush", LONG, async || {
+        let flush_ms = flush_began.elapsed().as_millis();
+        find_state().last_contact_ms.is_some_and(|age_ms| u128::from(age_ms) < flush_ms)
+    })
+    .await;
+    cluster.stall.write_began();
+    eventually("the leader stops counting on it", LONG, async || !find_state().in_reach).await;
+    cluster.wal_driver.set_hung(false);
+    cluster.stall.write_ended();
+    eventually("it counts again", LONG, async || find_state().in_reach).await;
     cluster.stop().await;
 }
 

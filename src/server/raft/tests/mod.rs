@@ -3,6 +3,7 @@
 pub(crate) mod cluster;
 mod divergence;
 mod long_commands;
+mod lost_entries;
 mod order;
 mod purged;
 mod single;

@@ -2,19 +2,10 @@
 
 use super::*;
 use crate::model::LogPosition;
-use crate::raft::link::network::{AddressBook, Network};
 use crate::raft::log::store::LogStore;
-use crate::raft::protocol::types::{LogBatch, LogId, Types, Vote, to_log_id};
-use crate::raft::protocol::wire;
-use crate::telemetry::peers::PeerMetrics;
-use futures_util::StreamExt;
-use futures_util::future::BoxFuture;
-use futures_util::stream::{self, BoxStream};
+use crate::raft::protocol::types::{LogBatch, LogId, Types, to_log_id};
 use openraft::EntryPayload;
 use openraft::alias::EntryOf;
-use openraft::errors::RPCError;
-use openraft::network::{NetStreamAppend, RPCOption, RaftNetworkFactory};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 
 fn log_id_at(index: u64) -> LogId {
@@ -46,8 +37,6 @@ async fn range_that_starts_in_the_purged_part_returns_no_entries() {
     assert_eq!(read(&mut log, 10, 31).await, [] as [u64; 0], "entries from 21 on are not those from 10 on");
     assert_eq!(read(&mut log, 20, 31).await, [] as [u64; 0]);
     assert_eq!(read(&mut log, 21, 31).await, (21..31).collect::<Vec<_>>());
-    assert!(log.is_next_entry_purged(None) && log.is_next_entry_purged(Some(log_id_at(19))));
-    assert!(!log.is_next_entry_purged(Some(log_id_at(20))) && !log.is_next_entry_purged(Some(log_id_at(30))));
 }
 
 /// Waits until the log's writer has processed the purge.
@@ -59,66 +48,4 @@ async fn wait_until_purged(log: &mut LogStore) {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     panic!("the log is not purged");
-}
-
-/// A transport that records its requests. Streams get no responses, and calls get a heartbeat response.
-#[derive(Debug, Default)]
-struct RecordingTransport(Arc<Mutex<Vec<Bytes>>>);
-
-impl Transport for RecordingTransport {
-    fn call(&self, _: Peer, _: Lane, request: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
-        self.0.lock().push(request);
-        let answer = wire::encode(&AppendEntriesResponse::<Types>::Conflict).unwrap();
-        Box::pin(async move { Ok(answer.into()) })
-    }
-
-    fn stream(
-        &self,
-        _: Peer,
-        _: Lane,
-        requests: BoxStream<'static, Bytes>,
-        _: Duration,
-    ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError>> {
-        let sent = self.0.clone();
-        let taken = requests.filter_map(move |request| {
-            sent.lock().push(request);
-            std::future::ready(None)
-        });
-        Box::pin(async move { Ok(taken.boxed()) })
-    }
-}
-
-fn build_append_after(index: u64) -> AppendEntriesRequest<Types> {
-    AppendEntriesRequest {
-        vote: Vote::new_committed(1, 1),
-        prev_log_id: Some(log_id_at(index)),
-        entries: Vec::new(),
-        leader_commit: None,
-    }
-}
-
-#[tokio::test]
-async fn append_stream_fails_at_purged_entries_but_heartbeats_continue() {
-    let log = build_purged_log().await;
-    let (sent, option) = (RecordingTransport::default(), RPCOption::new(LONG));
-    let kept = sent.0.clone();
-    let mut network = Network::new(Arc::new(sent), AddressBook::default(), log, PeerMetrics::default());
-    let requests = || stream::iter([25, 20, 5, 26].map(build_append_after)).boxed();
-
-    let mut client = network.new_client(2, &build_member(2)).await;
-    let answers: Vec<_> = client.stream_append(requests(), option.clone()).await.unwrap().collect().await;
-    assert_eq!(
-        std::mem::take(&mut *kept.lock()).len(),
-        2,
-        "the third is about entries that are gone, nothing follows it"
-    );
-    let [Err(error)] = answers.as_slice() else { panic!("{answers:?}") };
-    assert!(error.to_string().contains("purged"), "{error}");
-
-    let mut heartbeats = network.new_heartbeat_client(2, &build_member(2)).await;
-    let answers: Vec<_> = heartbeats.stream_append(requests(), option).await.unwrap().collect().await;
-    assert_eq!(kept.lock().len(), 4, "heartbeats carry no entries");
-    // The transport answers each heartbeat with a conflict, which means that the member has lost entries.
-    let is_lost = |answer: &Result<_, RPCError<Types>>| matches!(answer, Err(RPCError::Unreachable(_)));
-    assert!(answers.len() == 4 && answers.iter().all(is_lost), "{answers:?}");
 }
