@@ -50,7 +50,7 @@ pub(in crate::node) async fn announce_urls(
     advertised: AdvertisedUrls,
     asker: FormingClient,
 ) {
-    let id = identity.node_id;
+    let (id, mut leader_term) = (identity.node_id, consensus.leader().watch_term());
     loop {
         // A member that has just joined receives the membership a moment later.
         if let Some(known) = consensus.roster().get(id) {
@@ -58,7 +58,12 @@ pub(in crate::node) async fn announce_urls(
             if wanted == known {
                 return;
             }
-            if let Some(by) = submit_urls(&consensus, &identity, &wanted, &asker).await {
+            let accepted_by = tokio::select! {
+                by = submit_urls(&consensus, &identity, &wanted, &asker) => by,
+                // If this member has been elected, the others would try to forward the change to its old URL.
+                Ok(()) = leader_term.changed() => continue,
+            };
+            if let Some(by) = accepted_by {
                 let (peer, client) = (&wanted.peer_url, &wanted.client_url);
                 tracing::info!(peer, client, by, "updated this member's URLs in the membership");
                 return;
@@ -76,8 +81,9 @@ async fn submit_urls(
     asker: &FormingClient,
 ) -> Option<String> {
     let id = identity.node_id;
-    let hears_leader = consensus.state().leader.is_some();
-    if hears_leader && consensus.membership().add_joining(id, wanted.clone(), CHANGE_TIMEOUT).await.is_ok() {
+    let state = consensus.state();
+    let reaches_leader = state.is_leader || state.leader.is_some();
+    if reaches_leader && consensus.membership().add_joining(id, wanted.clone(), CHANGE_TIMEOUT).await.is_ok() {
         return Some("this member".to_owned());
     }
     let card = Card {
