@@ -18,8 +18,10 @@ use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, reload};
 
 /// Libraries that log more at info and debug than an operator wants.
-const QUIET_LIBRARIES: [(&str, LevelFilter); 7] = [
+const QUIET_LIBRARIES: [(&str, LevelFilter); 8] = [
     ("openraft", LevelFilter::ERROR),
+    // It logs the errors that it returns to us, such as for each call that arrives during shutdown.
+    ("openraft::raft", LevelFilter::OFF),
     ("sled", LevelFilter::WARN),
     ("hyper", LevelFilter::INFO),
     ("h2", LevelFilter::INFO),
@@ -99,10 +101,7 @@ impl LevelSpec {
     /// Returns the per-target filter directives. A noisy library stays quiet at every level unless the spec names it.
     fn directives(&self) -> impl Iterator<Item = String> {
         let unasked = |library: &str| {
-            let within = |target: &str| {
-                target.strip_prefix(library).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
-            };
-            !self.targets.iter().any(|(target, _)| within(target))
+            self.targets.iter().all(|(target, _)| target.split("::").next() != library.split("::").next())
         };
         let quiet = QUIET_LIBRARIES.into_iter().filter(move |(library, _)| unasked(library));
         let quiet = quiet.map(|(library, level)| format!("{library}={}", level.min(self.default_level)));
@@ -280,7 +279,9 @@ mod tests {
             assert!(found.contains(&level.to_owned()));
         }
         assert!(
-            parse_directives("error").iter().all(|directive| directive.ends_with("error")),
+            parse_directives("error")
+                .iter()
+                .all(|directive| directive.ends_with("error") || directive.ends_with("off")),
             "quieter than that, if asked"
         );
     }
@@ -288,7 +289,7 @@ mod tests {
     #[test]
     fn explicitly_named_library_gets_the_requested_level() {
         let found = parse_directives("debug,openraft=debug,sled::pagecache=trace,tenure::raft=trace");
-        assert!(found.contains(&"openraft=debug".to_owned()) && !found.contains(&"openraft=warn".to_owned()));
+        assert!(found.contains(&"openraft=debug".to_owned()) && !found.contains(&"openraft::raft=off".to_owned()));
         assert!(found.contains(&"sled::pagecache=trace".to_owned()) && !found.contains(&"sled=warn".to_owned()));
         assert!(found.contains(&"tenure::raft=trace".to_owned()) && found.contains(&"hyper=info".to_owned()));
         assert!(
