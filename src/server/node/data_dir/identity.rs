@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 const FILE: &str = "IDENTITY";
+const NEW_FILE: &str = "IDENTITY.tmp";
 const FORMAT: u32 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,14 +143,19 @@ impl DataDir {
     pub(super) fn load_identity(&self) -> Result<Option<Identity>, IdentityError> {
         let (root_path, wal_path) = (self.root.join(FILE), self.wal().join(FILE));
         match (read_identity(&root_path)?, read_identity(&wal_path)?) {
+            // A crash came between the two renames of `save`.
+            (root, Some(wal)) if root.as_ref() != Some(&wal) && self.is_being_saved(&wal) => {
+                publish_identity(&self.root)?;
+                Ok(Some(wal))
+            }
             (Some(root), Some(wal)) => {
-                // The flag is set in the log's copy first; a crash between the two leaves it there only.
+                // A crash of a release before 0.5.0 can leave the flag set in the log's copy only.
                 let same = Identity { bootstrapped: wal.bootstrapped, ..root.clone() } == wal;
                 if same { Ok(Some(wal)) } else { Err(IdentityError::Differ(root_path, wal_path)) }
             }
             (None, None) if self.is_empty()? => Ok(None),
             (None, None) => Err(IdentityError::Unnamed(self.root.clone())),
-            // A crash interrupted the creation between the two files, before anything else was written.
+            // Nothing else was written yet, so nothing can have been lost.
             (None, Some(wal)) if !wal.bootstrapped && self.is_empty()? => {
                 self.save(&wal)?;
                 Ok(Some(wal))
@@ -159,10 +165,16 @@ impl DataDir {
         }
     }
 
-    /// Writes both copies, the log's first, each durable before the next step.
+    /// Writes both copies durably. If a crash comes after the log's is replaced, the next start replaces the other.
     pub fn save(&self, identity: &Identity) -> Result<(), IdentityError> {
-        write_identity(&self.wal(), identity)?;
-        write_identity(&self.root, identity)
+        stage_identity(&self.root, identity)?;
+        stage_identity(&self.wal(), identity)?;
+        publish_identity(&self.wal())?;
+        publish_identity(&self.root)
+    }
+
+    fn is_being_saved(&self, identity: &Identity) -> bool {
+        read_identity(&self.root.join(NEW_FILE)).is_ok_and(|staged| staged.as_ref() == Some(identity))
     }
 
     /// Deletes the log and the snapshots, durably. The identity stays.
@@ -175,7 +187,7 @@ impl DataDir {
                         std::fs::remove_file(entry.path())?;
                     }
                 }
-                File::open(&dir)?.sync_all()
+                sync_dir(&dir)
             };
             clear().map_err(io_error(format!("clear {}", dir.display())))?;
         }
@@ -214,9 +226,23 @@ pub(super) fn belongs_to_cluster(root: &Path, cluster_id: u64) -> bool {
     !copies.is_empty() && copies.iter().all(|identity| identity.cluster_id == cluster_id)
 }
 
+/// Creates a directory and its missing parents, so that they survive a power cut.
 fn make_dir(dir: &Path) -> Result<(), IdentityError> {
+    let missing: Vec<_> = dir.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect();
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    made.map_err(io_error(format!("create {}", dir.display())))
+    made.map_err(io_error(format!("create {}", dir.display())))?;
+    for path in missing {
+        match sync_dir(&path.join("..")) {
+            // A parent that we may write to but not read cannot be opened for a sync.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+            synced => synced.map_err(io_error(format!("sync the parent of {}", path.display())))?,
+        }
+    }
+    Ok(())
+}
+
+fn sync_dir(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
 }
 
 fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
@@ -234,19 +260,25 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
     Ok(Some(identity))
 }
 
-fn write_identity(dir: &Path, identity: &Identity) -> Result<(), IdentityError> {
-    let (temporary, path) = (dir.join(format!("{FILE}.tmp")), dir.join(FILE));
+/// Writes the identity durably under a temporary name.
+fn stage_identity(dir: &Path, identity: &Identity) -> Result<(), IdentityError> {
+    let path = dir.join(NEW_FILE);
     let text =
         serde_json::to_string(identity).map_err(|error| IdentityError::Damaged(path.clone(), error.to_string()))?;
     let written = (|| {
-        let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&temporary)?;
+        let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&path)?;
         file.write_all(text.as_bytes())?;
         file.write_all(b"\n")?;
         file.sync_all()?;
-        std::fs::rename(&temporary, &path)?;
-        File::open(dir)?.sync_all()
+        sync_dir(dir)
     })();
     written.map_err(io_error(format!("write {}", path.display())))
+}
+
+fn publish_identity(dir: &Path) -> Result<(), IdentityError> {
+    let path = dir.join(FILE);
+    let renamed = std::fs::rename(dir.join(NEW_FILE), &path).and_then(|()| sync_dir(dir));
+    renamed.map_err(io_error(format!("write {}", path.display())))
 }
 
 #[cfg(test)]
@@ -293,11 +325,31 @@ mod tests {
     }
 
     #[test]
+    fn crash_after_any_step_of_a_save_leaves_the_old_or_the_new_identity() {
+        for steps in 1..=3 {
+            let (_temp, dir, old) = open_temp_data_dir();
+            let new = old.clone().into_founder(&SeededEntropy::new(3));
+            std::fs::write(dir.wal().join("1.wal"), "x").unwrap();
+            stage_identity(&dir.root, &new).unwrap();
+            if steps >= 2 {
+                stage_identity(&dir.wal(), &new).unwrap();
+            }
+            if steps >= 3 {
+                publish_identity(&dir.wal()).unwrap();
+            }
+            let expected = Some(if steps >= 3 { new } else { old });
+            assert_eq!(dir.load_identity().unwrap(), expected, "after {steps} steps");
+            assert_eq!(read_identity(&dir.root.join(FILE)).unwrap(), expected, "after {steps} steps");
+        }
+    }
+
+    #[test]
     fn damaged_mismatched_or_missing_identity_is_rejected() {
         let (temp, dir, identity) = open_temp_data_dir();
         std::fs::write(temp.path().join("wal/IDENTITY"), "{}").unwrap();
         assert!(matches!(dir.load_or_create_identity(&SeededEntropy::new(2)), Err(IdentityError::Damaged(..))));
-        write_identity(&dir.wal(), &Identity { incarnation: identity.incarnation + 1, ..identity }).unwrap();
+        stage_identity(&dir.wal(), &Identity { incarnation: identity.incarnation + 1, ..identity }).unwrap();
+        publish_identity(&dir.wal()).unwrap();
         assert!(matches!(dir.load_or_create_identity(&SeededEntropy::new(2)), Err(IdentityError::Differ(..))));
         std::fs::remove_file(temp.path().join("IDENTITY")).unwrap();
         std::fs::remove_file(temp.path().join("wal/IDENTITY")).unwrap();
