@@ -66,8 +66,10 @@ impl LooseFiles for DataDirFiles {
     }
 }
 
+/// Lists a directory and then syncs it, so that a power cut cannot bring back a file that is not listed.
 fn list_dir(dir: &Path) -> Result<Vec<PathBuf>, Fault> {
-    match fs::read_dir(dir).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect()) {
+    let listed = fs::read_dir(dir).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    match listed.and_then(|paths| File::open(dir)?.sync_all().map(|()| paths)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         listed => listed.map_err(|error| Fault::io(format!("list {}", dir.display()), &error)),
     }

@@ -18,7 +18,8 @@ impl Wal {
         number.ok_or_else(super::closed_fault)
     }
 
-    /// Returns the file of a segment before this one, even if it is no longer part of the log.
+    /// Returns the file of a segment before this one, even if it is no longer part of the log. If there is none, a
+    /// power cut cannot bring one back.
     pub(crate) fn find_segment_before(&self, number: u32) -> Result<Option<PathBuf>, Fault> {
         // An idle writer does not notice that the last reader of a dropped segment has gone.
         self.inner.shared.work_available.notify_one();
@@ -27,7 +28,11 @@ impl Wal {
         let is_older = |name: &String| {
             segment::parse_file_name(name.trim_end_matches(segment::DROPPED_SUFFIX)).is_some_and(|found| found < number)
         };
-        Ok(names.into_iter().find(is_older).map(|name| dir.join(name)))
+        let older = names.into_iter().find(is_older);
+        if older.is_none() {
+            self.inner.disk.sync_dir(dir).map_err(|error| Fault::io("sync the log's directory", &error))?;
+        }
+        Ok(older.map(|name| dir.join(name)))
     }
 
     pub(crate) fn segment_bytes(&self) -> u64 {

@@ -226,3 +226,15 @@ fn crash_during_recovery_loses_no_acknowledged_write() {
         }
     }
 }
+
+#[test]
+fn segment_that_is_reported_as_deleted_stays_deleted_after_a_power_cut() {
+    let mut driver = Driver::open(&SimDisk::new(), SEGMENT_BYTES, None).unwrap();
+    driver.queue_and_write(&[Call::Append(vec![500])]);
+    let segment = driver.wal.cut_segment().unwrap();
+    driver.queue_and_write(&[Call::Append(vec![500]), Call::Purge(1)]);
+    assert_eq!(driver.wal.find_segment_before(segment).unwrap(), None);
+    let disk = driver.disk.fork();
+    disk.crash(Survivors::Nothing);
+    assert_eq!(file_names_with_suffix(&disk, ".dropped"), [""; 0]);
+}
