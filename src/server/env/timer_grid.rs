@@ -8,10 +8,10 @@ use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The grid's origin and step. All groups of the process share it.
+/// A start time and a step. The timers of all Raft groups fire a whole number of steps after that time.
 static GRID: OnceLock<(Instant, Duration)> = OnceLock::new();
 
-/// Only the first call counts. Until then, intervals are not aligned.
+/// Sets the step for the whole process. Later calls are ignored, and intervals that started earlier are not aligned.
 pub(crate) fn set_timer_grid(step: Duration) {
     GRID.get_or_init(|| (Instant::now(), step));
 }

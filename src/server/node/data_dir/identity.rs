@@ -149,7 +149,7 @@ impl DataDir {
                 Ok(Some(wal))
             }
             (Some(root), Some(wal)) => {
-                // A crash of a release before 0.5.0 can leave the flag set in the log's copy only.
+                // If a release before 0.5.0 crashed while saving, only the log's copy may have `bootstrapped` set.
                 let same = Identity { bootstrapped: wal.bootstrapped, ..root.clone() } == wal;
                 if same { Ok(Some(wal)) } else { Err(IdentityError::Differ(root_path, wal_path)) }
             }

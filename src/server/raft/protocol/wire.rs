@@ -295,7 +295,8 @@ pub(crate) enum WireAppendError {
     HigherVote(WireVote),
 }
 
-/// The message has no room for the hint of a conflict. Without it, the leader finds the match by binary search.
+/// openraft can describe the follower's log along with a conflict, but the released message has no field for that. So
+/// the leader finds the last entry that both logs share by binary search.
 impl Portable for AppendError<Types> {
     type Wire = WireAppendError;
 

@@ -444,8 +444,8 @@ async fn leader_with_hung_disk_transfers_leadership_and_rejects_requests() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn follower_answers_heartbeats_during_a_flush_until_its_disk_counts_as_stalled() {
+/// Returns a cluster that member 2 leads. Member 1's disk hangs, so it cannot flush the last write.
+async fn start_with_unflushed_follower() -> Cluster {
     let cluster = Cluster::start(None).await;
     let (follower, leader) = (&cluster.nodes[&1].consensus, &cluster.nodes[&2]);
     follower.membership().change(Change::Lead { to: Some(2) }, LONG).await.unwrap();
@@ -453,6 +453,13 @@ async fn follower_answers_heartbeats_during_a_flush_until_its_disk_counts_as_sta
     eventually("it follows", LONG, async || cluster.nodes[&1].get("before").is_some()).await;
     cluster.wal_driver.set_hung(true);
     leader.put("unflushed", "v").await.unwrap();
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_answers_heartbeats_during_a_flush_until_its_disk_counts_as_stalled() {
+    let cluster = start_with_unflushed_follower().await;
+    let (follower, leader) = (&cluster.nodes[&1].consensus, &cluster.nodes[&2]);
     let last = leader.consensus.state().last_log;
     eventually("it has the entry", LONG, async || follower.state().last_log >= last).await;
 
@@ -474,13 +481,8 @@ async fn follower_answers_heartbeats_during_a_flush_until_its_disk_counts_as_sta
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_of_committed_entries_is_acknowledged_only_once_they_are_flushed() {
-    let cluster = Cluster::start(None).await;
+    let cluster = start_with_unflushed_follower().await;
     let (follower, leader) = (&cluster.nodes[&1].consensus, &cluster.nodes[&2]);
-    follower.membership().change(Change::Lead { to: Some(2) }, LONG).await.unwrap();
-    leader.put("before", "v").await.unwrap();
-    eventually("it follows", LONG, async || cluster.nodes[&1].get("before").is_some()).await;
-    cluster.wal_driver.set_hung(true);
-    leader.put("unflushed", "v").await.unwrap();
     leader.consensus.storage().write_snapshot(LONG).await.unwrap();
     let snapshot = leader.consensus.snapshots().newest_snapshot().unwrap();
     let committed = || follower.raft().metrics().borrow_watched().local_committed;

@@ -1,10 +1,11 @@
 //! A member that has lost entries that it acknowledged counts as unreachable.
 
+use super::purged::log_id_at;
 use super::*;
-use crate::model::{LogPosition, codec};
+use crate::model::codec;
 use crate::raft::link::network::{Client, Network};
 use crate::raft::log::store::LogStore;
-use crate::raft::protocol::types::{LogId, Types, Vote, to_log_id};
+use crate::raft::protocol::types::{Types, Vote};
 use crate::raft::protocol::wire::{self, WireHeartbeatResponse};
 use crate::telemetry::peers::PeerMetrics;
 use futures_util::future::BoxFuture;
@@ -14,10 +15,6 @@ use openraft::errors::RPCError;
 use openraft::network::{NetStreamAppend, RPCOption, RaftNetworkFactory};
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use openraft::storage::RaftLogStorage;
-
-fn log_id_at(index: u64) -> LogId {
-    to_log_id(LogPosition { term: 1, node: 1, index })
-}
 
 /// A member that gives the same response to every append and heartbeat.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use openraft::EntryPayload;
 use openraft::alias::EntryOf;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 
-fn log_id_at(index: u64) -> LogId {
+pub(super) fn log_id_at(index: u64) -> LogId {
     to_log_id(LogPosition { term: 1, node: 1, index })
 }
 
