@@ -10133,8 +10133,8 @@ components:
                 reset_ms: 60000
     Internal:
       description: |
-        An internal server error occurred.
-        `code` is `internal`.
+        An internal server error occurred, or disk damage has destroyed every copy of a value that the request needs.
+        `code` is `internal` or `value-lost`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -10148,7 +10148,7 @@ components:
           x-tenure-refinements:
             - properties:
                 status: { const: 500 }
-                code: { enum: [internal] }
+                code: { enum: [internal, value-lost] }
           examples:
             internal:
               value:
@@ -12701,6 +12701,19 @@ components:
           description: The voters that cannot be reached, while there is no quorum.
           type: array
           items: { type: string }
+        lost_keys:
+          description: |
+            Up to 100 keys whose current value is lost to disk damage. They are in the status of `default`, and need the
+            role `on-call` or more.
+          type: array
+          items:
+            type: object
+            required: [namespace, mod_revision]
+            properties:
+              namespace: { type: string }
+              key: { type: string }
+              key_base64: { description: Replaces `key` if the key is not UTF-8., type: string }
+              mod_revision: { description: The revision that wrote the lost value., type: integer, format: int64 }
         snapshot_failure:
           description: Why this member could not write its last snapshot. Its log grows until a snapshot succeeds.
           type: string
@@ -13398,7 +13411,7 @@ components:
             disk-stalled, timeout, revision-not-reached, outcome-unknown, storage-full, fenced, cost-over-burst, rate-limited, lock-held, leader-exists, not-leader, limit-mismatch, claim-not-found,
             member-not-found, member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter, bad-snapshot, user-not-found, role-not-found, token-not-found, user-exists, role-exists,
             namespace-not-found, namespace-exists, limit-reached, root-needed, auth-off, claim-lost, fence-required,
-            group-not-found, member-holds-replica, move-undone, schema-violation, memory-full, cannot-drain]
+            group-not-found, member-holds-replica, move-undone, schema-violation, memory-full, cannot-drain, value-lost]
         title: { type: string, minLength: 1 }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, minLength: 1 }

@@ -284,12 +284,13 @@ groups:
 
       - alert: TenureValuesDamaged
         expr: tenure_alarm{alarm="values-damaged"} == 1
+        for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has a damaged value file"
+          summary: "{{ $labels.instance }} has damaged values that it cannot repair"
           description: >-
-            The member cannot send snapshots to other members, and will not start again if it stops. Its log names the
-            damaged file. Run `tenure doctor` for the next steps.
+            No member has a good copy, or a voter that may have one is down. Run `tenure doctor`, which names the lost
+            keys and says what to do.
 
       - alert: TenureAutopilotBlocked
         expr: tenure_alarm{alarm="autopilot-blocked"} == 1

@@ -242,7 +242,7 @@ tests:
       - { series: 'tenure_alarm{instance="n1", alarm="storage-full"}', values: 0x20 1x40 }
       - { series: 'tenure_alarm{instance="n2", alarm="storage-full"}', values: 0x60 }
       - { series: 'tenure_alarm{instance="n1", alarm="snapshot-failed"}', values: 1x60 }
-      - { series: 'tenure_alarm{instance="n3", alarm="values-damaged"}', values: 0x20 1x40 }
+      - { series: 'tenure_alarm{instance="n3", alarm="values-damaged"}', values: 0x10 1x50 }
       - { series: 'tenure_alarm{instance="n2", alarm="autopilot-blocked"}', values: 1x60 }
       # The alarm on n2 clears, because its next snapshot succeeds.
       - { series: 'tenure_alarm{instance="n2", alarm="snapshot-failed"}', values: 0x13 1x8 0x40 }

@@ -4,12 +4,13 @@
 use super::eventually_blocking;
 use super::server::{LaunchConfig, assert_writes_present, crash, put_numbered_keys, stop};
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure::model::Fault;
 use tenure::storage::realdisk::RealDisk;
-use tenure::storage::wal::{Wal, WalOptions};
-use tenure_test_support::process::ServerProcess;
+use tenure::storage::wal::{Wal, WalEntry, WalOptions};
+use tenure_test_support::process::{ServerProcess, binary_path};
 
 fn flip_bit(path: &Path, at: usize) {
     let mut bytes = std::fs::read(path).unwrap();
@@ -117,10 +118,9 @@ fn is_log_purged(setup: &LaunchConfig) -> bool {
     recovered.purged.is_some()
 }
 
-#[test]
-fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file() {
-    let scratch = tempfile::tempdir().unwrap();
-    let (setup, server, mut acknowledged) = start_with_value_files(scratch.path());
+/// Returns a stopped member whose first value file has the only copy of its values.
+fn prepare_purged_log(scratch: &Path) -> (LaunchConfig, Vec<(String, String, i64)>) {
+    let (setup, server, mut acknowledged) = start_with_value_files(scratch);
     crash(server);
     // The log is purged in the background. Until then, the member can start from the log alone.
     let mut round = 0;
@@ -134,31 +134,82 @@ fn damage_in_a_value_file_of_both_snapshots_fails_the_start_and_names_the_file()
         crash(server);
         None
     });
+    (setup, acknowledged)
+}
+
+#[test]
+fn only_member_names_the_key_of_a_damaged_value_and_serves_all_others() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (setup, mut acknowledged) = prepare_purged_log(scratch.path());
     let file = setup.list_files("snapshot", ".values").remove(0);
     flip_bit(&file, 1_000);
-    let said = setup.start_expecting_failure();
-    assert!(said.contains(&*file.file_name().unwrap().to_string_lossy()), "it does not name the file:\n{said}");
-    assert!(said.contains("backup"), "it does not say what to do:\n{said}");
-    flip_bit(&file, 1_000);
     let server = setup.start();
+    let is_lost = |(key, _, _): &(String, String, i64)| {
+        let answer = setup.client().get(&format!("/v1/kv/{key}")).unwrap();
+        answer.status == 500
+            && answer.json()["code"] == "value-lost"
+            && answer.json()["detail"].to_string().contains(key)
+    };
+    let (key, _, _) = acknowledged.remove(acknowledged.iter().position(is_lost).expect("one key is lost"));
+    assert_writes_present(&mut setup.client(), &acknowledged);
+    assert!(setup.output().contains(&*file.file_name().unwrap().to_string_lossy()), "the log names no file");
+    assert_eq!(setup.client().get("/v1/status").unwrap().json()["lost_keys"][0]["key"], key);
+    let report = setup.client().get("/v1/doctor").unwrap().json().to_string();
+    assert!(report.contains(&format!("tenure del {key}")), "{report}");
+    assert_eq!(setup.client().get("/v1/snapshot").unwrap().json()["code"], "value-lost");
+    assert!(setup.client().request("DELETE", &format!("/v1/kv/{key}"), &[], b"").unwrap().status < 300);
+    assert_eq!(setup.client().get("/v1/snapshot").unwrap().status, 200);
+    stop(server);
+}
+
+#[test]
+fn command_that_doctor_prints_restores_a_lost_value_and_changes_no_other_key() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (mut setup, mut acknowledged) = prepare_purged_log(scratch.path());
+    let backups = scratch.path().join("backups");
+    setup.flags.push(format!("--backup-to={}", backups.display()));
+    let run = |command: &str| {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &command.replacen("tenure", r#""$0""#, 1)]).arg(binary_path());
+        shell.env("TENURE_ENDPOINTS", setup.address.to_string()).env("TENURE_BACKUP_TO", &backups).output().unwrap()
+    };
+    let server = setup.start();
+    eventually_blocking("a backup", Duration::from_secs(60), || {
+        run("tenure backup verify").status.success().then_some(())
+    });
+    stop(server);
+    flip_bit(&setup.list_files("snapshot", ".values")[0], 1_000);
+    let server = setup.start();
+    let key = eventually_blocking("a lost key", Duration::from_secs(60), || {
+        setup.client().get("/v1/status").unwrap().json()["lost_keys"][0]["key"].as_str().map(str::to_owned)
+    });
+    let report = setup.client().get("/v1/doctor").unwrap().json();
+    let finding = report["findings"].as_array().unwrap().iter().find(|finding| finding["check"] == "values-damaged");
+    acknowledged.extend(put_numbered_keys(&mut setup.client(), &key, 1, 10));
+    let restored = run(finding.unwrap()["command"].as_str().unwrap());
+    assert!(restored.status.success(), "{restored:?}");
+    let (_, value, _) = acknowledged.remove(acknowledged.iter().position(|(other, _, _)| *other == key).unwrap());
+    assert_eq!(setup.client().get(&format!("/v1/kv/{key}")).unwrap().body, value.as_bytes());
     assert_writes_present(&mut setup.client(), &acknowledged);
     stop(server);
 }
 
 #[test]
-fn read_of_a_damaged_value_ends_the_member_and_names_the_file() {
+fn missing_newest_log_file_fails_every_start() {
     let scratch = tempfile::tempdir().unwrap();
-    let (setup, server, acknowledged) = start_with_value_files(scratch.path());
-    // Restart the member, so that it has to read the values from the file and not from its caches.
-    stop(server);
-    let mut server = setup.start();
-    let file = setup.list_files("snapshot", ".values").remove(0);
-    flip_bit(&file, 1_000);
-    for (key, value, _) in &acknowledged {
-        let Ok(answer) = setup.client().get(&format!("/v1/kv/{key}")) else { break };
-        assert!(answer.status != 200 || answer.body == value.as_bytes(), "VIOLATION: {key} is served damaged");
+    let disk = Arc::new(RealDisk);
+    let fatal = Arc::new(|fault: &Fault| panic!("{fault}"));
+    let options = WalOptions { segment_bytes: 16 << 10, ..WalOptions::new(scratch.path(), fatal) };
+    let (wal, _) = Wal::open(disk.clone(), options.clone()).unwrap();
+    for index in 0..5 {
+        wal.append(vec![WalEntry { index, bytes: vec![7; 10_000].into() }], Box::new(|result| result.unwrap()));
     }
-    assert_eq!(server.wait_for_exit(Duration::from_secs(30)).code(), Some(74));
-    let (said, name) = (setup.output(), file.file_name().unwrap().to_string_lossy());
-    assert!(said.lines().any(|line| line.contains("exiting") && line.contains(&*name)), "no file is named:\n{said}");
+    wal.close();
+    let files = std::fs::read_dir(scratch.path()).unwrap().map(|entry| entry.unwrap().path());
+    let newest = files.filter(|path| path.extension().is_some_and(|suffix| suffix == "wal")).max().unwrap();
+    std::fs::remove_file(&newest).unwrap();
+    for _ in 0..2 {
+        let said = Wal::open(disk.clone(), options.clone()).unwrap_err().to_string();
+        assert!(said.contains(&format!("{} is missing", newest.file_name().unwrap().display())), "{said}");
+    }
 }

@@ -82,6 +82,11 @@ impl Client {
     ) -> RequestOutcome<T> {
         match self.net.call_member(to, CLIENT_TIMEOUT, ask).await {
             CallOutcome::Response(Ok(answer)) => RequestOutcome::Answer(answer),
+            // No run destroys the last copy of a value.
+            CallOutcome::Response(Err(Failure::Rejected(rejection))) if rejection.to_string().contains("is lost") => {
+                self.ledger.record_violation(format!("lost value: member {to} answered: {rejection}"));
+                RequestOutcome::Rejected
+            }
             CallOutcome::Response(Err(Failure::Rejected(_))) => RequestOutcome::Rejected,
             CallOutcome::Response(Err(Failure::Unavailable { outcome: Outcome::NotProposed, .. }))
             | CallOutcome::NotSent => RequestOutcome::NotApplied,

@@ -150,7 +150,7 @@ impl Drop for Process {
 
 pub(crate) struct Host {
     pub(crate) id: MemberId,
-    disk: SimDisk,
+    pub(crate) disk: SimDisk,
     pub(crate) replica_disks: ReplicaDisks,
     pub(crate) process: Option<Process>,
     pub(crate) generation: u64,

@@ -16,6 +16,7 @@
 mod autopilot;
 mod backups;
 mod client;
+mod damage;
 mod groups;
 mod host;
 mod invariants;
@@ -127,6 +128,14 @@ fn seeds_keep_every_invariant() {
     assert!(sum(|report| report.namespace_writes) >= 5 * runs, "too few writes in namespaces");
     assert!(sum(|report| report.states) >= 100 * runs, "too few states were compared");
     assert!(sum(|report| report.log_entries_checked) > 0 && sum(|report| report.events) > 0);
+}
+
+#[test]
+fn damage_is_repaired_and_never_served() {
+    let seeds = select_seed_range(tenure_test_support::settings::short_or_long(1, 40));
+    let reports = run_seeds("damage", seeds, damage::run_seed);
+    let damages: u64 = reports.iter().map(|report| report.faults).sum();
+    assert!(reports.len() < 10 || damages >= 5 * reports.len() as u64, "too little was damaged");
 }
 
 #[test]

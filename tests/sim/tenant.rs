@@ -8,7 +8,7 @@ use tenure::service::{Answer, LeaseGrant, ReadOptions};
 
 /// A namespace, and the counts of increments that bound its counter.
 #[derive(Default)]
-struct TenantNamespace {
+pub(crate) struct TenantNamespace {
     name: String,
     acked: i64,
     unknown: i64,
@@ -43,7 +43,7 @@ impl Client {
     }
 
     /// Creates a namespace with a new name. Retries, because that fails until all members support namespaces.
-    async fn create_namespace(&mut self) -> TenantNamespace {
+    pub(crate) async fn create_namespace(&mut self) -> TenantNamespace {
         loop {
             let name = self.unique_name("n").replace(' ', "-");
             if let Some(to) = self.pick_running_member() {

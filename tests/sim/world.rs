@@ -23,7 +23,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tenure::model::LeaseChoice;
 use tenure::raft::MemberId;
-use tenure::storage::simdisk::Survivors;
+use tenure::storage::simdisk::{SimDisk, Survivors};
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
@@ -32,6 +32,7 @@ const CHECK_INTERVAL_US: u64 = 200_000;
 /// How long a healed cluster may take to answer through every member, and then to agree.
 const RESPONSE_TIMEOUT_US: u64 = 15_000_000;
 const CONVERGENCE_TIMEOUT_US: u64 = 15_000_000;
+const IDLE_TICK_US: u64 = 25_000;
 
 pub(crate) struct World {
     setting: Environment,
@@ -189,6 +190,16 @@ impl World {
         }
     }
 
+    pub(crate) fn disk_of(&self, id: MemberId) -> SimDisk {
+        self.hosts[&id].disk.clone()
+    }
+
+    /// Returns the last purged and the last entry of a running member's log.
+    pub(crate) fn log_range_of(&self, id: MemberId) -> Option<(Option<u64>, Option<u64>)> {
+        let wal = &self.hosts[&id].process.as_ref()?.wal;
+        Some((wal.purged().map(|(index, _)| index), wal.last_index()))
+    }
+
     pub(crate) fn copy_disks(&self) -> Vec<DiskCopy> {
         self.hosts.values().map(Host::copy_disks).collect()
     }
@@ -247,7 +258,7 @@ impl World {
         }
     }
 
-    fn start_clients(&mut self) {
+    pub(crate) fn start_clients(&mut self) {
         let parts = (self.setting.net.clone(), self.setting.ledger.clone());
         let mut client = |name: String| Client::new(name, (&parts.0, &parts.1), self.rng.fork(), &self.is_stopping);
         let mut tasks: Vec<futures_util::future::BoxFuture<'static, ()>> = Vec::new();
@@ -378,6 +389,13 @@ impl World {
         }
     }
 
+    /// Lets time pass in longer ticks, which is enough while no client is running.
+    pub(crate) fn run_idle(&mut self, duration_us: u64) {
+        let until_us = self.now_us() + duration_us;
+        self.setting.swarm.tick_us = IDLE_TICK_US;
+        self.run_until("time passes", u64::MAX / 2, |world| world.now_us() >= until_us);
+    }
+
     fn describe_members(&self) -> String {
         let each = self.hosts.values().filter(|host| !host.is_removed).map(|host| {
             let state = host.process.as_ref().map(Process::describe);
@@ -402,7 +420,7 @@ impl World {
         }
     }
 
-    fn heal_and_wait_for_convergence(&mut self) {
+    pub(crate) fn heal_and_wait_for_convergence(&mut self) {
         self.heal();
         self.run_until("a leader", RESPONSE_TIMEOUT_US, |world| {
             world.leader().is_some() && !world.members_known_to_leader().is_empty()

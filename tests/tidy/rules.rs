@@ -64,6 +64,7 @@ const PARTS: &[(&str, &[&str])] = &[
             "dry_run",
             "trim",
             "scrub",
+            "repair",
             "new_history",
             "namespaces",
         ],

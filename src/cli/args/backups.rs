@@ -55,6 +55,9 @@ pub(crate) struct Restore {
     #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX", requires = "confirm")]
     #[arg(conflicts_with_all = ["keep_leases", "lost_group", "lost_namespace"])]
     pub(crate) prefix: Option<RawBytes>,
+    /// With --prefix, restore only the values that are lost to disk damage, and change no other key
+    #[arg(long, requires = "prefix")]
+    pub(crate) lost_values: bool,
 }
 
 /// Where a former state goes.

@@ -159,7 +159,7 @@ impl Machines {
 impl DetachedEntry {
     /// # Errors
     /// As `Machines::apply_entry`.
-    pub fn apply(self) -> Result<DetachedResult, Fault> {
+    pub fn apply(mut self) -> Result<DetachedResult, Fault> {
         let FinishedEntry { machine, outcomes, told } = self.run()?;
         Ok(DetachedResult { machine, outcomes: try_convert(&outcomes)?, told })
     }

@@ -22,10 +22,13 @@ pub use crate::telemetry::memory::has_tight_address_limit;
 
 use crate::backup::{Place, StoreHandle};
 use crate::node::config::ConfigError;
-use crate::node::restore::{RestoreError, SnapshotReport};
+use crate::node::restore::{RestoreError, SnapshotReport, Source};
 use crate::node::{self, NodeError};
 use crate::service::{self, Service};
+use crate::storage::simdisk::SimDisk;
+use bytes::Bytes;
 use std::path::Path;
+use std::sync::Arc;
 
 /// Runs one member until it is told to stop. `reread` is called on every SIGHUP.
 ///
@@ -44,6 +47,18 @@ pub fn run_member(
 /// If the file cannot be read or is damaged anywhere.
 pub fn inspect_snapshot(file: &Path) -> Result<(SnapshotReport, Vec<NamespaceContents>), RestoreError> {
     node::restore::inspect_with_namespaces(file)
+}
+
+/// Returns the keys whose value is lost to disk damage, each after the name of its namespace, and the number of writes
+/// that were left out because they depend on one.
+#[must_use]
+pub fn list_losses(source: &Source) -> (&[(Arc<str>, Bytes)], u64) {
+    (&source.lost_keys, source.skipped_writes)
+}
+
+/// Makes all reads of one simulated file fail for good.
+pub fn make_unreadable(disk: &SimDisk, path: &Path) {
+    disk.make_unreadable(path);
 }
 
 /// Returns a backup location in a simulated store.

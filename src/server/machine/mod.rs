@@ -23,6 +23,7 @@ mod image;
 mod namespaces;
 mod new_history;
 mod read;
+mod repair;
 mod scrub;
 mod state;
 #[cfg(test)]
@@ -48,6 +49,7 @@ pub use read::{
     Authorized, Credentials, LeaseInfo, NamedTokenInfo, NarrowRight, Reader, Stats, TokenInfo, TokenLife, UserInfo,
     View,
 };
+pub(crate) use repair::{Copies, Losses, Repair};
 pub(crate) use state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_MAX};
 pub use state::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
 pub use trim::{TrimStep, Trimmed};

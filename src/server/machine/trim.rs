@@ -95,19 +95,24 @@ impl Root {
     fn find_trim_candidates(&self, budget: usize) -> Result<TrimCandidates, Fault> {
         let (above, compacted) = (self.trimmed_revision, self.numbers.compacted);
         let store = &self.values.store;
+        let gap_changes = store.count_gap_changes();
         // The deletes at the previous compacted revision were kept for that revision's events.
-        let before = store.walk(above, 1)?.into_iter().filter(|record| record.main == above);
-        let records = store.walk(above + 1, budget)?;
+        let before = store.walk_present(above, 1)?.into_iter().filter(|record| record.main == above);
+        let records = store.walk_present(above + 1, budget)?;
         let within = records.partition_point(|record| record.main <= compacted);
         let reached = if within < records.len() { None } else { records.last().map(|record| record.main) };
+        let upto = reached.unwrap_or(compacted);
+        let present = before.chain(records.into_iter().take(within)).map(|record| (record.key, record.main));
+        let missing = store.list_missing(above..=upto).into_iter().map(|((main, _), missing)| (missing.key, main));
+        if store.count_gap_changes() != gap_changes {
+            return Err(Fault::damaged_value("the history was repaired while it was read"));
+        }
         // Looking the keys up here first shortens the machine's own lookups.
-        let loses = |record: &Record| {
-            let key = self.index.get(&record.key);
-            key.is_some_and(|key| key.plan_trim(record.main, compacted) != (0, false))
+        let loses = |(key, main): &(Bytes, Revision)| {
+            self.index.get(key).is_some_and(|key| key.plan_trim(*main, compacted) != (0, false))
         };
-        let losing = before.chain(records.into_iter().take(within)).filter(loses);
-        let keys = losing.map(|record| (record.key.clone(), record.main)).collect();
-        Ok(TrimCandidates { values: Arc::clone(&self.values), above, upto: reached.unwrap_or(compacted), keys })
+        let keys = present.chain(missing).filter(loses).collect();
+        Ok(TrimCandidates { values: Arc::clone(&self.values), above, upto, keys })
     }
 }
 

@@ -40,6 +40,7 @@ pub use handle::membership::Membership;
 pub use handle::peers::Responder;
 pub use handle::questions::{LeaderHandler, MemberHandler, Questions};
 pub use handle::reads::Reads;
+pub(crate) use handle::repair::{DamageReport, LISTED_KEYS_MAX};
 pub use handle::replica::State;
 pub use handle::restore::{Restores, Staged};
 pub use handle::roster::Roster;
@@ -50,9 +51,8 @@ pub use protocol::message::{About, Change, MemberState};
 pub use protocol::transport::{Lane, NoPeers, Peer, Transport, TransportError};
 pub use protocol::types::{Member, MemberId};
 pub use settings::{DiskStall, Options};
+pub(crate) use snapshots::own_files::{OwnFiles, RecoveredState};
 pub use snapshots::seed::{Replayed, Seed, is_restore, log_time, replay, replay_entry, seed_cluster};
-pub(crate) use snapshots::seed::{
-    find_adoption_time, has_commands, replay_with_restores, seed_cluster_with_policy, write_initial_voters,
-};
+pub(crate) use snapshots::seed::{find_adoption_time, has_commands, seed_cluster_with_policy, write_initial_voters};
 pub use state::applier::{Progress, Publisher};
 pub use state::restored::NewStore;

@@ -178,10 +178,23 @@ impl Core {
         &self,
         context: &Context,
         options: ReadOptions,
-        read: impl FnOnce(&View) -> Result<T, E>,
+        read: impl Fn(&View) -> Result<T, E>,
     ) -> Result<Answer<T>, Failure> {
         let (header, view) = self.read_view(context, options).await?;
-        Ok(Answer::new(header, read(&view).map_err(Into::into)?))
+        Ok(Answer::new(header, self.read_despite_damage(context, || read(&view).map_err(Into::into)).await?))
+    }
+
+    /// Calls `read`, which reads a view. If that meets a damaged value, it waits a little for the repair.
+    pub(super) async fn read_despite_damage<T>(
+        &self,
+        context: &Context,
+        read: impl Fn() -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        match read() {
+            Err(failure) if failure.is_repair_pending() => {}
+            settled => return settled,
+        }
+        Box::pin(self.parts().consensus.retry_after_repair(context.timeout, read)).await
     }
 
     /// Returns the newest state applied here. Installing a snapshot replaces it, so each request takes a new view.
@@ -256,7 +269,9 @@ impl Core {
         }
         self.ensure_not_diverged()?;
         // A closed store may be older than its group's leader, because another group may be serving the namespace.
-        let age = state.millis_since_leader_heard.filter(|_| self.is_open());
+        // So may a store that waits for a damaged value.
+        let keeps_up = self.is_open() && !self.parts().consensus.repairs().is_apply_blocked();
+        let age = state.millis_since_leader_heard.filter(|_| keeps_up);
         match bound {
             Some(bound) if age.is_none_or(|age| age > to_millis(bound)) => match self.read_barrier(context).await {
                 Ok(()) => Ok(Some(0)),

@@ -350,7 +350,7 @@ pub(crate) fn to_millis(duration: Duration) -> u64 {
 
 /// Reports a fault of this member to the caller.
 pub(super) fn fault_to_failure(fault: &Fault) -> Failure {
-    Failure::Fault(fault.to_string())
+    fault.clone().into()
 }
 
 /// Marks a failure that came after a write, so that the caller is not told that nothing happened.

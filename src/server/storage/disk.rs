@@ -38,6 +38,9 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     fn allocate(&self, len: u64) -> io::Result<()>;
     fn set_len(&self, len: u64) -> io::Result<()>;
     fn len(&self) -> io::Result<u64>;
+    /// Asks the system to drop its cached copy of this range, so that the next read comes from the disk.
+    #[doc(hidden)]
+    fn evict_from_cache(&self, _offset: u64, _len: u64) {}
 }
 
 /// Returns whether the error means that the disk is full or the owner's quota is used up.

@@ -133,6 +133,10 @@ pub(crate) enum LaterMutant {
     LeaderSentToStartingMember,
     /// Revoking a lease damages its namespace, except in `default`. It lets a test create a damaged namespace.
     RevokeDamagesNamespace,
+    /// A record from a damaged block is put back without a check of its hash.
+    RepairTrustsDamagedBlock,
+    /// A value counts as lost although a member that may have it has not answered.
+    RepairGivesUpEarly,
 }
 
 #[cfg(feature = "planted-bugs")]
@@ -155,6 +159,8 @@ impl LaterMutant {
         Self::ReplicaRemovedEarly,
         Self::LeaderSentToStartingMember,
         Self::RevokeDamagesNamespace,
+        Self::RepairTrustsDamagedBlock,
+        Self::RepairGivesUpEarly,
     ];
 
     fn from_name(name: &str) -> Option<Self> {

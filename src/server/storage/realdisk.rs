@@ -126,6 +126,12 @@ impl DiskFile for RealFile {
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
+
+    #[cfg(target_os = "linux")]
+    fn evict_from_cache(&self, offset: u64, len: u64) {
+        // This is only advice. If the system ignores it, the cached copy is checked instead.
+        rustix::fs::fadvise(&self.file, offset, len.try_into().ok(), rustix::fs::Advice::DontNeed).ok();
+    }
 }
 
 #[cfg(test)]

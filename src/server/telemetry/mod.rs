@@ -4,6 +4,7 @@
 
 pub(crate) mod build;
 pub mod certificates;
+pub(crate) mod damage;
 pub mod etcd;
 pub(crate) mod groups;
 pub mod grpc;

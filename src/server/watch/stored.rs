@@ -23,7 +23,9 @@ impl History for StoreHistory {
             Ok(page) => Ok(page),
             // The caller detects a concurrent compaction through `compacted_revision`.
             Err(Failure::Rejected(Rejection::Compacted { .. })) => Ok(EventPage::default()),
-            Err(failure) => Err(Fault::Invariant(format!("reading history: {failure}"))),
+            Err(failure) => Err(failure
+                .to_damage_fault()
+                .unwrap_or_else(|| Fault::Invariant(format!("reading history: {failure}")))),
         }
     }
 }

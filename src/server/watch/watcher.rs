@@ -309,6 +309,12 @@ impl Watcher {
                 self.closed = Some(Closed::Fault(Fault::Invariant(problem)));
             }
             Ok(read) => self.queue_history_page(read.page),
+            // Every client knows how to go on after a compaction, and would retry any other error forever.
+            Err(fault) if fault.is_value_lost() => {
+                self.closed = Some(Closed::Compacted);
+                let current = self.registration.shared.history.revision();
+                return Some(WatchItem::Compacted { requested: self.next, compacted: self.next + 1, current });
+            }
             Err(fault) => self.closed = Some(Closed::Fault(fault)),
         }
         None

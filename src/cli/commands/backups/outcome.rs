@@ -1,10 +1,12 @@
 //! Tells the user what a restore gave, or why it failed. It must not know where the backup came from.
 
+use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
-use crate::node::restore::{LeftOut, Outcome, RestoreError};
+use crate::internal::list_losses;
+use crate::node::restore::{LeftOut, Outcome, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
 use serde_json::{Value, json};
@@ -19,6 +21,7 @@ pub(super) fn print_restore_outcome(
 ) -> Result<(), CliError> {
     let (time, missing) = (format_timestamp(outcome.source.moment.at_ms), &outcome.source.missing_namespaces);
     warn_about_missing_namespaces(missing);
+    warn_about_lost_values(&outcome.source);
     if mode != Mode::Human {
         if !missing.is_empty() {
             fields["missing_namespaces"] = json!(missing);
@@ -66,6 +69,20 @@ pub(super) fn warn_about_missing_namespaces(names: &[String]) {
              --ns from another backup, or from a member of its group with `tenure recover --group`",
             names.join(", ")
         ));
+    }
+}
+
+pub(super) fn warn_about_lost_values(source: &Source) {
+    let (lost_keys, skipped_writes) = list_losses(source);
+    for (namespace, key) in lost_keys {
+        print_warning(&format!(
+            "the value of the key {} in the namespace {namespace} is lost to disk damage: overwrite or delete the key",
+            quote(key)
+        ));
+    }
+    if skipped_writes > 0 {
+        let writes = format_count(skipped_writes, "write that depends", "writes that depend");
+        print_warning(&format!("left out {writes} on a lost value"));
     }
 }
 

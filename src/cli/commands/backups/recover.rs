@@ -1,7 +1,7 @@
 //! `recover`: creates a new cluster, offline, from a surviving member of one that lost its quorum. With `--group`,
 //! it saves the survivor's replica of a lost group instead.
 
-use super::outcome::print_restore_outcome;
+use super::outcome::{print_restore_outcome, warn_about_lost_values};
 use super::temp_dir::TempDirGuard;
 use crate::args::Recover;
 use crate::client::quote;
@@ -70,6 +70,7 @@ fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Resu
     target.copy_from(&file)?;
     target.commit()?;
     warn_if_stopped_early(&source);
+    warn_about_lost_values(&source);
     let (index, term) = (source.last.index, source.last.term);
     if mode != Mode::Human {
         out.print_json(&json!({ "into": shown, "namespaces": names, "last_index": index, "last_term": term }))?;

@@ -153,8 +153,11 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         let read = show_progress(&wanted, wanted.read_keys(&prefix.0, dir, &tasks)).await;
         let ((keys, at), summary) = read.map_err(restore_error_to_cli)?;
         let moments = check(session, &summary, &prefix.0).await?;
-        let RestoreCounts { written, deleted, skipped_leased: left_alone } =
-            restore_keys::restore_prefix(session, &prefix.0, keys).await?;
+        let RestoreCounts { written, deleted, skipped_leased: left_alone } = if args.lost_values {
+            restore_keys::restore_lost_values(session, &prefix.0, keys).await?
+        } else {
+            restore_keys::restore_prefix(session, &prefix.0, keys).await?
+        };
         let at = format_timestamp(at.at_ms);
         if mode != Mode::Human {
             let done = json!({ "written": written, "deleted": deleted, "left_alone": left_alone, "backup_time": at });
@@ -162,6 +165,9 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         }
         let (time, prefix) = (describe_time(&at), escape_bytes(&prefix.0));
         let [written, deleted] = [written, deleted].map(|count| format_key_count(count as u64));
+        if args.lost_values {
+            return session.out.print_line(format!("restored the lost values under '{prefix}': wrote {written}"));
+        }
         let mut text =
             format!("restored the prefix '{prefix}' to its state at {time}: wrote {written}, deleted {deleted}");
         if left_alone > 0 {

@@ -8,9 +8,10 @@ use crate::exit::{CONDITION_FAILED, CliError};
 use crate::model::KeyValue;
 use crate::model::limits::TXN_OPS_MAX;
 use crate::node::backups::{KeyAction, KeyContent};
+use crate::output::escape_bytes;
 use crate::session::Session;
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of keys that the restore wrote, deleted and skipped.
 #[derive(Debug, Default)]
@@ -26,8 +27,33 @@ fn key_json_field(key: &[u8]) -> Map<String, Value> {
     Map::from_iter([(name, text.into())])
 }
 
-async fn fetch_current_entries(session: &mut Session, prefix: &[u8]) -> Result<BTreeMap<Vec<u8>, Entry>, CliError> {
-    let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
+type Entries = BTreeMap<Vec<u8>, Entry>;
+
+/// Also returns the keys whose value is lost to disk damage. Their entries have no value.
+async fn fetch_current_entries(session: &mut Session, prefix: &[u8]) -> Result<(Entries, BTreeSet<Vec<u8>>), CliError> {
+    let list = |prefix: &[u8]| Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
+    // A listing that breaks off does not say why. Any other cause fails the requests below too.
+    if let Ok(entries) = stream_entries(session, list(prefix)).await {
+        return Ok((entries, BTreeSet::new()));
+    }
+    let mut lost = BTreeSet::new();
+    let mut entries = stream_entries(session, list(prefix).with("keys_only", "true")).await?;
+    for (key, entry) in &mut entries {
+        match session.send(&list(key).with("limit", "1")).await {
+            Ok(response) => {
+                let first = serde_json::from_value::<Entry>(response.json::<Value>()?["items"][0].take());
+                if let Some(whole) = first.ok().filter(|first| first.key_bytes() == *key) {
+                    *entry = whole;
+                }
+            }
+            Err(CliError::Client(error)) if error.has_code("value-lost") => drop(lost.insert(key.clone())),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok((entries, lost))
+}
+
+async fn stream_entries(session: &mut Session, request: Request) -> Result<Entries, CliError> {
     let mut lines = Lines::new(
         session.open_stream(&request.header("Accept", crate::commands::transfer::export::NDJSON).streaming()).await?,
     );
@@ -80,14 +106,17 @@ pub(super) async fn restore_prefix(
     prefix: &[u8],
     then: Vec<KeyValue>,
 ) -> Result<RestoreCounts, CliError> {
-    let now = fetch_current_entries(session, prefix).await?;
+    let (now, lost) = fetch_current_entries(session, prefix).await?;
     let then: BTreeMap<Vec<u8>, KeyValue> = then.into_iter().map(|entry| (entry.key.to_vec(), entry)).collect();
     let mut done = RestoreCounts::default();
     let mut changes = Vec::new();
     let keys = now.keys().chain(then.keys().filter(|key| !now.contains_key(*key)));
     for key in keys {
         let (before, after) = (now.get(key), then.get(key));
-        let action = choose_action(before, after);
+        let action = match choose_action(before, after) {
+            KeyAction::Keep if lost.contains(key) => KeyAction::Write,
+            action => action,
+        };
         match action {
             KeyAction::Keep => {}
             KeyAction::SkipLeased => done.skipped_leased += 1,
@@ -98,6 +127,40 @@ pub(super) async fn restore_prefix(
             changes.push(plan_key_change(key, before, after));
         }
     }
+    send_changes(session, &changes).await.map(|()| done)
+}
+
+/// Writes the lost values under `prefix` again, with their leases. An older value is never put in the place of one.
+pub(super) async fn restore_lost_values(
+    session: &mut Session,
+    prefix: &[u8],
+    then: Vec<KeyValue>,
+) -> Result<RestoreCounts, CliError> {
+    let (now, mut lost) = fetch_current_entries(session, prefix).await?;
+    let mut changes = Vec::new();
+    for after in &then {
+        let before = now.get(&*after.key).filter(|before| before.mod_revision == after.mod_revision);
+        if before.is_some() && lost.remove(&*after.key) {
+            let mut change = plan_key_change(&after.key, before, Some(after));
+            change.op["put"]["keep_ttl"] = true.into();
+            changes.push(change);
+        }
+    }
+    send_changes(session, &changes).await?;
+    if lost.is_empty() {
+        return Ok(RestoreCounts { written: changes.len(), ..RestoreCounts::default() });
+    }
+    let keys: Vec<_> = lost.iter().map(|key| format!("'{}'", escape_bytes(key))).collect();
+    Err(CliError::Failed {
+        message: format!("the backup lacks the lost value of {}. Values restored: {}", keys.join(", "), changes.len()),
+        hint: Some(
+            "write each of those keys again, or delete it. `tenure history KEY` may have an older value".to_owned(),
+        ),
+        code: CONDITION_FAILED,
+    })
+}
+
+async fn send_changes(session: &mut Session, changes: &[Change]) -> Result<(), CliError> {
     for part in changes.chunks(TXN_OPS_MAX) {
         let (compares, ops): (Vec<&Value>, Vec<&Value>) =
             part.iter().map(|change| (&change.compare, &change.op)).unzip();
@@ -111,5 +174,5 @@ pub(super) async fn restore_prefix(
             });
         }
     }
-    Ok(done)
+    Ok(())
 }

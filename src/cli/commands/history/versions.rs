@@ -110,7 +110,13 @@ pub(crate) async fn show_history(session: &mut Session, args: &History) -> Resul
     while let Some(before) = page.next_before.filter(|_| page.more && len_as_u64(&items) < wanted) {
         let rest = wanted - len_as_u64(&items);
         let request = request.clone().with("limit", rest.min(PAGE_MAX).to_string()).with("before", before.to_string());
-        page = session.send(&request).await?.json()?;
+        page = match session.send(&request).await {
+            Err(CliError::Client(error)) if error.has_code("value-lost") => {
+                print_note(&format!("warning: the history ends early: {error}"));
+                break;
+            }
+            answer => answer?.json()?,
+        };
         items.append(&mut page.items);
     }
     if mode == Mode::Human {

@@ -23,7 +23,7 @@ const ALARMS = {
   corrupt: "The member's data differs from the majority's. It fetches a good copy automatically.",
   "clock-skew": "The clock differs from the other members'. Run NTP.",
   "slow-disk": "The disk is not responding. Check the host's kernel log.",
-  "values-damaged": "A value file is damaged, and the member will not start again if it stops. Run tenure doctor.",
+  "values-damaged": "Disk damage has destroyed a value, or the member has not been able to repair one yet. Run tenure doctor.",
   "autopilot-blocked": "Autopilot is blocked and needs your action. See Autopilot on the Members page.",
   "snapshot-failed": "A snapshot could not be written, and the log grows until one can.",
   certificate: "A certificate expires soon, or a newer one could not be read.",

@@ -98,6 +98,7 @@ codes! {
     FenceRequired,
     SchemaViolation,
     MemoryFull,
+    ValueLost,
 }
 
 /// Whether a failed write may have been applied.
@@ -190,7 +191,7 @@ impl Code {
             Self::Internal => new_code_info(500, "internal", "Internal error"),
             Self::NoLeader => new_code_info(503, "no-leader", "No leader").mark_retryable(),
             Self::TooStale => new_code_info(503, "too-stale", "Too stale").mark_retryable(),
-            Self::NotReady => new_code_info(503, "not-ready", "Not ready").mark_retryable(),
+            Self::NotReady => new_code_info(503, "not-ready", "Not ready").with_hint("try again, or use another member. If this lasts, run `tenure doctor`").mark_retryable(),
             Self::ShuttingDown => {
                 new_code_info(503, "shutting-down", "Shutting down").with_hint("use another member").mark_retryable()
             }
@@ -271,6 +272,10 @@ impl Code {
             Self::SchemaViolation => new_code_info(422, "schema-violation", "Schema violation"),
             Self::MemoryFull => new_code_info(507, "memory-full", "Memory full")
                 .with_hint("give the members that `tenure doctor` names more memory, or delete keys and compact"),
+            Self::ValueLost => new_code_info(500, "value-lost", "Value lost").with_hint(
+                "no member has a good copy. If that is the key's current value, write it again, delete the key, or ask \
+                 `tenure doctor`. An older version goes with the next compaction",
+            ),
             Self::RateLimited => new_code_info(429, "rate-limited", "Rate limited").mark_retryable(),
         }
     }
@@ -455,6 +460,7 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
                 Code::SchemaViolation
             }
             Some(RejectionKind::TooManyRequests) => Code::Throttled,
+            Some(RejectionKind::ValueLost) => Code::ValueLost,
             None => {
                 members.write_string("parameter", field);
                 Code::InvalidParameter
@@ -574,6 +580,7 @@ mod tests {
 428 fence-required
 422 schema-violation
 507 memory-full
+500 value-lost
 ";
 
     #[test]

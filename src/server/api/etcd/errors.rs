@@ -166,6 +166,9 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::DeleteTooLarge) => {
             return Status::resource_exhausted(format!("etcdserver: {problem}"));
         }
+        Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::ValueLost) => {
+            return Status::data_loss(format!("etcdserver: {}", &problem[..problem.floor_char_boundary(2048)]));
+        }
         Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::FenceRequired) => {
             let advice = "write in a transaction that compares the create revision of the holder's key";
             return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));

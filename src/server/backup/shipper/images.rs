@@ -10,7 +10,7 @@ use crate::backup::segment::HistoryDigest;
 use crate::backup::verify::{self, Proof, StoredProof};
 use crate::env::yield_if_background;
 use crate::machine::Verified;
-use crate::model::{Fault, LogPosition};
+use crate::model::{Failure, Fault, LogPosition};
 use crate::raft::log_time;
 use crate::storage::snapshot::{RawSnapshot, SnapshotId};
 use bytes::Bytes;
@@ -145,6 +145,9 @@ impl GroupShipper {
         let _lock = self.consensus.storage().backup_work().image_lock.lock().await;
         let at = self.consensus.storage().write_snapshot(WRITE_TIMEOUT).await;
         let at = at.map_err(|failure| BackupError::store("writing an image", failure))?;
+        // A new image would let the retention delete the ones that still have the value.
+        let is_whole = self.consensus.readers().require_current_values(None);
+        is_whole.map_err(|fault| BackupError::store("writing an image", Failure::from(fault)))?;
         let expected = self.consensus.storage().recorded_state_hash(at);
         let last_write = self.find_last_write(at.index).await?;
         let at_ms = log_time(last_write.as_slice())?;

@@ -1,13 +1,14 @@
 //! Images: one state of the machine as a stream of blocks, for snapshots.
 //!
 //! An image has a header, the small tables in blocks of bounded size, every readable version in revision order, and an
-//! end block with counts and the state hash.
+//! end block with counts and the state hash. A version that is lost has only an outline.
 //!
 //! Invariants: taking an image is O(1) and does not block apply. The data it needs stays in the block store until it is
 //! dropped. The records it contains depend only on logical state, not on what has been trimmed, although their packing
 //! does.
 
 mod file;
+pub(super) mod outline;
 mod records;
 pub(super) mod restore;
 
@@ -17,15 +18,18 @@ use crate::machine::state::idempotency;
 use crate::machine::state::leases;
 use crate::machine::state::leases::{Lease, label_bytes};
 use crate::machine::state::root::{Limits, Root};
-use crate::machine::state::scalars::Numbers;
+use crate::machine::state::scalars::{FEATURE_LEVEL_0_5, Numbers};
 use crate::machine::state::timeline::Timeline;
 use crate::machine::writer::Machine;
 use crate::model::group::GroupTable;
 use crate::model::{Fault, LeaseId, LeaseLabel, LogPosition, Revision, codec};
-use crate::storage::blocks::{BlockExport, BlockStore, Pin};
+use crate::storage::blocks::{BlockExport, BlockStore, Pin, Remains, Search};
 #[cfg(feature = "planted-bugs")]
 use crate::storage::mutant::{self, Mutant};
+use crate::storage::snapshot::{LOCAL_KIND, Reference};
 use bytes::Bytes;
+use outline::LostRecords;
+use records::WrittenRecords;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -63,6 +67,8 @@ pub(super) const GROUPS: u8 = 18;
 pub(super) const CLOSED: u8 = 19;
 /// The messages of revisions. Written only if there are any.
 pub(super) const MESSAGES: u8 = 20;
+/// The outlines of lost records. Written only if there are any, from feature level 6 on.
+pub(super) const LOST: u8 = 21;
 
 /// The target size of a block. One huge record may take a block of its own.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -112,6 +118,8 @@ pub(super) struct End {
 pub struct Image {
     root: Arc<Root>,
     _pin: Pin,
+    /// The block store's count when the image was taken.
+    gap_changes: u64,
 }
 
 impl fmt::Debug for Image {
@@ -125,7 +133,8 @@ impl Machine {
     #[must_use]
     pub fn image(&self) -> Image {
         let root = self.published.newest();
-        Image { _pin: self.values.store.pin(root.numbers.revision), root }
+        let store = &self.values.store;
+        Image { _pin: store.pin(root.numbers.revision), gap_changes: store.count_gap_changes(), root }
     }
 }
 
@@ -246,10 +255,46 @@ impl Image {
                 idempotency::Portable::estimate_bytes,
                 emit,
             )?,
-            records: records::write_records(&self.root, export, go_on, emit)?,
+            records: self.write_history(export, go_on, emit)?,
             state_hash: root.state_hash(),
         };
         emit(&encode_image_block(END, &end)?)
+    }
+
+    /// Emits the records and their outlines, and returns the number of versions.
+    fn write_history(
+        &self,
+        export: Option<&mut BlockExport>,
+        go_on: &dyn Fn() -> Result<(), Fault>,
+        emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
+    ) -> Result<u64, Fault> {
+        let (root, store, is_local) = (&*self.root, self.block_store(), export.is_some());
+        let lost = self.list_lost_records()?;
+        let WrittenRecords { count, outlined } = records::write_records(root, &lost, export, go_on, emit)?;
+        outline::write_referenced(LOCAL_KIND, root, (&outlined, &lost), go_on, emit)?;
+        outline::write_lost(LOST, root, &lost, emit)?;
+        if is_local && !lost.is_empty() {
+            // These blocks may become readable again, so their files must stay.
+            let extents: Vec<_> = store.list_remains().iter().filter_map(Remains::extent).cloned().collect();
+            for extents in extents.chunks(BLOCK_BYTES / ENTRY_OVERHEAD_BYTES) {
+                emit(&Reference { kind: LOCAL_KIND, extents: extents.to_vec() }.encode()?)?;
+            }
+        }
+        if store.count_gap_changes() != self.gap_changes {
+            return Err(Fault::damaged_value("the history was repaired while it was written"));
+        }
+        Ok(count + lost.len() as u64)
+    }
+
+    /// Fails while a record may yet be found: the files that this image would replace may have its last copy.
+    fn list_lost_records(&self) -> Result<LostRecords, Fault> {
+        let missing: LostRecords = self.root.list_missing_records().into_iter().collect();
+        let can_outline = self.root.numbers.feature_level >= FEATURE_LEVEL_0_5;
+        let is_settled = missing.values().all(|missing| missing.search == Search::Lost && can_outline);
+        if is_settled && self.block_store().count_damaged_blocks() == 0 {
+            return Ok(missing);
+        }
+        Err(Fault::damaged_value("it has not been repaired yet"))
     }
 }
 

@@ -3,31 +3,37 @@
 //! Invariant: a block that is referred to is never read here. The index alone says which of its records belong to the
 //! image. This module must not know where the image goes.
 
+use super::outline::{KEYS_PER_YIELD, LostRecords};
 use super::{BLOCK_BYTES, RECORDS};
 use crate::machine::state::index::Direction;
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::Numbers;
+use crate::machine::state::scalars::{FEATURE_LEVEL_0_5, Numbers};
 use crate::model::{Fault, KeyRange, limits};
 use crate::storage::blocks::{BlockExport, LargeBlock, WalkedBlock, WalkedContent, next_place};
 use crate::storage::record::{Block, Place, Record, encode_block};
 use crate::storage::snapshot::Reference;
-use crate::storage::value_files::{Extent, Slot};
+use crate::storage::value_files::Extent;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// How many keys are examined between two calls of `go_on`.
-const KEYS_PER_YIELD: usize = 1024;
+pub(super) struct WrittenRecords {
+    pub(super) count: u64,
+    /// The spans of the referenced blocks that need outlines, in order.
+    pub(super) outlined: Vec<RangeInclusive<Place>>,
+}
 
 /// Copies the block store's blocks into the image unchanged, except that unreadable records at or below the compacted
-/// revision are left out. With an `export`, it refers to large blocks instead. Returns the number of records.
+/// revision are left out. With an `export`, it refers to large blocks instead.
 pub(super) fn write_records(
     root: &Root,
+    lost: &LostRecords,
     mut export: Option<&mut BlockExport>,
     go_on: &dyn Fn() -> Result<(), Fault>,
     emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
-) -> Result<u64, Fault> {
-    let (Numbers { revision, compacted, .. }, store) = (root.numbers, &root.values.store);
+) -> Result<WrittenRecords, Fault> {
+    let (Numbers { revision, compacted, feature_level, .. }, store) = (root.numbers, &root.values.store);
     let mut out = BlockPacker::new(emit);
-    let mut retained = RetainedVersions { root, go_on, places: None };
+    let mut retained = RetainedVersions { root, lost, go_on, places: None };
     let mut next = (0, 0);
     loop {
         go_on()?;
@@ -40,9 +46,10 @@ pub(super) fn write_records(
                 next = next_place(block.last);
                 let kept = if block.first.0 > compacted { None } else { retained.find_in(&block)? };
                 if kept.is_none_or(|kept| !kept.is_empty()) {
-                    let records = block.records;
+                    let span = (feature_level >= FEATURE_LEVEL_0_5).then_some((block.first, block.last));
+                    let records = kept.map_or(block.records.into(), |kept| kept.len() as u64);
                     let (file, slot) = export.refer_to(block)?;
-                    out.add_reference(file, slot, records, kept)?;
+                    out.add_reference(Extent::new(file, slot, kept.map(<[Place]>::to_vec), span), records)?;
                 }
             }
             if next != before {
@@ -74,6 +81,7 @@ fn is_readable(root: &Root, record: &Record) -> bool {
 /// The readable versions at or below the compacted revision. Each key has at most one.
 struct RetainedVersions<'a> {
     root: &'a Root,
+    lost: &'a LostRecords,
     go_on: &'a dyn Fn() -> Result<(), Fault>,
     /// Their positions in order, once they have been asked for.
     places: Option<Vec<Place>>,
@@ -99,7 +107,7 @@ impl RetainedVersions<'_> {
                 (self.go_on)()?;
             }
             let version = key.version_at(compacted).filter(|at| key.is_version_retained(at.main, at.sub, compacted));
-            places.extend(version.map(|at| (at.main, at.sub)));
+            places.extend(version.map(|at| (at.main, at.sub)).filter(|place| !self.lost.contains_key(place)));
         }
         places.sort_unstable();
         Ok(places)
@@ -114,13 +122,14 @@ struct BlockPacker<'a> {
     extents: Vec<Extent>,
     extent_bytes: u64,
     count: u64,
+    outlined: Vec<RangeInclusive<Place>>,
     emit: &'a mut dyn FnMut(&[u8]) -> Result<(), Fault>,
 }
 
 impl<'a> BlockPacker<'a> {
     fn new(emit: &'a mut dyn FnMut(&[u8]) -> Result<(), Fault>) -> Self {
-        let (readable, extents) = (Vec::new(), Vec::new());
-        Self { block: vec![RECORDS], readable, readable_bytes: 0, extents, extent_bytes: 0, count: 0, emit }
+        let (readable, extents, outlined) = Default::default();
+        Self { block: vec![RECORDS], readable, readable_bytes: 0, extents, extent_bytes: 0, count: 0, outlined, emit }
     }
 
     fn add_whole_block(&mut self, block: &Block) -> Result<(), Fault> {
@@ -143,14 +152,12 @@ impl<'a> BlockPacker<'a> {
         Ok(())
     }
 
-    /// Refers to a block of `records` records, or to those of them that are `kept`.
-    fn add_reference(&mut self, file: u64, slot: Slot, records: u32, kept: Option<&[Place]>) -> Result<(), Fault> {
+    fn add_reference(&mut self, extent: Extent, records: u64) -> Result<(), Fault> {
         self.flush_records()?;
-        self.count += kept.map_or(records.into(), |kept| kept.len() as u64);
-        if kept.is_some() || !self.extents.last_mut().is_some_and(|last| last.try_extend(file, slot)) {
-            self.extents.push(Extent::new(file, slot, kept.map(<[Place]>::to_vec)));
-        }
-        self.extent_bytes += slot.bytes();
+        self.count += records;
+        self.outlined.extend(extent.span.map(|(first, last)| first..=last));
+        self.extent_bytes += u64::from(extent.length);
+        self.extents.push(extent);
         if self.extent_bytes >= BLOCK_BYTES as u64 { self.flush_references() } else { Ok(()) }
     }
 
@@ -188,9 +195,9 @@ impl<'a> BlockPacker<'a> {
         (self.emit)(&Reference { kind: RECORDS, extents: std::mem::take(&mut self.extents) }.encode()?)
     }
 
-    fn finish(mut self) -> Result<u64, Fault> {
+    fn finish(mut self) -> Result<WrittenRecords, Fault> {
         self.flush_records()?;
         self.flush_references()?;
-        Ok(self.count)
+        Ok(WrittenRecords { count: self.count, outlined: self.outlined })
     }
 }

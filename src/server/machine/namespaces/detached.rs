@@ -9,7 +9,6 @@ use super::{Changes, Machines, Readers};
 use crate::machine::writer::Machine;
 use crate::model::log::{Batch, Command, Outcome};
 use crate::model::{Fault, LogPosition, NamespaceId};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A command on this many keys takes about ten milliseconds, which others should not wait for.
@@ -66,12 +65,12 @@ impl Machines {
         let [proposal] = &*batch.proposals else { return Ok(None) };
         let namespace = proposal.command.namespace();
         if modifies_cluster_state(&proposal.command)
+            || self.interrupted.is_some()
             || self.get(namespace).is_none_or(|machine| machine.root.is_stopped)
         {
             return Ok(None);
         }
-        let (cluster, readers) = (Arc::clone(&self.cluster), self.readers());
-        let mut alone = Self { cluster, stores: BTreeMap::new(), hash: 0, missed_terms: Vec::new(), readers };
+        let mut alone = Self::without_stores(Arc::clone(&self.cluster), self.readers());
         self.remove_store(namespace).into_iter().for_each(|machine| alone.insert_store(namespace, machine));
         self.skip_entry(at, batch)?;
         Ok(Some(DetachedEntry { namespace, machines: alone, at, batch: batch.clone() }))
@@ -82,7 +81,9 @@ impl Machines {
     /// The state is then the same as if the entry had been applied in log order.
     pub(crate) fn reattach_store(&mut self, FinishedEntry { machine, told, .. }: FinishedEntry) -> Changes {
         self.insert_store(told.namespace, machine);
-        self.copy_progress_to_default();
+        if self.interrupted.is_none() {
+            self.copy_progress_to_default();
+        }
         told
     }
 }
@@ -93,14 +94,26 @@ impl DetachedEntry {
         self.namespace
     }
 
+    pub(crate) fn index(&self) -> u64 {
+        self.at.index
+    }
+
+    pub(crate) fn batch_mut(&mut self) -> &mut Batch {
+        &mut self.batch
+    }
+
     /// # Errors
-    /// As `Machines::apply_batch`.
-    pub(crate) fn run(self) -> Result<FinishedEntry, Fault> {
-        let Self { namespace, machines: mut alone, at, batch } = self;
-        let mut applied = alone.apply_to_stores(at, &batch)?;
-        let machine =
-            alone.remove_store(namespace).ok_or_else(|| Fault::Invariant("a store was lost while away".into()))?;
-        let told = applied.changes.pop().unwrap_or_else(|| Changes::empty(namespace));
-        Ok(FinishedEntry { machine, outcomes: applied.outcomes, told })
+    /// As `Machines::apply_batch`. If a value is damaged, it can be called again.
+    pub(crate) fn run(&mut self) -> Result<FinishedEntry, Fault> {
+        let mut applied = self.machines.apply_to_stores(self.at, &self.batch)?;
+        let told = applied.changes.pop().unwrap_or_else(|| Changes::empty(self.namespace));
+        Ok(FinishedEntry { outcomes: applied.outcomes, told, ..self.give_up()? })
+    }
+
+    /// Takes the store out as it is. If the entry was not applied, a snapshot must replace it.
+    pub(crate) fn give_up(&mut self) -> Result<FinishedEntry, Fault> {
+        let machine = self.machines.remove_store(self.namespace);
+        let machine = machine.ok_or_else(|| Fault::Invariant("a store was lost while away".into()))?;
+        Ok(FinishedEntry { machine, outcomes: Vec::new(), told: Changes::empty(self.namespace) })
     }
 }

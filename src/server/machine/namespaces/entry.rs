@@ -1,6 +1,9 @@
 //! Applies one log entry: each proposal goes to the store of its namespace.
 //!
-//! Invariant: a fault in a namespace undoes what the entry did there and makes that namespace read-only. It stops the
+//! A proposal that needs a damaged value interrupts the entry. Nothing of the entry is published, and applying it again
+//! continues at that proposal.
+//!
+//! Invariant: any other fault in a namespace undoes what the entry did there and makes that namespace read-only. It stops the
 //! member only if it is a disk error, or if it occurs in `default`, whose store records the cluster's state.
 
 use super::{Machines, TermStart};
@@ -48,6 +51,14 @@ pub(crate) struct EntryResult {
 pub(super) struct Entry<'a> {
     at: LogPosition,
     batch: &'a Batch,
+    pub(super) done: EntryProgress,
+}
+
+/// What the proposals of an entry have done so far.
+#[derive(Default)]
+pub(super) struct EntryProgress {
+    pub(super) applied_before: Option<LogPosition>,
+    outcomes: Vec<Outcome>,
     touched: BTreeMap<NamespaceId, TouchedNamespace>,
     pub(super) retired: Vec<(NamespaceId, Machine)>,
     /// The namespaces in which the entry caused a fault.
@@ -82,7 +93,7 @@ impl Entry<'_> {
             machine.begin_entry(self.at, self.batch);
             TouchedNamespace { events: Vec::new(), accounts_before: AccountsVersion::new(machine) }
         };
-        &mut self.touched.entry(namespace).or_insert_with(begin).events
+        &mut self.done.touched.entry(namespace).or_insert_with(begin).events
     }
 }
 
@@ -101,13 +112,18 @@ pub(super) fn modifies_cluster_state(command: &Command) -> bool {
 }
 
 impl Machines {
-    /// Applies one log entry. After a fault the machines are not usable.
+    /// Applies one log entry. After a fault the machines are not usable, unless it is about a damaged value.
     ///
     /// # Errors
     /// Only faults. A rejected proposal is reported in its outcome.
     pub(crate) fn apply_batch(&mut self, at: LogPosition, batch: &Batch) -> Result<EntryResult, Fault> {
         let applied = self.apply_to_stores(at, batch)?;
-        self.publish_cluster_state();
+        // `default` may have been reattached while the entry was interrupted.
+        if self.missed_terms.is_empty() {
+            self.publish_cluster_state()
+        } else {
+            self.copy_progress_to_default()
+        }
         // Streams check their rights again when the count moves, so every namespace must see the change by then.
         if applied.has_changed_accounts {
             self.readers.record_account_change();
@@ -154,16 +170,20 @@ impl Machines {
     }
 
     pub(super) fn apply_to_stores(&mut self, at: LogPosition, batch: &Batch) -> Result<EntryResult, Fault> {
-        let mut entry = Entry { at, batch, touched: BTreeMap::new(), retired: Vec::new(), stopped: Vec::new() };
-        match self.stores.get_mut(&DEFAULT_ID) {
-            Some(default) => drop(entry.begin_in_namespace(DEFAULT_ID, &mut default.machine)),
-            None => self.advance_without_default(at, batch)?,
+        let mut entry = self.begin_or_continue_entry(at, batch)?;
+        for proposal in batch.proposals.iter().skip(entry.done.outcomes.len()) {
+            match self.apply_proposal(proposal, &mut entry) {
+                Ok(outcome) => entry.done.outcomes.push(outcome),
+                Err(fault) => {
+                    self.interrupted = fault.is_value_damaged().then_some(entry.done);
+                    return Err(fault);
+                }
+            }
         }
-        let outcomes = batch.proposals.iter().map(|proposal| self.apply_proposal(proposal, &mut entry));
-        let mut outcomes = outcomes.collect::<Result<Vec<_>, _>>()?;
-        let (mut changes, mut has_changed_accounts) = (Vec::with_capacity(entry.touched.len()), false);
+        let mut outcomes = std::mem::take(&mut entry.done.outcomes);
+        let (mut changes, mut has_changed_accounts) = (Vec::with_capacity(entry.done.touched.len()), false);
         // `default` finishes last, so that its position never runs ahead of another store's state.
-        while let Some((namespace, TouchedNamespace { events, accounts_before })) = entry.touched.pop_last() {
+        while let Some((namespace, TouchedNamespace { events, accounts_before })) = entry.done.touched.pop_last() {
             match self.update_store(namespace, |machine| (machine.finish_entry(at), AccountsVersion::new(machine))) {
                 Some((Ok(leases), accounts)) => {
                     has_changed_accounts |= accounts != accounts_before;
@@ -176,11 +196,30 @@ impl Machines {
         }
         changes.reverse();
         for (proposal, outcome) in batch.proposals.iter().zip(&mut outcomes) {
-            if entry.stopped.contains(&proposal.command.namespace()) {
+            if entry.done.stopped.contains(&proposal.command.namespace()) {
                 *outcome = rejected_outcome(Rejection::NamespaceStopped);
             }
         }
-        Ok(EntryResult { outcomes, changes, retired: entry.retired, has_changed_accounts })
+        Ok(EntryResult { outcomes, changes, retired: entry.done.retired, has_changed_accounts })
+    }
+
+    fn begin_or_continue_entry<'a>(&mut self, at: LogPosition, batch: &'a Batch) -> Result<Entry<'a>, Fault> {
+        if let Some(done) = self.interrupted.take() {
+            return Ok(Entry { at, batch, done });
+        }
+        let (applied_before, outcomes) = (self.cluster.applied, Vec::with_capacity(batch.proposals.len()));
+        let mut entry =
+            Entry { at, batch, done: EntryProgress { applied_before, outcomes, ..EntryProgress::default() } };
+        match self.stores.get_mut(&DEFAULT_ID) {
+            Some(default) => drop(entry.begin_in_namespace(DEFAULT_ID, &mut default.machine)),
+            None => self.advance_without_default(at, batch)?,
+        }
+        Ok(entry)
+    }
+
+    /// Returns the position of the proposal at which an entry was interrupted, if one was.
+    pub(crate) fn interrupted_at(&self) -> Option<usize> {
+        self.interrupted.as_ref().map(|done| done.outcomes.len())
     }
 
     fn advance_without_default(&mut self, at: LogPosition, batch: &Batch) -> Result<(), Fault> {
@@ -251,13 +290,13 @@ impl Machines {
     ) -> Result<(), Fault> {
         match (command, reply) {
             (Command::Group(GroupCommand::Follow(update)), _) => {
-                self.update_hosted_stores(update, &mut entry.retired)?
+                self.update_hosted_stores(update, &mut entry.done.retired)?
             }
             (Command::Namespace(NamespaceCommand::Create { limits, .. }), Reply::TableChanged { id }) => {
                 self.add_empty_store(*id, *limits)?;
             }
             (Command::Namespace(NamespaceCommand::Set { id, limits, .. }), _) => self.set_store_limits(*id, *limits),
-            (Command::Namespace(NamespaceCommand::Delete { id }), _) => self.retire_store(*id, &mut entry.retired),
+            (Command::Namespace(NamespaceCommand::Delete { id }), _) => self.retire_store(*id, &mut entry.done.retired),
             (Command::RaiseFeatureLevel { .. } | Command::SetTxnLimit { .. } | Command::SetValueLimit { .. }, _) => {
                 self.copy_settings_to_stores()
             }
@@ -273,7 +312,7 @@ impl Machines {
         fault: Fault,
         entry: &mut Entry<'_>,
     ) -> Result<(), Fault> {
-        if namespace == DEFAULT_ID || matches!(fault, Fault::Io { .. }) {
+        if namespace == DEFAULT_ID || matches!(fault, Fault::Io { .. }) || fault.is_value_damaged() {
             return Err(fault);
         }
         tracing::error!(namespace, %fault, "a fault made this namespace read-only: restore it from a backup");
@@ -285,8 +324,8 @@ impl Machines {
             machine.root.set_stopped(true);
             machine.publish();
         });
-        entry.touched.remove(&namespace);
-        entry.stopped.push(namespace);
+        entry.done.touched.remove(&namespace);
+        entry.done.stopped.push(namespace);
         Ok(())
     }
 }

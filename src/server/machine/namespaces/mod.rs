@@ -37,6 +37,7 @@ use crate::model::{Fault, LogPosition, NamespaceId, Revision};
 use crate::storage::blocks::{BlockExport, BlockStore};
 use crate::storage::snapshot::SnapshotBytes;
 use bytes::Bytes;
+use entry::EntryProgress;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -49,6 +50,8 @@ pub struct Machines {
     hash: u128,
     /// The terms that began while `default` was detached. It records them when it is reattached.
     missed_terms: Vec<TermStart>,
+    /// The entry that waits for a damaged value.
+    interrupted: Option<EntryProgress>,
     readers: Readers,
 }
 
@@ -92,9 +95,13 @@ impl Machines {
     fn from_default(machine: Machine) -> Self {
         let cluster = ClusterState::from_default_store(&machine.root);
         let readers = Readers::new(machine.reader(), Arc::clone(&cluster));
-        let mut all = Self { cluster, stores: BTreeMap::new(), hash: 0, missed_terms: Vec::new(), readers };
+        let mut all = Self::without_stores(cluster, readers);
         all.insert_store(DEFAULT_ID, machine);
         all
+    }
+
+    fn without_stores(cluster: Arc<ClusterState>, readers: Readers) -> Self {
+        Self { cluster, stores: BTreeMap::new(), hash: 0, missed_terms: Vec::new(), interrupted: None, readers }
     }
 
     /// Loads an image into an empty block store.
@@ -203,7 +210,7 @@ impl Machines {
 
     #[must_use]
     pub fn applied(&self) -> Option<LogPosition> {
-        self.cluster.applied
+        self.interrupted.as_ref().map_or(self.cluster.applied, |done| done.applied_before)
     }
 
     #[must_use]
@@ -298,7 +305,7 @@ impl Machines {
     /// Replaces all stores with those loaded from an image. Existing readers see the new states.
     pub fn install(&mut self, restored: Self) {
         let mut former = std::mem::replace(&mut self.stores, restored.stores);
-        self.hash = restored.hash;
+        (self.hash, self.missed_terms, self.interrupted) = (restored.hash, Vec::new(), None);
         self.publish_cluster_state();
         for (id, store) in &mut self.stores {
             if let Some(former) = former.remove(id) {
@@ -310,6 +317,10 @@ impl Machines {
 
     /// Removes unreadable versions from a namespace's index.
     pub fn trim_index(&mut self, namespace: NamespaceId, compacted: &TrimCandidates) -> Option<Trimmed> {
+        // It would publish a part of the interrupted entry.
+        if self.interrupted.is_some() {
+            return None;
+        }
         self.update_store(namespace, |machine| machine.trim_index(compacted))
     }
 

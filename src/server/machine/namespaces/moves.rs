@@ -69,7 +69,7 @@ impl Machines {
             if self.cluster.namespaces.is_hosted(ended.namespace) {
                 self.open_store(ended.namespace, entry);
             } else {
-                self.retire_store(ended.namespace, &mut entry.retired);
+                self.retire_store(ended.namespace, &mut entry.done.retired);
             }
         }
         if let Some(Move { namespace, .. }) = frozen {

@@ -1,10 +1,12 @@
 //! The readers of all namespaces. They outlive the machines behind them, which a snapshot can replace.
 
 use crate::machine::read::Reader;
+use crate::machine::repair::Repair;
 use crate::machine::state::cluster::ClusterState;
-use crate::model::NamespaceId;
-use crate::model::namespace::DEFAULT_ID;
+use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
+use crate::model::{Fault, NamespaceId};
 use arc_swap::ArcSwap;
+use bytes::Bytes;
 use imbl::OrdMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -61,6 +63,32 @@ impl Readers {
     #[must_use]
     pub fn account_change_count(&self) -> u64 {
         self.account_changes.load(Ordering::Acquire)
+    }
+
+    /// Returns the stores that have damaged blocks or missing records.
+    pub(crate) fn list_repairs(&self) -> Vec<(NamespaceId, Repair)> {
+        let all = self.all();
+        all.iter().map(|(id, reader)| (*id, reader.begin_repair())).filter(|(_, repair)| repair.is_needed()).collect()
+    }
+
+    /// Returns the keys whose current value is lost, each after the name of its namespace.
+    pub(crate) fn list_lost_keys(&self) -> Vec<(Arc<str>, Bytes)> {
+        let list = |(id, repair): (NamespaceId, Repair)| {
+            let name = self.find_name(id);
+            repair.count_losses().lost_keys.into_iter().map(move |(key, _)| (Arc::clone(&name), key))
+        };
+        self.list_repairs().into_iter().flat_map(list).collect()
+    }
+
+    fn find_name(&self, id: NamespaceId) -> Arc<str> {
+        self.default.view().name_of_namespace(id).unwrap_or_else(|| DEFAULT_NAME.into())
+    }
+
+    /// Fails if a current value of the namespace `only`, or else of any namespace, is lost. A backup must have them all.
+    pub(crate) fn require_current_values(&self, only: Option<NamespaceId>) -> Result<(), Fault> {
+        let repairs = self.list_repairs().into_iter().filter(|(id, _)| only.is_none_or(|only| only == *id));
+        let lost = repairs.flat_map(|(_, repair)| repair.count_losses().lost_keys).next();
+        lost.map_or(Ok(()), |(key, revision)| Err(Fault::lost_version(&key, revision)))
     }
 
     pub(super) fn record_account_change(&self) {

@@ -90,6 +90,10 @@ impl ReadSource<'_> {
         records_max: usize,
     ) -> Result<Option<FoundChanges<'_>>, MachineError> {
         let (mut found, oldest) = (FoundChanges::new(), self.root.numbers.compacted.max(1));
+        // A missing record of a key outside the range must not fail the read.
+        if self.root.values.store.has_missing(oldest..=before.0) {
+            return Ok(None);
+        }
         let (mut main, mut sub) = before;
         for _ in 0..records_max {
             if found.len() == count || (main, sub) <= (oldest, 0) {

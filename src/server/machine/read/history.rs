@@ -25,7 +25,14 @@ impl ReadSource<'_> {
                 page.more = true;
                 break;
             }
-            page.items.push(self.read_history_item(key, place, op.keys_only)?);
+            match self.read_history_item(key, place, op.keys_only) {
+                // The next page gets the error, so the newer versions stay readable.
+                Err(MachineError::Fault(fault)) if fault.is_value_lost() && !page.items.is_empty() => {
+                    page.more = true;
+                    break;
+                }
+                item => page.items.push(item?),
+            }
         }
         Ok(Some(page))
     }

@@ -71,9 +71,11 @@ impl ReadSource<'_> {
         if let Some(value) = key.slot.get() {
             return Ok(value);
         }
-        let record = self.fetch_record(key.head.place())?;
-        self.root.values.cache_value(key, &record.value);
-        Ok(record.value.clone())
+        let find_rescued = || self.root.values.store.find_missing((key.head.main, key.head.sub))?.value;
+        let value = self.fetch_record(key.head.place()).map(|record| record.value.clone());
+        let value = value.or_else(|fault| find_rescued().ok_or(fault))?;
+        self.root.values.cache_value(key, &value);
+        Ok(value)
     }
 
     /// Reads the record of an indexed version. It cannot be missing, because a root's records are not removed while the

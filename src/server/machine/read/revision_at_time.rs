@@ -20,6 +20,11 @@ impl ReadSource<'_> {
                 _ => high = middle - 1,
             }
         }
+        let store = &self.root.values.store;
+        // The search has passed over missing records. If the next revision has no others, it may be the answer.
+        if low < current && store.first_write_time_from(low + 1)?.is_none_or(|(next, _)| next > low + 1) {
+            store.get(low + 1, 0)?;
+        }
         if is_dated {
             return Ok(low);
         }

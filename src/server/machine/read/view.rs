@@ -463,6 +463,7 @@ impl View {
     /// Checks whether the stored history lacks this revision but has later ones.
     pub(crate) fn is_revision_skipped(&self, revision: Revision) -> bool {
         revision > 1
+            && !self.root.values.store.has_missing(revision..=revision)
             && matches!(self.root.values.store.first_write_time_from(revision), Ok(Some((next, _))) if next > revision)
     }
 

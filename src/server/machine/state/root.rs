@@ -17,6 +17,8 @@ use super::timeline::Timeline;
 use super::values::ValueCache;
 use crate::model::log::NamespaceLimits;
 use crate::model::{LogPosition, Revision, limits};
+use crate::storage::blocks::MissingRecord;
+use crate::storage::record::Place;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -142,6 +144,16 @@ impl Root {
         let recent = |refused: &QuotaRejection| now_ms.saturating_sub(refused.at_ms) < limits::QUOTA_REFUSAL_KEPT_MS;
         used >= quota_bytes
             || self.last_quota_rejection.filter(recent).is_some_and(|refused| used + refused.bytes > quota_bytes)
+    }
+
+    /// Returns the readable versions whose records are missing because of damage, in order.
+    pub(crate) fn list_missing_records(&self) -> Vec<(Place, MissingRecord)> {
+        let Numbers { revision, compacted, .. } = self.numbers;
+        let mut missing = self.values.store.list_missing(0..=revision);
+        missing.retain(|((main, sub), missing)| {
+            self.index.get(&missing.key).is_some_and(|key| key.is_version_retained(*main, *sub, compacted))
+        });
+        missing
     }
 
     pub(crate) fn set_limits(&mut self, limits: Limits) {

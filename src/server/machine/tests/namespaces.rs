@@ -131,7 +131,7 @@ impl Fixture {
     fn apply_inline_or_detached(&mut self, at: LogPosition, batch: &Batch) -> EntryResult {
         let away = if at.index.is_multiple_of(2) { self.all.detach_store(at, batch).unwrap() } else { None };
         let Some(away) = away else { return self.all.apply_batch(at, batch).unwrap() };
-        let mut back = away.run().unwrap();
+        let mut back = { away }.run().unwrap();
         let outcomes = std::mem::take(&mut back.outcomes);
         EntryResult { outcomes, changes: vec![self.all.reattach_store(back)], ..EntryResult::default() }
     }
@@ -331,7 +331,7 @@ fn detaching_a_namespace_for_several_entries_changes_no_result() {
             let proposals = vec![Proposal { caller, idempotency, command: command.in_namespace(dice.below(4)) }];
             let batch = Batch { proposed_at_ms: now_ms, wall_ms: 0, proposals };
             if let Some((away, expected)) = away.take_if(|(away, _)| must_wait_for(&batch, away.namespace())) {
-                let back = away.run().unwrap();
+                let back = { away }.run().unwrap();
                 assert_eq!(back.outcomes, expected);
                 apart.all.reattach_store(back);
                 assert_eq!(apart.all.state_hash(), inline.all.state_hash());

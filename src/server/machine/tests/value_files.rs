@@ -3,10 +3,11 @@
 
 use super::against_model::{PrintSeedOnPanic, choose_seeds};
 use super::generate::TestRng;
-use super::support::{Rig, new_block_store, put_op};
-use crate::machine::Machine;
+use super::support::{Rig, assert_verify_agrees_with_restore, new_block_store, put_op};
+use crate::machine::{FEATURE_LEVEL_0_5, Machine};
 use crate::model::log::Command;
 use crate::model::{KeyRange, RangeOp, Revision};
+use crate::storage::blocks::Search;
 use crate::storage::disk::Disk;
 use crate::storage::simdisk::{SimDisk, Survivors};
 use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
@@ -70,6 +71,19 @@ impl Member {
         import.write(&bytes).unwrap();
         let machine = Machine::restore(new_block_store(), &self.rig.options, import.verify().unwrap().read().unwrap());
         Rig { machine: machine.unwrap(), ..Rig::new() }
+    }
+
+    /// Changes a byte in a value file, cuts one short, or removes one.
+    fn damage_value_file(&self, dice: &mut TestRng) {
+        let names = self.disk.list(Path::new(DIR)).unwrap().into_iter().filter(|name| name.contains(".values"));
+        let path = Path::new(DIR).join(dice.pick(&names.collect::<Vec<_>>()));
+        let bytes = self.disk.contents(&path).unwrap();
+        let (file, at) = (self.disk.open(&path).unwrap(), dice.below(bytes.len() as u64));
+        match dice.below(4) {
+            0 => self.disk.remove(&path).unwrap(),
+            1 => file.set_len(at).unwrap(),
+            _ => file.write_at(&[!bytes[at as usize]], at).unwrap(),
+        }
     }
 
     fn count_value_file_bytes(&self) -> u64 {
@@ -139,6 +153,41 @@ fn value_files_change_no_reply_and_no_image() {
         }
         assert!(referenced_bytes > 1 << 20, "too little was referred to: {referenced_bytes} bytes");
     }
+}
+
+#[test]
+fn damaged_records_change_no_hash_and_come_back_from_a_copy_even_after_they_were_lost() {
+    let mut repaired = 0;
+    for seed in choose_seeds(short_or_long(6, 200), short_or_long(2, 50)) {
+        let (_announce, mut dice) = (PrintSeedOnPanic(seed), TestRng(seed));
+        let (mut member, mut plain) = (Member::new(), Rig::new());
+        for rig in [&mut member.rig, &mut plain] {
+            rig.apply_command(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_5 }).unwrap();
+        }
+        member.use_value_files();
+        (0..60).for_each(|_| apply_random_command(&mut dice, [&mut member.rig, &mut plain]));
+        member.write_snapshot();
+        (0..2).for_each(|_| member.damage_value_file(&mut dice));
+        member.restart(Survivors::Everything);
+        member.use_value_files();
+        assert_eq!(member.rig.machine.state_hash(), plain.machine.state_hash());
+        let repair = member.rig.machine.reader().begin_repair();
+        repair.salvage().unwrap();
+        if dice.one_in(2) {
+            repair.advance_search(&repair.list_wanted(None), Search::Lost);
+            assert_verify_agrees_with_restore(&member.rig.options, &member.rig.image_blocks());
+            member.rig = member.rig.restore_copy();
+            assert_eq!(member.rig.machine.state_hash(), plain.machine.state_hash());
+        }
+        let (repair, source) = (member.rig.machine.reader().begin_repair(), plain.machine.reader().begin_repair());
+        let wanted = repair.list_wanted(None);
+        for place in &wanted {
+            repair.accept_copies(&source.find_copies(&[*place], true).unwrap()).unwrap();
+        }
+        assert_same_history(&member.rig, &plain);
+        repaired += wanted.len();
+    }
+    assert!(repaired > 0, "the damage hit no record");
 }
 
 #[test]

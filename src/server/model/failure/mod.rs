@@ -3,6 +3,7 @@
 //! - Unavailable: retry later or on another member. The error says whether the write may have happened.
 //! - Fault: this member is broken.
 
+mod damage;
 pub(super) mod rejection_kind;
 
 use super::{AuthRefusal, ClaimName, LeaseId, Need, Revision};
@@ -45,12 +46,6 @@ impl Failure {
 impl From<AuthRefusal> for Failure {
     fn from(refusal: AuthRefusal) -> Self {
         Self::Rejected(refusal.into())
-    }
-}
-
-impl From<Fault> for Failure {
-    fn from(fault: Fault) -> Self {
-        Self::Fault(fault.to_string())
     }
 }
 
@@ -209,7 +204,8 @@ pub enum TooMany {
     Namespaces,
 }
 
-/// A storage error, checksum mismatch or violated invariant. It is logged once, and then the process exits.
+/// A storage error, checksum mismatch or violated invariant. It is logged once, and then the process exits, unless the
+/// fault is about a stored value, which is repaired instead.
 #[derive(Debug, Clone, Error)]
 pub enum Fault {
     #[error("{context}: {message}")]

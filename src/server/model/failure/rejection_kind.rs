@@ -25,9 +25,11 @@ pub(crate) enum RejectionKind {
     /// A delete needs more memory than the member has left.
     DeleteTooLarge,
     CannotDrain,
+    /// The request needs a value of which no member has a good copy.
+    ValueLost,
 }
 
-const RESERVED_FIELDS: [(RejectionKind, &str); 11] = [
+const RESERVED_FIELDS: [(RejectionKind, &str); 12] = [
     (RejectionKind::FenceRequired, "Tenure-Fence"),
     (RejectionKind::GroupNotFound, "group_id"),
     (RejectionKind::NamespaceClosed, "moving_namespace"),
@@ -39,6 +41,7 @@ const RESERVED_FIELDS: [(RejectionKind, &str); 11] = [
     (RejectionKind::MemoryFull, "not enough memory"),
     (RejectionKind::DeleteTooLarge, "too many keys to delete"),
     (RejectionKind::CannotDrain, "the drain is refused"),
+    (RejectionKind::ValueLost, "a value is lost"),
 ];
 
 impl RejectionKind {

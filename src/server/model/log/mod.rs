@@ -4,6 +4,7 @@
 //! Invariants: a new variant is appended, and a new field is marked with `codec::Since`. Only `level4` knows how 0.3.0
 //! wrote what it had no tag or field for.
 
+mod amend;
 mod auth;
 mod command;
 mod encoding;

@@ -71,7 +71,7 @@ pub(in crate::node) fn with_offline_log<T>(
 ) -> Result<T, Fault> {
     // Every fault is also returned to the caller.
     let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "storage fault while using the log offline"));
-    let opened = Wal::open(Arc::new(RealDisk), WalOptions::new(data.wal(), told));
+    let opened = Wal::open_remainder(Arc::new(RealDisk), WalOptions::new(data.wal(), told));
     let (wal, _) = opened.map_err(|error| Fault::corrupt("the log", error.to_string()))?;
     let result = work(&wal);
     wal.close();

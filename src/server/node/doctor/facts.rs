@@ -79,6 +79,15 @@ pub struct Status {
     /// `None` while autopilot is off.
     pub(crate) autopilot: Option<String>,
     pub(crate) autopilot_blockers: Vec<String>,
+    pub(crate) lost_keys: Vec<LostKey>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(default)]
+pub(crate) struct LostKey {
+    pub(crate) namespace: String,
+    pub(crate) key: Option<String>,
+    pub(crate) key_base64: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]

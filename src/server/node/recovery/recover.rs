@@ -14,12 +14,13 @@ use crate::model::{Fault, Revision};
 use crate::node::data_dir::identity::DataDir;
 use crate::node::data_dir::permissions::GROUPS_DIR;
 use crate::node::data_dir::stores::with_offline_log;
-use crate::raft::replay_with_restores;
-use crate::storage::blocks::BlockStore;
+use crate::raft::{NewStore, OwnFiles, RecoveredState};
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::SnapshotStore;
+use crate::storage::wal::Wal;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Debug, Clone)]
 pub struct RecoverReport {
@@ -56,18 +57,23 @@ pub fn recover_offline(from: &Path, into: &Path, name: &str) -> Result<RecoverRe
 /// As `recover_offline`.
 pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
     let target = TargetDir::create(into)?;
-    let (mut state, source) = load_replica(from, &target.scratch_dir())?;
+    let (mut state, mut source) = load_replica(from, &target.scratch_dir())?;
     let table = Arc::clone(state.reader().view().group_table());
     for group in table.groups.keys().filter(|group| group_dir(from, **group).exists()) {
         match load_replica(&group_dir(from, *group), &target.scratch_dir().join(format!("group-{group}"))) {
-            Ok((other, Source { cluster_id, .. })) if cluster_id == source.cluster_id => {
+            Ok((other, Source { cluster_id, skipped_writes, .. })) if cluster_id == source.cluster_id => {
+                source.skipped_writes += skipped_writes;
                 state.add_stores_of_group(other);
             }
             Ok(_) => tracing::warn!(group, "skipping a replica of another cluster"),
             Err(error) => tracing::warn!(group, %error, "skipping a replica that cannot be read"),
         }
     }
-    let source = Source { missing_namespaces: state.list_missing_namespaces(), ..source };
+    let source = Source {
+        missing_namespaces: state.list_missing_namespaces(),
+        lost_keys: state.readers().list_lost_keys(),
+        ..source
+    };
     target.write_state(state, source, plan)
 }
 
@@ -105,8 +111,7 @@ fn load_replica(dir: &Path, scratch: &Path) -> Result<(Machines, Source), Restor
     }
     let old = DataDir::open(dir)?;
     let cluster_id = old.load_or_create_identity(&SystemEntropy)?.cluster_id;
-    let store = restore::open_store(restore::open_scratch_engine(scratch)?)?;
-    let (state, source) = rebuild_state(&old, cluster_id, store).map_err(RestoreError::from_read_fault)?;
+    let (state, source) = rebuild_state(&old, cluster_id, scratch).map_err(RestoreError::from_read_fault)?;
     if state.applied().is_none() {
         return Err(RestoreError::Io(format!("{} holds no log and no snapshot", dir.display())));
     }
@@ -114,17 +119,17 @@ fn load_replica(dir: &Path, scratch: &Path) -> Result<(Machines, Source), Restor
 }
 
 /// Builds the state at the end of the member's log.
-fn rebuild_state(old: &DataDir, cluster_id: u64, store: Arc<BlockStore>) -> Result<(Machines, Source), Fault> {
-    let (snapshots, options) = (SnapshotStore::open(Arc::new(RealDisk), old.snapshot())?, restore::machine_options());
-    let found = snapshots.newest_verified()?;
-    for damaged in &found.damaged {
-        tracing::warn!(path = %damaged.path.display(), fault = %damaged.fault, "skipping a damaged snapshot");
-    }
-    let mut state = match found.snapshot {
-        Some((_, reader)) => Machines::restore(store, &options, reader)?,
-        None => Machines::new(store, &options),
-    };
-    let stopped_at = with_offline_log(old, |wal| replay_with_restores(wal, &snapshots, &options, &mut state))?;
-    let source = Source { stopped_at, ..Source::new(cluster_id, &state) };
-    Ok((state, source))
+fn rebuild_state(old: &DataDir, cluster_id: u64, scratch: &Path) -> Result<(Machines, Source), Fault> {
+    let snapshots = SnapshotStore::open(Arc::new(RealDisk), old.snapshot())?;
+    let (scratch, stores) = (scratch.to_owned(), AtomicU64::new(0));
+    let new_store: NewStore = Arc::new(move || {
+        let dir = scratch.join(format!("store-{}", stores.fetch_add(1, Ordering::Relaxed)));
+        let opened = restore::open_scratch_engine(&dir).and_then(restore::open_store);
+        opened.map_err(|error| Fault::io("create a scratch store", &std::io::Error::other(error)))
+    });
+    let recover =
+        |wal: &Wal| OwnFiles::new(wal.clone(), snapshots, new_store, restore::machine_options()).recover_state();
+    let RecoveredState { machines, stopped_at, skipped_writes } = with_offline_log(old, recover)?;
+    let source = Source { stopped_at, skipped_writes, ..Source::new(cluster_id, &machines) };
+    Ok((machines, source))
 }

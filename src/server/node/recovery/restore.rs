@@ -23,6 +23,7 @@ use crate::storage::memory::MemoryEngine;
 use crate::storage::realdisk::RealDisk;
 use crate::storage::sled::SledEngine;
 use crate::storage::snapshot::{SnapshotStore, read_file, verify_file};
+use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -95,6 +96,10 @@ pub struct Source {
     pub stopped_at: Option<u64>,
     /// The namespaces of other groups whose data was not found.
     pub missing_namespaces: Vec<String>,
+    /// The keys whose value is lost to disk damage, each after the name of its namespace.
+    pub(crate) lost_keys: Vec<(Arc<str>, Bytes)>,
+    /// How many writes `recover` has left out, because they depend on a lost value.
+    pub(crate) skipped_writes: u64,
 }
 
 impl Source {
@@ -102,7 +107,17 @@ impl Source {
         let view = state.reader().view();
         let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries: 0 };
         let (last, missing_namespaces) = (state.applied().unwrap_or_default(), state.list_missing_namespaces());
-        Self { cluster_id, moment, last, file_bytes: 0, stopped_at: None, missing_namespaces }
+        let lost_keys = state.readers().list_lost_keys();
+        Self {
+            cluster_id,
+            moment,
+            last,
+            file_bytes: 0,
+            stopped_at: None,
+            missing_namespaces,
+            lost_keys,
+            skipped_writes: 0,
+        }
     }
 }
 

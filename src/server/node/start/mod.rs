@@ -270,10 +270,16 @@ pub(super) async fn start_raft(
         tasks: tasks.clone(),
         fatal: fatal::build_fault_handler(),
     };
-    let consensus = Consensus::start(build_raft_options(config, &identity, node.disk.clone()), parts).await?;
+    let met = member_key::Met::load(&config.data_dir)?;
+    // Raft's own transport gets its identity only once no other process is known to have it.
+    let fetch_transport = transport.with_own_connections();
+    fetch_transport.set_identity(me, met.parse_introduction());
+    let options = build_raft_options(config, &identity, node.disk.clone());
+    let started = Consensus::start_with_fetch_transport(options, parts, &fetch_transport).await;
+    fetch_transport.shutdown().await;
+    let consensus = started?;
     port.require_bound_unless_alone(&consensus)?;
     asker.reject_duplicate_process(&consensus, identity.node_id, *session).await?;
-    let met = member_key::Met::load(&config.data_dir)?;
     transport.set_identity(me, met.parse_introduction());
     history.set(consensus.reader());
     tasks.spawn("watch hub", hubs.default_hub().clone().run());

@@ -274,6 +274,8 @@ fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Se
     telemetry::limits::register(registry, move || limited.health().list_near_limits());
     let damaged = service.clone();
     telemetry::member::register_stopped_namespaces(registry, move || damaged.health().list_stopped_namespaces());
+    let scrubbed = service.clone();
+    telemetry::damage::register(registry, move || scrubbed.health().sample_damage());
     let serving = service.clone();
     telemetry::certificates::register(registry, move || {
         let ends = serving.health().certificates().ends;

@@ -8,19 +8,22 @@ use crate::env::{Clock, TaskSet};
 use crate::machine::{self, Machines, Reader, Readers};
 use crate::model::log::{Outcome, Proposal};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Failure, Fault, NamespaceId};
+use crate::model::{Failure, Fault, NamespaceId, Why};
 use crate::raft::handle::backup_work::BackupWork;
+use crate::raft::handle::disk_scrub;
 use crate::raft::handle::integrity::Integrity;
 use crate::raft::handle::leadership::{self, Leadership};
 use crate::raft::handle::membership::Membership;
 use crate::raft::handle::questions::Questions;
 use crate::raft::handle::reads::Reads;
+use crate::raft::handle::repair::Repairs;
 use crate::raft::handle::replica::{Replica, State};
 use crate::raft::handle::restore::Restores;
 use crate::raft::handle::retention;
 use crate::raft::handle::rollback;
 use crate::raft::handle::roster::Roster;
 use crate::raft::handle::storage::Storage;
+use crate::raft::handle::unblock;
 use crate::raft::link::agreement::Agreement;
 use crate::raft::link::network::Network;
 use crate::raft::link::{LeaderContact, Link, stall};
@@ -31,7 +34,7 @@ use crate::raft::settings::{self, Options};
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::state_machine::StateMachine;
 use crate::raft::state::applier::{Applier, ApplierOptions, Publisher};
-use crate::raft::state::restored::{MachineFactory, NewStore};
+use crate::raft::state::restored::{MachineFactory, NewStore, Restored};
 use crate::raft::state::trimmer;
 use crate::storage::Fatal;
 use crate::storage::snapshot::SnapshotStore;
@@ -52,6 +55,9 @@ use tokio_util::sync::CancellationToken;
 const LEADER_SILENCE_FACTOR: u32 = 2;
 /// How long shutdown waits for the batcher and barrier tasks to stop.
 const TASK_STOP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a request waits for a repair on a member that has peers.
+const REPAIR_WAIT_MAX: Duration = Duration::from_secs(2);
+const REPAIR_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The dependencies of `Consensus::start`.
 pub struct Parts {
@@ -107,6 +113,7 @@ struct Inner {
     questions: Questions,
     integrity: Arc<Integrity>,
     restores: Arc<Restores>,
+    repairs: Arc<Repairs>,
     storage: Storage,
     wal: Wal,
 }
@@ -123,6 +130,16 @@ impl Consensus {
     /// # Errors
     /// If the log and snapshots cannot be read or do not fit together.
     pub async fn start(options: Options, parts: Parts) -> Result<Self, StartError> {
+        let transport = Arc::clone(&parts.transport);
+        Self::start_with_fetch_transport(options, parts, &*transport).await
+    }
+
+    /// Like `start`. If no snapshot is usable, it gets one through `fetch_transport`, before Raft runs.
+    pub(crate) async fn start_with_fetch_transport(
+        options: Options,
+        parts: Parts,
+        fetch_transport: &dyn Transport,
+    ) -> Result<Self, StartError> {
         let Parts { wal, recovered, snapshots, new_store, machine, transport, publisher, clock, metrics, tasks, fatal } =
             parts;
         let raft_config = settings::build_raft_config(&options)?;
@@ -138,14 +155,14 @@ impl Consensus {
             clock.clone(),
             metrics.clone(),
         );
-        let (restored, from_leader) = snapshots.restore_newest().await?;
+        let restored = restore_or_fetch(&snapshots, &log, fetch_transport).await?;
         let agreement = Agreement::new(snapshots.load_suspect_flag()?);
-        check_log_matches_snapshot(&log, &restored.machine, from_leader)?;
         let applier = Arc::new(Applier::new(
             restored,
             ApplierOptions {
                 flush_tracker: log.flush_tracker().clone(),
                 tail: snapshots.log_tail().clone(),
+                voided: snapshots.store().list_voided()?,
                 mutant: options.mutant,
                 publisher,
                 clock: clock.clone(),
@@ -158,11 +175,17 @@ impl Consensus {
             let state_machine = StateMachine { applier: applier.clone(), snapshots: snapshots.clone() };
             Raft::new(options.id, raft_config.clone(), network.clone(), log.clone(), state_machine)
         };
-        let raft = tokio::select! {
+        let started = tokio::select! {
             biased;
-            raft = start_raft() => raft,
-            // A committed entry needs a backup that only other members have. We can ask them once Raft is running.
-            () = snapshots.wait_for_missing_backup() => {
+            raft = start_raft() => Some(raft),
+            () = snapshots.wait_for_missing_backup() => None,
+            () = applier.blockage.wait_until_blocked() => None,
+        };
+        let raft = match started {
+            Some(raft) => raft,
+            // A committed entry needs something that only other members have. We can ask them once Raft is running.
+            None => {
+                applier.blockage.unmark(|index| !applier.progress().covers(index));
                 log.forget_committed();
                 start_raft().await
             }
@@ -241,10 +264,25 @@ impl Consensus {
         tasks.spawn_until_stop("past restores", restores.clone().run_cleanup_loop());
         tasks.spawn_until_stop("past moves", restores.clone().remove_images_of_past_moves());
         tasks.spawn_until_stop("repair", integrity.clone().run_repair_loop());
+        let repairs = Arc::new(Repairs::new(replica.clone(), roster.clone(), leadership.clone(), wal.clone()));
+        tasks.spawn_until_stop("damage repair", repairs.clone().run_repair_loop());
+        tasks.spawn_until_stop("stuck entries", unblock::run(repairs.clone(), integrity.clone()));
+        tasks.spawn_until_stop("scrub", disk_scrub::run(repairs.clone()));
         let questions = Questions::new(replica.clone(), roster.clone());
         let storage = Storage { replica: replica.clone() };
-        let inner =
-            Inner { replica, reads, roster, leadership, membership, questions, integrity, restores, storage, wal };
+        let inner = Inner {
+            replica,
+            reads,
+            roster,
+            leadership,
+            membership,
+            questions,
+            integrity,
+            restores,
+            repairs,
+            storage,
+            wal,
+        };
         Self(Arc::new(inner))
     }
 
@@ -256,14 +294,57 @@ impl Consensus {
         tokio::time::timeout(timeout, wait).await.is_ok_and(|result| result.is_ok())
     }
 
-    /// Lets a request wait while a restarted member finds its leader. Returns what is left of `timeout`.
+    /// Lets a request wait while a restarted member finds its leader, or a blocked one repairs a value. Returns what is
+    /// left of `timeout`.
     async fn wait_until_caught_up(&self, timeout: Duration) -> Duration {
-        if *self.0.replica.recovered.borrow() || self.0.roster.list().len() <= 1 {
+        let (replica, blockage) = (&self.0.replica, &self.0.replica.link.applier.blockage);
+        if *replica.recovered.borrow() && !blockage.is_blocked() {
             return timeout;
         }
-        let began = self.0.replica.clock().monotonic();
-        Box::pin(self.wait_recovered(timeout)).await;
-        timeout.saturating_sub(self.0.replica.clock().monotonic().saturating_sub(began))
+        let (began, is_alone) = (replica.clock().monotonic(), self.0.roster.list().len() <= 1);
+        if blockage.is_blocked() {
+            let patience = self.limit_repair_wait(timeout);
+            drop(Box::pin(tokio::time::timeout(patience, blockage.wait_until_unblocked())).await);
+        } else if !is_alone {
+            Box::pin(self.wait_recovered(timeout)).await;
+        }
+        timeout.saturating_sub(replica.clock().monotonic().saturating_sub(began))
+    }
+
+    /// A client is better served by another member than by a long wait, if there is one.
+    fn limit_repair_wait(&self, timeout: Duration) -> Duration {
+        if self.0.roster.list().len() <= 1 { timeout } else { timeout.min(REPAIR_WAIT_MAX) }
+    }
+
+    /// Repeats `attempt` after each round of repair, for as long as it meets a damaged value and the wait is short.
+    pub(crate) async fn retry_after_repair<T>(
+        &self,
+        timeout: Duration,
+        attempt: impl Fn() -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let retry = async {
+            loop {
+                let has_changed = self.0.repairs.wait_for_round().await;
+                match attempt() {
+                    Err(failure) if failure.is_repair_pending() && has_changed => {}
+                    Err(failure) if failure.is_repair_pending() => tokio::time::sleep(REPAIR_RETRY_PAUSE).await,
+                    settled => return settled,
+                }
+            }
+        };
+        let settled = tokio::time::timeout(self.limit_repair_wait(timeout), retry).await;
+        settled.unwrap_or(Err(Failure::not_proposed(Why::NotReady)))
+    }
+
+    /// Keeps a proposal out of the log if applying it would block this member.
+    async fn require_inputs(&self, proposal: &Proposal, timeout: Duration) -> Result<(), Failure> {
+        // The key may just have been overwritten through another member.
+        self.read_barrier_in(proposal.command.namespace(), timeout).await?;
+        let check = || self.0.repairs.find_missing_input(proposal).map_or(Ok(()), |fault| Err(Failure::from(fault)));
+        match check() {
+            Err(failure) if failure.is_repair_pending() => self.retry_after_repair(timeout, check).await,
+            checked => checked,
+        }
     }
 
     /// Proposes a command and waits up to `timeout` for its outcome. Dropping the future does not withdraw the
@@ -274,6 +355,9 @@ impl Consensus {
     pub(crate) async fn submit(&self, proposal: &Proposal, timeout: Duration) -> Result<Outcome, Failure> {
         let timeout = self.wait_until_caught_up(timeout).await;
         self.0.replica.ensure_writable()?;
+        if self.0.repairs.find_missing_input(proposal).is_some() {
+            Box::pin(self.require_inputs(proposal, timeout)).await?;
+        }
         self.0.replica.batcher.propose(proposal, self.0.replica.link.applier.feature_level(), timeout).await
     }
 
@@ -370,6 +454,10 @@ impl Consensus {
         &self.0.storage
     }
 
+    pub(crate) fn repairs(&self) -> &Repairs {
+        &self.0.repairs
+    }
+
     pub(in crate::raft) fn link(&self) -> &Link {
         &self.0.replica.link
     }
@@ -402,6 +490,24 @@ fn start_error(error: impl fmt::Display) -> Fault {
     Fault::Invariant(format!("raft did not start: {error}"))
 }
 
+/// Loads the newest usable snapshot. If that does not reach the log, it gets a newer one from a peer.
+async fn restore_or_fetch(
+    snapshots: &Arc<Snapshots>,
+    log: &LogStore,
+    transport: &dyn Transport,
+) -> Result<Restored, StartError> {
+    let restore = async || {
+        let (restored, from_leader) = snapshots.restore_newest().await?;
+        check_log_matches_snapshot(log, &restored.machine, from_leader).map(|()| restored)
+    };
+    match restore().await {
+        Err(gap @ StartError::LogBeginsTooLate { .. }) => {
+            if Box::pin(snapshots.fetch_from_peers(log, transport)).await? { restore().await } else { Err(gap) }
+        }
+        restored => restored,
+    }
+}
+
 /// Checks that the log and the restored snapshot fit together.
 ///
 /// State never runs ahead of the log on disk, so a snapshot beyond the log's end means that the log has lost entries.
@@ -429,6 +535,8 @@ async fn report_recovery(link: Arc<Link>, recovered: watch::Sender<bool>) {
     if link.raft.wait_for_recovery(None).await.is_ok() {
         // Raft counts a long command as applied when it starts, but stale reads must not go back to before it.
         link.applier.wait_for_long_commands().await;
+        // It does the same with a skipped entry.
+        link.applier.blockage.wait_until_unblocked().await;
         recovered.send_replace(true);
     }
     recovered.closed().await;

@@ -1,11 +1,14 @@
-//! Sends a namespace's image to a member that builds a snapshot of the whole cluster.
+//! Sends an image that another member asks for: a namespace's, for a snapshot of the whole cluster, or this member's
+//! snapshot.
 //!
-//! Invariant: the image has every write that was acknowledged before the request. This module must not know what the
-//! image is used for.
+//! Invariant: a namespace's image has every write that was acknowledged before the request. This module must not know
+//! what the image is used for.
 
 use crate::model::{Failure, NamespaceId, Why, codec};
 use crate::raft::handle::consensus::Consensus;
 use crate::raft::protocol::transport::{ResponseStream, to_transport_error};
+use crate::raft::protocol::types::MemberId;
+use crate::raft::snapshots::fetch::DOWNLOAD_TIMEOUT;
 use crate::raft::snapshots::stored::SnapshotHandle;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -14,12 +17,24 @@ use std::time::Duration;
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Responds with a `Result<u64, Failure>`, which is the size of the image, and then with the image.
 pub(super) async fn answer_export(consensus: &Consensus, namespace: NamespaceId) -> ResponseStream {
-    let exported = export_if_served(consensus, namespace).await;
-    let size = exported.as_ref().map(|image| image.digest_and_size().map_or(0, |(_, bytes)| bytes));
+    respond_with_image(export_if_served(consensus, namespace).await).await
+}
+
+pub(super) async fn answer_fetch(consensus: &Consensus, member: MemberId, at_least: u64) -> ResponseStream {
+    consensus.repairs().give_up_on_stateless_member(member).await;
+    let prepared = consensus.integrity().prepare_snapshot(at_least, DOWNLOAD_TIMEOUT).await;
+    respond_with_image(prepared.map(|prepared| prepared.snapshot)).await
+}
+
+/// Responds with a `Result<u64, Failure>`, which is the size of the image, and then with the image.
+async fn respond_with_image(exported: Result<SnapshotHandle, Failure>) -> ResponseStream {
+    let size = match &exported {
+        Ok(image) => image.measure_sent_bytes().await.map_err(Failure::from),
+        Err(failure) => Err(failure.clone()),
+    };
     let first = codec::encode(&size).map(Bytes::from).map_err(to_transport_error);
-    let chunks = stream::iter(exported.ok()).flat_map(|image| image.into_chunks(0));
+    let chunks = stream::iter(size.and(exported).ok()).flat_map(|image| image.into_chunks(0));
     stream::iter([first]).chain(chunks.map(Ok)).boxed()
 }
 
@@ -28,6 +43,7 @@ async fn export_if_served(consensus: &Consensus, namespace: NamespaceId) -> Resu
     let not_served = || Failure::not_proposed(Why::NotReady);
     // The other group of a move may have taken writes that a closed store lacks.
     consensus.readers().get(namespace).filter(|reader| !reader.view().is_closed()).ok_or_else(not_served)?;
+    consensus.readers().require_current_values(Some(namespace))?;
     let snapshots = consensus.storage().snapshots();
     let exported = snapshots.export_namespace(&consensus.link().applier, namespace).await?;
     let (_, file) = exported.ok_or_else(not_served)?;

@@ -6,7 +6,8 @@
 //!
 //! An outvoted member stops serving and applying. It asks a sound peer for a snapshot that reaches at least as far,
 //! applies its own log up to exactly the snapshot's entry, and replaces its state there. It keeps its log, vote and
-//! identity, which were never in doubt.
+//! identity, which were never in doubt. A member that is blocked by a damaged value can be rebuilt in the same way, but
+//! it skips its log up to the snapshot's entry.
 //!
 //! Invariants: hashes are compared at one log position only, and an unknown hash is no vote. An outvoted member serves
 //! nothing until a comparison confirms its new state, even across a restart. Its snapshots after the last agreed entry
@@ -20,9 +21,11 @@ use crate::raft::link::agreement::{DivergenceStatus, compute_verdicts};
 use crate::raft::link::{send_snapshot, to_millis};
 use crate::raft::protocol::message::{Call, Purpose, Verdict};
 use crate::raft::protocol::transport::{Lane, Peer};
-use crate::raft::protocol::types::MemberId;
+use crate::raft::protocol::types::{MemberId, Types};
+use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::storage::snapshot::VerifiedImport;
 use futures_util::future::join_all;
+use openraft::alias::SnapshotOf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +34,8 @@ const COMPARE_EVERY: Duration = Duration::from_secs(2);
 const HASH_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after a failed repair.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How long a member that is asked for a snapshot may take to reach its entry, or to finish a repair of its own.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time for writing, sending, checking and loading a peer's snapshot. After that it is requested again.
 const REPAIR_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -140,9 +145,18 @@ impl Integrity {
             }
         }
         let at_least = link.applier.pause();
-        let mut problems = Vec::new();
-        let known = link.agreement.findings();
-        for id in known.majority_members.into_iter().filter(|id| *id != link.id) {
+        self.request_snapshot_from(link.agreement.findings().majority_members, at_least).await
+    }
+
+    /// Whether this member would take a peer's snapshot in place of its state.
+    pub(super) fn needs_rebuild(&self) -> bool {
+        self.divergence_status() == DivergenceStatus::Outvoted || self.replica.link.applier.blockage.is_blocked()
+    }
+
+    /// Asks these members in turn to replace this member's state with one that reaches at least entry `at_least`.
+    pub(super) async fn request_snapshot_from(&self, members: Vec<MemberId>, at_least: u64) -> Result<(), String> {
+        let (link, mut problems) = (&self.replica.link, Vec::new());
+        for id in members.into_iter().filter(|id| *id != link.id) {
             let Some(member) = self.roster.get(id) else { continue };
             let name = member.name.clone();
             let call = Call::SendImage { to: link.id, at_least, remaining_ms: to_millis(REPAIR_SNAPSHOT_TIMEOUT) };
@@ -156,26 +170,40 @@ impl Integrity {
         Err(problems.join("; "))
     }
 
-    /// Sends an outvoted member a snapshot that reaches at least entry `at_least`.
+    /// Returns a snapshot that reaches at least entry `at_least`, for another member.
+    pub(super) async fn prepare_snapshot(
+        &self,
+        at_least: u64,
+        within: Duration,
+    ) -> Result<SnapshotOf<Types, SnapshotHandle>, Failure> {
+        let Replica { link, snapshots, .. } = &*self.replica;
+        if self.divergence_status() != DivergenceStatus::Sound {
+            return Err(Failure::not_proposed(Why::Diverged));
+        }
+        let not_ready = || Failure::not_proposed(Why::NotReady);
+        // The other member may find a peer that is further along, or less damaged.
+        let caught_up = tokio::time::timeout(CATCH_UP_TIMEOUT, link.wait_until_applied(at_least)).await;
+        caught_up.map_err(|_| not_ready())??;
+        tokio::select! {
+            written = snapshots.snapshot_applied_state(&link.raft, &link.applier, within) => written?,
+            () = snapshots.wait_until_held_back_for(CATCH_UP_TIMEOUT) => return Err(not_ready()),
+        };
+        snapshots.newest_snapshot().ok_or_else(not_ready)
+    }
+
+    /// Sends a member that needs to be rebuilt a snapshot that reaches at least entry `at_least`.
     pub(super) async fn send_repair_snapshot(
         &self,
         to: MemberId,
         at_least: u64,
         within: Duration,
     ) -> Result<(), Failure> {
-        if self.divergence_status() != DivergenceStatus::Sound {
-            return Err(Failure::not_proposed(Why::Diverged));
-        }
         let Some(member) = self.roster.get(to) else {
             return Err(Failure::Fault(format!("there is no member {to:x}")));
         };
         let link = &self.replica.link;
         let sending = async {
-            link.wait_until_applied(at_least).await?;
-            self.replica.snapshots.snapshot_applied_state(&link.raft, &link.applier, within).await?;
-            let Some(snapshot) = self.replica.snapshots.newest_snapshot() else {
-                return Err(Failure::not_proposed(Why::NotReady));
-            };
+            let snapshot = self.prepare_snapshot(at_least, within).await?;
             let peer = Peer { id: to, member };
             let sent =
                 send_snapshot::send_snapshot::<()>(&*link.transport, peer, Purpose::Repair, snapshot, within).await;
@@ -196,12 +224,26 @@ impl Integrity {
                 Ok((restored, local, import))
             })
             .await?;
-        applier.resume_up_to(at.index);
-        let mut progress = applier.watch_progress();
-        if progress.wait_for(|progress| progress.covers(at.index)).await.is_err() {
-            return Err(Fault::Invariant("this member is ending".into()));
+        let is_outvoted = self.divergence_status() == DivergenceStatus::Outvoted;
+        if is_outvoted {
+            applier.resume_up_to(at.index);
         }
-        applier.wait_for_long_commands().await;
+        let apply_log = async {
+            let applied = self.replica.link.wait_until_applied(at.index).await;
+            applier.wait_for_long_commands().await;
+            applied.map(drop)
+        };
+        let skip_log = async {
+            applier.blockage.wait_until_blocked().await;
+            applier.abandon_state_for(at.index);
+            applier.blockage.wait_until_skipped_to(at.index).await;
+            applier.wait_for_long_commands().await;
+        };
+        tokio::select! {
+            biased;
+            () = skip_log => {}
+            applied = apply_log => applied.map_err(|_| Fault::Invariant("this member is ending".into()))?,
+        }
         let agreed = self.replica.link.agreement.findings().agreed_index;
         let publishing = snapshots.clone();
         let replaced = snapshots
@@ -210,9 +252,11 @@ impl Integrity {
                     return Ok(false);
                 }
                 import.publish()?;
-                publishing.store().discard(|id| id.index > agreed && id.index != at.index)?;
+                publishing.store().discard(|id| is_outvoted && id.index > agreed && id.index != at.index)?;
                 publishing.set_newest(local);
-                applier.resume();
+                if is_outvoted {
+                    applier.resume();
+                }
                 Ok(true)
             })
             .await?;
@@ -220,7 +264,9 @@ impl Integrity {
             return Err(Fault::Invariant(format!("this member has gone past entry {}", at.index)));
         }
         tracing::info!(at = at.index, agreed, "rebuilt this member's state from a peer's snapshot");
-        self.replica.link.agreement.mark_rebuilt();
+        if is_outvoted {
+            self.replica.link.agreement.mark_rebuilt();
+        }
         Ok(())
     }
 }

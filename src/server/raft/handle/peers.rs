@@ -6,8 +6,8 @@
 
 use crate::model::{Failure, Outcome, Why, codec};
 use crate::raft::handle::consensus::Consensus;
-use crate::raft::handle::export::answer_export;
-use crate::raft::link::agreement::DivergenceStatus;
+use crate::raft::handle::export::{answer_export, answer_fetch};
+use crate::raft::handle::unblock::find_fate;
 use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Change, Head, Purpose};
 use crate::raft::protocol::transport::{Lane, ResponseStream, TransportError, to_transport_error};
@@ -111,6 +111,10 @@ impl Responder<'_> {
             Call::Adopt { id, namespace, digest } => {
                 encode_response(&consensus.restores().adopt_as_leader(id, RestoreTarget { namespace, digest }).await)
             }
+            Call::FindCopies { namespace, places } => {
+                encode_response(&consensus.repairs().find_copies(namespace, places).await)
+            }
+            Call::FindFate { index, position } => encode_response(&find_fate(replica, (index, position))),
             Call::WallClock => encode_response(&replica.clock().wall_ms()),
         }
     }
@@ -176,8 +180,10 @@ impl Responder<'_> {
         let open = async move {
             let head = requests.next().await.ok_or_else(|| to_transport_error("an empty snapshot stream"))?;
             let head: Head = codec::decode("snapshot head", &head).map_err(to_transport_error)?;
-            if let Purpose::Export(namespace) = head.purpose {
-                return Ok(answer_export(&consensus, namespace).await);
+            match head.purpose {
+                Purpose::Export(namespace) => return Ok(answer_export(&consensus, namespace).await),
+                Purpose::Fetch { member, at_least } => return Ok(answer_fetch(&consensus, member, at_least).await),
+                _ => {}
             }
             let spool = consensus.responder().open_spool(&head).await?;
             let held = encode_response(&spool.bytes);
@@ -200,10 +206,10 @@ impl Responder<'_> {
                     return Err(to_transport_error("the snapshot is newer than the leader that sends it"));
                 }
             }
-            Purpose::Repair if self.0.replica().link.agreement.divergence_status() != DivergenceStatus::Outvoted => {
+            Purpose::Repair if !self.0.integrity().needs_rebuild() => {
                 return Err(to_transport_error("the state of this member is not to be rebuilt"));
             }
-            Purpose::Repair | Purpose::Stage { .. } | Purpose::Export(_) => {}
+            Purpose::Repair | Purpose::Stage { .. } | Purpose::Export(_) | Purpose::Fetch { .. } => {}
         }
         self.0.replica().snapshots.open_spool(head).await.map_err(to_transport_error)
     }
@@ -218,11 +224,22 @@ impl Responder<'_> {
             self.0.replica().snapshots.receive_and_verify(&head, spool, requests).await.map_err(to_transport_error)?;
         match head.purpose {
             Purpose::Install(vote) => {
+                let index = import.summary().meta.last.index;
                 let snapshot = Snapshot { meta: head.meta, snapshot: SnapshotHandle::Received(import.into()) };
                 let link = &self.0.replica().link;
                 link.leader_contact.record();
-                let response = link.raft.install_full_snapshot(vote, snapshot).await.map_err(to_transport_error)?;
-                encode_response(&response.to_wire())
+                // Raft installs it after the entries that it has already passed on to be applied.
+                let skip_stuck_entries = async {
+                    link.applier.blockage.wait_until_blocked().await;
+                    link.applier.abandon_state_for(index);
+                    std::future::pending().await
+                };
+                let response = tokio::select! {
+                    biased;
+                    response = link.raft.install_full_snapshot(vote, snapshot) => response,
+                    never = skip_stuck_entries => never,
+                };
+                encode_response(&response.map_err(to_transport_error)?.to_wire())
             }
             Purpose::Repair => {
                 encode_response(&self.0.integrity().install_repair_snapshot(import).await.map_err(to_transport_error)?)
@@ -233,7 +250,7 @@ impl Responder<'_> {
             Purpose::Stage { namespace, is_move: false } => {
                 encode_response(&self.0.restores().stage_locally(*import, namespace).await)
             }
-            Purpose::Export(_) => Err(to_transport_error("an export sends no snapshot")),
+            Purpose::Export(_) | Purpose::Fetch { .. } => Err(to_transport_error("an export sends no snapshot")),
         }
     }
 }

@@ -123,11 +123,13 @@ impl Reads {
     /// # Errors
     /// `Timeout`.
     pub async fn wait_for_namespace(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
-        if !self.is_applying_long_command(namespace) {
-            return Ok(());
+        let applier = &self.replica.link.applier;
+        if self.is_applying_long_command(namespace) {
+            let back = tokio::time::timeout(timeout, applier.wait_for_long_command_in(namespace)).await;
+            back.map_err(|_| Failure::not_proposed(Why::Timeout))?;
         }
-        let back = tokio::time::timeout(timeout, self.replica.link.applier.wait_for_long_command_in(namespace)).await;
-        back.map_err(|_| Failure::not_proposed(Why::Timeout))
+        // Raft counts a skipped entry as applied.
+        applier.blockage.skips_through().map_or(Ok(()), |_| Err(Failure::not_proposed(Why::NotReady)))
     }
 
     /// Watches how far this member has applied the log.

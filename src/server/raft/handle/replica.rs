@@ -100,10 +100,10 @@ impl Replica {
         }
     }
 
-    /// Refuses unless this member has recovered, may serve its state, and has a disk that responds. Nothing that needs
-    /// the log starts without this check.
+    /// Refuses unless this member has recovered, can apply its log, may serve its state, and has a disk that responds.
+    /// Nothing that needs the log starts without this check.
     pub(super) fn ensure_ready(&self) -> Result<(), Failure> {
-        if !*self.recovered.borrow() {
+        if !*self.recovered.borrow() || self.link.applier.blockage.is_blocked() {
             return Err(Failure::not_proposed(Why::NotReady));
         }
         if !self.link.agreement.divergence_status().may_serve() {

@@ -54,7 +54,7 @@ pub(super) async fn reclaim_value_files(replica: Arc<Replica>) {
     }
 }
 
-async fn write_newer_snapshot(replica: &Replica) -> Result<(), Failure> {
+pub(super) async fn write_newer_snapshot(replica: &Replica) -> Result<(), Failure> {
     let Replica { link, snapshots, batcher, .. } = replica;
     let state = replica.state();
     // Only a snapshot at a later entry replaces the older one.

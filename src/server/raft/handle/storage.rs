@@ -5,6 +5,7 @@ use crate::model::group::moves::MoveId;
 use crate::model::{Failure, Fault, LogPosition, NamespaceId, Rejection, Revision};
 use crate::raft::handle::backup_work::BackupWork;
 use crate::raft::handle::replica::Replica;
+use crate::raft::protocol::entry;
 use crate::raft::settings::DiskStall;
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::stored::SnapshotHandle;
@@ -37,7 +38,11 @@ impl Storage {
             .tasks
             .run_blocking(move || log.read_raw_entries(from, applied.saturating_add(1), bytes_max))
             .await;
-        let entries = read.unwrap_or_else(|| Err(Fault::Invariant("reading the log panicked".to_owned())))?;
+        let mut entries = read.unwrap_or_else(|| Err(Fault::Invariant("reading the log panicked".to_owned())))?;
+        let voided = self.replica.link.applier.blockage.list_voided();
+        for logged in &mut entries {
+            logged.bytes = entry::without_voided(logged, &voided)?;
+        }
         Ok(Some(entries).filter(|entries| entries.first().is_some_and(|first| first.index == from)))
     }
 
@@ -82,13 +87,13 @@ impl Storage {
     }
 
     /// Returns the images of all stores, as of the last applied entry.
-    pub(crate) async fn capture_images(&self) -> Images {
+    pub(crate) async fn capture_images(&self) -> Result<Images, Fault> {
         let applier = &self.replica.link.applier;
         loop {
             applier.wait_for_long_commands().await;
-            let machines = applier.lock_machines();
+            let machines = applier.lock_whole_machines()?;
             if !applier.readers().ids().into_iter().any(|id| applier.is_applying_long_command(id)) {
-                return machines.image();
+                return Ok(machines.image());
             }
         }
     }
@@ -125,11 +130,6 @@ impl Storage {
     #[must_use]
     pub fn snapshot_failure(&self) -> Option<String> {
         self.replica.snapshots.last_write_failure()
-    }
-
-    /// Whether a value file that this member needs was found damaged. It could then not start again.
-    pub(crate) fn has_damaged_values(&self) -> bool {
-        self.replica.snapshots.store().value_files().is_any_damaged()
     }
 
     /// How long the log's disk has not responded, if that exceeds the limit.

@@ -93,6 +93,25 @@ impl LogStore {
         self.last_at_startup.filter(|last| last.leader_id.term == term).map(|last| last.index)
     }
 
+    pub(crate) fn had_entry_at_startup(&self, index: u64) -> bool {
+        self.last_at_startup.is_some_and(|last| last.index >= index)
+    }
+
+    /// Makes the log fit a peer's snapshot that ends at the committed entry `at`. Call it before Raft starts.
+    pub(crate) async fn make_way_for_snapshot(&mut self, at: LogId) -> io::Result<()> {
+        let vote = Vote::new(at.leader_id.term, at.leader_id.node_id);
+        if self.state.lock().vote.is_none_or(|own| own.leader_id < vote.leader_id) {
+            self.save_vote(&vote).await?;
+        }
+        let own = self.read_entries(at.index.saturating_sub(1), at.index + 1, READ_BYTES)?;
+        if own.last().is_some_and(|own| own.log_id.index == at.index && own.log_id != at) {
+            let before = own.first().map(|first| first.log_id).filter(|first| first.index < at.index);
+            let purged = self.state.lock().purged;
+            self.truncate_after(before.or(purged)).await?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn purged_position(&self) -> Option<LogPosition> {
         self.state.lock().purged.as_ref().map(to_position)
     }

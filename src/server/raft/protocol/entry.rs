@@ -4,9 +4,12 @@
 //! batch's payload is its encoded bytes, unchanged, and a membership is encoded with `wire`. Decoding never
 //! panics and does not copy a batch.
 
+use crate::machine::FEATURE_LEVEL_MAX;
+use crate::model::log::{Batch, Proposal};
 use crate::model::{Fault, LogPosition};
 use crate::raft::protocol::types::{LogBatch, LogId, Types, to_log_id, to_position};
 use crate::raft::protocol::wire;
+use crate::storage::wal::WalEntry;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::alias::EntryOf;
@@ -52,6 +55,21 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Entry, Fault> {
         _ => return Err(corrupt_entry_error(format!("payload kind {kind} is unknown to this release"))),
     };
     Ok(Entry { log_id, payload })
+}
+
+/// Returns the encoded entry with `change` made to the proposal at `position`.
+pub(crate) fn amend(bytes: &Bytes, position: usize, change: fn(&mut Proposal)) -> Result<Bytes, Fault> {
+    let Entry { log_id, payload: EntryPayload::Normal(batch) } = decode(bytes)? else { return Ok(bytes.clone()) };
+    let mut batch = Batch::decode(&batch.bytes)?;
+    batch.proposals.get_mut(position).into_iter().for_each(change);
+    let encoded = batch.encode(FEATURE_LEVEL_MAX).map_err(|failure| corrupt_entry_error(failure.to_string()))?;
+    Ok(encode_parts(BATCH, &log_id, &encoded))
+}
+
+/// Returns the entry as it is applied, given the index and position of every proposal that was voided.
+pub(crate) fn without_voided(logged: &WalEntry, voided: &[(u64, usize)]) -> Result<Bytes, Fault> {
+    let mut own = voided.iter().filter(|(index, _)| *index == logged.index);
+    own.try_fold(logged.bytes.clone(), |bytes, (_, position)| amend(&bytes, *position, Proposal::void))
 }
 
 pub(crate) fn is_batch(bytes: &[u8]) -> bool {

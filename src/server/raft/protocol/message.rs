@@ -10,6 +10,7 @@ use crate::model::{Fault, LogPosition};
 use crate::raft::protocol::incarnation::Incarnation;
 use crate::raft::protocol::types::{Member, MemberId, Types, Vote};
 use crate::raft::protocol::wire::{self, Portable, WireVoteRequest};
+use crate::storage::record::Place;
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 use serde::{Deserialize, Serialize};
@@ -81,6 +82,29 @@ pub(crate) enum Call {
         id: MoveId,
         namespace: NamespaceId,
         digest: [u8; 32],
+    },
+    /// Asks for copies of records, whose positions are in order. Response: `Option<Copies>`, `None` if the receiver's
+    /// state cannot be trusted.
+    FindCopies {
+        namespace: NamespaceId,
+        places: Vec<Place>,
+    },
+    /// Asks what the receiver has done with a proposal in a committed entry. Response: `ProposalFate`.
+    FindFate {
+        index: u64,
+        position: usize,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ProposalFate {
+    Pending,
+    Applied,
+    Voided,
+    /// It needs a value of which no member has a copy.
+    Stuck {
+        /// Whether the member may have applied it before its last start, when it still had the value.
+        may_have_applied: bool,
     },
 }
 
@@ -187,7 +211,7 @@ pub(crate) enum Verdict {
 pub(crate) enum Purpose {
     /// Install the leader's snapshot on a follower that is behind the leader's log. Response: `SnapshotResponse`.
     Install(Vote),
-    /// Replace the state of a member that has diverged. The response is empty.
+    /// Replace the state of a member that has diverged or is blocked. The response is empty.
     Repair,
     /// Stage a file that a log entry will restore. Response: `Result<(), Failure>`.
     Stage {
@@ -198,6 +222,8 @@ pub(crate) enum Purpose {
     },
     /// Nothing follows the head. The receiver responds with this namespace's image instead (`handle::export`).
     Export(NamespaceId),
+    /// Like `Export`, for a snapshot that `member` can start from.
+    Fetch { member: MemberId, at_least: u64 },
 }
 
 /// The bytes of a `Purpose`. Releases up to 0.3.0 had a variant for each kind of staged file.
@@ -209,6 +235,7 @@ pub(crate) enum WirePurpose {
     StageNamespace(NamespaceId),
     StageMove(NamespaceId),
     Export(NamespaceId),
+    Fetch(MemberId, u64),
 }
 
 impl Portable for Purpose {
@@ -222,6 +249,7 @@ impl Portable for Purpose {
             Self::Stage { namespace: DEFAULT_ID, .. } => WirePurpose::StageAll,
             Self::Stage { namespace, .. } => WirePurpose::StageNamespace(namespace),
             Self::Export(namespace) => WirePurpose::Export(namespace),
+            Self::Fetch { member, at_least } => WirePurpose::Fetch(member, at_least),
         }
     }
 
@@ -233,6 +261,7 @@ impl Portable for Purpose {
             WirePurpose::StageNamespace(namespace) => Self::Stage { namespace, is_move: false },
             WirePurpose::StageMove(namespace) => Self::Stage { namespace, is_move: true },
             WirePurpose::Export(namespace) => Self::Export(namespace),
+            WirePurpose::Fetch(member, at_least) => Self::Fetch { member, at_least },
         })
     }
 }

@@ -15,6 +15,7 @@ use openraft::alias::SnapshotOf;
 use openraft::{RaftSnapshotBuilder, Snapshot};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Writes one snapshot to the store.
 pub(crate) struct Builder {
@@ -27,11 +28,13 @@ struct CapturedState {
     image: Images,
     file_meta: SnapshotMeta,
     meta: Meta,
+    /// The count of `Snapshots::mark_outdated` before the state was captured.
+    outdated_marks: u64,
 }
 
 impl Builder {
     async fn write_and_publish(&self, work: CapturedState) {
-        let CapturedState { image, file_meta: stored, meta } = work;
+        let CapturedState { image, file_meta: stored, meta, outdated_marks } = work;
         let at = stored.last.index;
         if self.applier.active_mutant() != Some(Mutant::SnapshotAheadOfFlush) {
             self.applier.flush_tracker.wait_for_index(at).await;
@@ -40,9 +43,12 @@ impl Builder {
         match self.snapshots.run_low_priority(move || snapshots.write_snapshot_file(&image, stored)).await {
             Ok(Some(stored)) => {
                 self.snapshots.tail.finish_snapshot(true);
+                self.snapshots.covered_marks.store(outdated_marks, Ordering::SeqCst);
                 self.snapshots.set_newest(LocalSnapshot { meta, summary: stored });
             }
             Ok(None) => {}
+            // The repair asks for another snapshot.
+            Err(fault) if fault.is_value_damaged() => self.snapshots.tail.finish_snapshot(false),
             Err(fault) => {
                 // Nothing is lost, because the log is still complete. The next attempt comes when it has grown a little
                 // more. Until then openraft keeps using the previous snapshot.
@@ -77,10 +83,13 @@ impl Snapshots {
         Builder { snapshots: self.clone(), applier: applier.clone(), captured: None }
     }
 
-    /// Captures the applied state for a snapshot. Returns `None` if nothing has been applied.
+    /// Captures the applied state for a snapshot. Returns `None` if nothing has been applied, or damage is being
+    /// repaired.
     fn capture_state(&self, applier: &Applier) -> Result<Option<CapturedState>, Fault> {
         self.use_value_files_if_due(applier);
-        let machine = applier.lock_machines();
+        let outdated_marks = self.outdated_marks.load(Ordering::SeqCst);
+        let machine = applier.lock_whole_machines().ok().filter(|_| !self.is_held_back.load(Ordering::SeqCst));
+        let Some(machine) = machine else { return Ok(None) };
         let Some(at) = machine.applied() else { return Ok(None) };
         let meta = Meta { last_log_id: Some(to_log_id(at)), last_membership: decode_membership(&machine)? };
         let membership = machine.membership().map(|(_, bytes)| bytes).unwrap_or_default();
@@ -95,7 +104,7 @@ impl Snapshots {
             created_wall_ms: self.clock.wall_ms(),
             extra: codec::encode(&BuiltBy(self.id))?.into(),
         };
-        Ok(Some(CapturedState { image, file_meta: stored, meta }))
+        Ok(Some(CapturedState { image, file_meta: stored, meta, outdated_marks }))
     }
 
     /// Writes a snapshot file. Returns `None` if the member is shutting down: shutdown must not wait for a large file,

@@ -7,6 +7,8 @@
 //! machine defines a snapshot's contents, and `storage` its layout on disk.
 
 mod builder;
+pub(super) mod fetch;
+pub(super) mod own_files;
 mod schedule;
 pub(super) mod seed;
 pub(super) mod spool;
@@ -29,8 +31,9 @@ use crate::storage::snapshot::{SnapshotId, SnapshotImport, SnapshotReader, Snaps
 use crate::telemetry::metrics::Metrics;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -63,6 +66,13 @@ pub(crate) struct Snapshots {
     newest: watch::Sender<Option<LogPosition>>,
     /// Whether the state is suspected of divergence, and so should not be written to a snapshot.
     suspect: AtomicBool,
+    /// The damaged snapshots that the start did without.
+    skipped_at_start: Mutex<BTreeSet<PathBuf>>,
+    /// Whether damage is being repaired. A snapshot would fail.
+    is_held_back: AtomicBool,
+    /// How often `mark_outdated` was called, and how many of those calls the newest snapshot came after.
+    outdated_marks: AtomicU64,
+    covered_marks: AtomicU64,
     /// Why the last snapshot could not be written.
     failure: Mutex<Option<String>>,
     partial: Mutex<Option<PartialSnapshot>>,
@@ -117,6 +127,44 @@ impl fmt::Debug for Snapshots {
     }
 }
 
+impl MachineFactory {
+    fn create_empty(&self) -> Result<Restored, Fault> {
+        let store = (self.new_store)()?;
+        Ok(Restored { machine: Machines::new(store.clone(), &self.machine), store })
+    }
+
+    /// Loads a state machine from a snapshot file into an empty store.
+    fn load_into_store(&self, reader: SnapshotReader, store: Arc<BlockStore>) -> Result<Restored, Fault> {
+        let reader = reader.keep_references();
+        let file = reader.random_access_handle();
+        let blocks = reader.read_ahead(READ_AHEAD_BLOCKS)?;
+        let machine = Machines::restore_from_file(file, store.clone(), &self.machine, blocks)?;
+        Ok(Restored { machine, store })
+    }
+}
+
+/// Calls `load` with the newest snapshot that is not damaged. Returns `None` if there is none. The damaged ones
+/// are added to `reported`.
+fn load_newest<T>(
+    store: &SnapshotStore,
+    reported: &mut BTreeSet<PathBuf>,
+    load: impl Fn(SnapshotSummary, SnapshotReader) -> Result<T, Fault>,
+) -> Result<Option<T>, Fault> {
+    loop {
+        let found = store.newest_loadable()?;
+        for damaged in found.damaged.iter().filter(|damaged| reported.insert(damaged.path.clone())) {
+            tracing::error!(path = %damaged.path.display(), fault = %damaged.fault, "skipping a damaged snapshot");
+        }
+        let Some((stored, reader)) = found.snapshot else { return Ok(None) };
+        let id = SnapshotId::from_meta(&stored.meta);
+        match load(stored, reader) {
+            // The older snapshot may not need the damaged part.
+            Err(_) if store.has_damaged_values(id) => {}
+            loaded => return loaded.map(Some),
+        }
+    }
+}
+
 impl Snapshots {
     pub(crate) fn new(
         options: &Options,
@@ -143,6 +191,10 @@ impl Snapshots {
             due: Notify::new(),
             newest: watch::Sender::new(None),
             suspect: AtomicBool::new(false),
+            skipped_at_start: Mutex::default(),
+            is_held_back: AtomicBool::new(false),
+            outdated_marks: AtomicU64::new(0),
+            covered_marks: AtomicU64::new(0),
             failure: Mutex::new(None),
             partial: Mutex::new(None),
             staging: Staging::default(),
@@ -154,38 +206,20 @@ impl Snapshots {
     pub(crate) async fn restore_newest(self: &Arc<Self>) -> Result<(Restored, bool), Fault> {
         let this = self.clone();
         self.run_blocking(move || {
-            let mut reported = Vec::new();
-            loop {
-                let found = this.store.newest_loadable()?;
-                for damaged in
-                    found.damaged.into_iter().filter(|damaged| !reported.contains(&damaged.path)).collect::<Vec<_>>()
-                {
-                    tracing::error!(
-                        path = %damaged.path.display(),
-                        fault = %damaged.fault,
-                        "skipping a damaged snapshot"
-                    );
-                    reported.push(damaged.path);
-                }
-                let store = this.new_block_store()?;
-                let Some((stored, reader)) = found.snapshot else {
-                    let machine = Machines::new(store.clone(), &this.restorer.machine);
-                    return Ok((Restored { machine, store }, false));
-                };
+            let restore = |stored: SnapshotSummary, reader| {
                 let BuiltBy(builder) = codec::decode("snapshot's builder", &stored.meta.extra)?;
-                let id = SnapshotId::from_meta(&stored.meta);
-                match this.restore_from_file(stored, reader, store) {
-                    Ok((restored, local)) => {
-                        this.set_newest(local);
-                        return Ok((restored, builder != this.id));
-                    }
-                    // The older snapshot may not need the damaged part.
-                    Err(_) if this.store.has_damaged_values(id) => {}
-                    Err(fault) => return Err(fault),
-                }
-            }
+                let (restored, local) = this.restore_from_file(stored, reader, this.new_block_store()?)?;
+                this.set_newest(local);
+                Ok((restored, builder != this.id))
+            };
+            let start_empty = || Ok((this.restorer.create_empty()?, false));
+            load_newest(&this.store, &mut this.skipped_at_start.lock(), restore)?.map_or_else(start_empty, Ok)
         })
         .await
+    }
+
+    pub(crate) fn count_skipped_at_start(&self) -> u64 {
+        self.skipped_at_start.lock().len() as u64
     }
 
     /// Creates an empty block store. Its threads inherit the priority of the calling thread.
@@ -202,7 +236,7 @@ impl Snapshots {
     ) -> Result<(Restored, LocalSnapshot), Fault> {
         self.check_cluster_id(&stored)?;
         let begun = self.clock.monotonic();
-        let Restored { machine, store } = self.load_into_store(reader.skip_digest(), store)?;
+        let Restored { machine, store } = self.restorer.load_into_store(reader.skip_digest(), store)?;
         *self.last_duration.lock() = self.clock.monotonic().saturating_sub(begun);
         if machine.applied() != Some(stored.meta.last) {
             let why = format!("it says {:?}, its content {:?}", stored.meta.last, machine.applied());
@@ -211,15 +245,6 @@ impl Snapshots {
         let meta =
             Meta { last_log_id: Some(to_log_id(stored.meta.last)), last_membership: decode_membership(&machine)? };
         Ok((Restored { machine, store }, LocalSnapshot { meta, summary: stored }))
-    }
-
-    /// Loads a state machine from a snapshot file into an empty store.
-    pub(crate) fn load_into_store(&self, reader: SnapshotReader, store: Arc<BlockStore>) -> Result<Restored, Fault> {
-        let reader = reader.keep_references();
-        let file = reader.random_access_handle();
-        let blocks = reader.read_ahead(READ_AHEAD_BLOCKS)?;
-        let machine = Machines::restore_from_file(file, store.clone(), &self.restorer.machine, blocks)?;
-        Ok(Restored { machine, store })
     }
 
     /// Loads state machines from a snapshot file into the store of those that are serving.

@@ -6,6 +6,7 @@ use crate::raft::protocol::types::MemberId;
 use crate::raft::snapshots::state_machine::RaftNode;
 use crate::raft::snapshots::{LocalSnapshot, Snapshots};
 use crate::raft::state::applier::Applier;
+use crate::storage::snapshot::SnapshotId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -52,6 +53,38 @@ impl Snapshots {
         }
     }
 
+    /// Records that the newest snapshot is damaged or refers to damaged data, so it should be written again.
+    pub(crate) fn mark_outdated(&self) {
+        self.outdated_marks.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.covered_marks.load(Ordering::SeqCst) < self.outdated_marks.load(Ordering::SeqCst)
+    }
+
+    /// Holds snapshots back while damage is being repaired. Afterwards it requests one that is free of the damage.
+    pub(crate) fn set_repairing(&self, is_repairing: bool) {
+        self.is_held_back.store(is_repairing, Ordering::SeqCst);
+        let may_write = !is_repairing && !self.suspect.load(Ordering::SeqCst) && self.failure.lock().is_none();
+        if may_write && self.is_outdated() {
+            self.request_snapshot();
+        }
+    }
+
+    /// Returns once snapshots are found held back at the end of a period of `patience`.
+    pub(crate) async fn wait_until_held_back_for(&self, patience: Duration) {
+        loop {
+            tokio::time::sleep(patience).await;
+            if self.is_held_back.load(Ordering::SeqCst) {
+                return;
+            }
+        }
+    }
+
+    pub(crate) fn newest_id(&self) -> Option<SnapshotId> {
+        self.current.lock().as_ref().map(LocalSnapshot::id)
+    }
+
     /// The least size of a value file, and the amount of large values from which a store uses such files. A smaller
     /// store is cheap to copy, and safer with each value in two snapshots.
     pub(crate) fn value_file_bytes(&self) -> u64 {
@@ -74,8 +107,7 @@ impl Snapshots {
 
     /// Returns how many bytes of value files the newest snapshot refers to.
     pub(crate) fn referenced_bytes(&self) -> u64 {
-        let id = self.current.lock().as_ref().map(LocalSnapshot::id);
-        id.map_or(0, |id| self.store.referenced_bytes(id))
+        self.newest_id().map_or(0, |id| self.store.referenced_bytes(id))
     }
 
     /// Returns the index of the snapshot that `member` was last sent.
@@ -129,11 +161,12 @@ impl Snapshots {
         if self.suspect.load(Ordering::SeqCst) {
             return Err(Failure::not_proposed(Why::Diverged));
         }
-        let mut newest = self.newest.subscribe();
+        let (mut newest, marks) = (self.newest.subscribe(), self.outdated_marks.load(Ordering::SeqCst));
         let written = async {
             loop {
                 if let Some(at) = *newest.borrow_and_update()
                     && at.index >= wanted.index
+                    && self.covered_marks.load(Ordering::SeqCst) >= marks
                 {
                     return Ok(at);
                 }

@@ -4,7 +4,7 @@
 //! The files look as if bootstrap's first entry had produced the state, and that entry had then been purged after a
 //! snapshot. A member that starts on them elects itself.
 
-use crate::machine::{Machines, Options};
+use crate::machine::Machines;
 use crate::model::log::{Batch, LeasePolicy, RestoreKind};
 use crate::model::{Fault, LogPosition, Revision, codec, limits};
 use crate::raft::log::store::LogStore;
@@ -102,27 +102,17 @@ fn write_durably(write: impl FnOnce(CompletionCallback)) -> Result<(), Fault> {
 /// # Errors
 /// If entries between the machine's state and the log are missing, or cannot be read or applied.
 pub fn replay(wal: &Wal, machine: &mut Machines) -> Result<(), Fault> {
-    let Some(RestoreEntry { at, .. }) = replay_until_restore(wal, machine)? else { return Ok(()) };
+    let apply = |machine: &mut Machines, logged: &WalEntry| replay_entry(machine, &logged.bytes, None);
+    let Some(RestoreEntry { at, .. }) = replay_until_restore(wal, machine, apply)? else { return Ok(()) };
     Err(Fault::Invariant(format!("entry {} restored a backup: start from that backup", at.index)))
 }
 
-/// Like `replay`, but also applies restores from their staged files. If such a file never reached this member, it stops
-/// before that entry and returns the entry's index.
-pub(crate) fn replay_with_restores(
+/// Has `apply` replay the entries that `machine` lacks, until it declines one. Returns that entry if it is a restore.
+pub(super) fn replay_until_restore(
     wal: &Wal,
-    snapshots: &SnapshotStore,
-    options: &Options,
     machine: &mut Machines,
-) -> Result<Option<u64>, Fault> {
-    while let Some(RestoreEntry { at, batch, wanted }) = replay_until_restore(wal, machine)? {
-        let Some(file) = snapshots.read_staged(&wanted.digest)? else { return Ok(Some(at.index)) };
-        let backup = Machines::restore_with_shared_storage(&machine.reader(), options, file)?;
-        machine.restore_backup(wanted.single_namespace(), backup, at, &batch)?;
-    }
-    Ok(None)
-}
-
-fn replay_until_restore(wal: &Wal, machine: &mut Machines) -> Result<Option<RestoreEntry>, Fault> {
+    mut apply: impl FnMut(&mut Machines, &WalEntry) -> Result<Replayed, Fault>,
+) -> Result<Option<RestoreEntry>, Fault> {
     let mut next = machine.applied().map_or(0, |at| at.index + 1);
     let (Some(first), Some(last)) = (wal.first_index(), wal.last_index()) else { return Ok(None) };
     if next < first {
@@ -131,14 +121,15 @@ fn replay_until_restore(wal: &Wal, machine: &mut Machines) -> Result<Option<Rest
     }
     while next <= last {
         let entries = wal.read(next, last + 1, limits::LOG_CACHE_BYTES)?;
-        if entries.is_empty() {
+        if entries.first().is_none_or(|first| first.index != next) {
             return Err(Fault::corrupt("the log", format!("entry {next} cannot be read")));
         }
         for logged in entries {
-            if replay_entry(machine, &logged.bytes, None)? == Replayed::Restores {
-                return Ok(RestoreEntry::parse(&logged.bytes));
+            match apply(machine, &logged)? {
+                Replayed::Applied => next = logged.index + 1,
+                Replayed::Later => return Ok(None),
+                Replayed::Restores => return Ok(RestoreEntry::parse(&logged.bytes)),
             }
-            next = logged.index + 1;
         }
     }
     Ok(None)
@@ -198,10 +189,10 @@ pub(crate) fn find_adoption_time(logged: &Bytes) -> Option<u64> {
 }
 
 /// A log entry that replaces the state with a backup.
-struct RestoreEntry {
-    at: LogPosition,
-    batch: Batch,
-    wanted: RestoreTarget,
+pub(super) struct RestoreEntry {
+    pub(super) at: LogPosition,
+    pub(super) batch: Batch,
+    pub(super) wanted: RestoreTarget,
 }
 
 impl RestoreEntry {

@@ -27,7 +27,7 @@ impl Snapshots {
             let RestoreTarget { namespace, digest } = wanted;
             let Some(reader) = this.store().read_staged(&digest)? else { return Ok(false) };
             let restored = match namespace {
-                DEFAULT_ID => this.load_into_store(reader, this.new_block_store()?)?,
+                DEFAULT_ID => this.restorer.load_into_store(reader, this.new_block_store()?)?,
                 _ => this.load_into_serving_store(reader, &applier)?,
             };
             applier.set_prepared_backup(wanted, restored);

@@ -1,8 +1,9 @@
 //! The state machine as openraft sees it: applies what is committed, builds and installs snapshots.
 
+use crate::env::TaskSet;
 use crate::machine::DetachedEntry;
 use crate::model::Fault;
-use crate::raft::protocol::types::{LogId, Payload, StoredMembership, Types, to_log_id, to_position};
+use crate::raft::protocol::types::{LogId, Outcomes, Payload, StoredMembership, Types, to_log_id, to_position};
 use crate::raft::protocol::wire;
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::builder::Builder;
@@ -38,14 +39,21 @@ impl StateMachine {
 
     /// Applies one namespace's long command on another thread, so that entries of other namespaces can be applied
     /// meanwhile.
-    fn spawn_long_command(&self, away: DetachedEntry, responder: Option<ApplyResponder<Types>>) {
+    fn spawn_long_command(&self, mut away: Box<DetachedEntry>, responder: Option<ApplyResponder<Types>>) {
         let (applier, tasks) = (self.applier.clone(), self.snapshots.tasks.clone());
         tasks.clone().spawn("long command", async move {
-            let applied = tasks
-                .run_blocking(move || applier.apply_long_command(away).map_err(|fault| applier.report_fatal(fault)));
-            // After a fault or a panic, its handler has already ended the process.
-            if let (Some(Ok(outcomes)), Some(responder)) = (applied.await, responder) {
-                responder.send(outcomes);
+            loop {
+                let of = applier.clone();
+                let apply = move || of.apply_long_command(away).map_err(|fault| of.report_fatal(fault));
+                away = match tasks.run_blocking(apply).await {
+                    Some(Ok(Step::LongCommand(stuck))) => stuck,
+                    Some(Ok(Step::Done(outcomes))) => return respond(responder, outcomes),
+                    // After a fault or a panic, its handler has already ended the process.
+                    _ => return,
+                };
+                if wait_for_repair(&applier, &tasks, away.index()).await.is_err() {
+                    return;
+                }
             }
         });
     }
@@ -54,6 +62,18 @@ impl StateMachine {
         let machine = self.applier.lock_machines();
         Ok((machine.applied().map(to_log_id), decode_membership(&machine)?))
     }
+}
+
+fn respond(responder: Option<ApplyResponder<Types>>, outcomes: Outcomes) {
+    if let Some(responder) = responder {
+        responder.send(outcomes);
+    }
+}
+
+/// Waits until the entry at `index` should be tried again. Fails if the member stops first.
+async fn wait_for_repair(applier: &Applier, tasks: &TaskSet, index: u64) -> io::Result<()> {
+    let admitted = tasks.stopping().run_until_cancelled(applier.blockage.wait_for_admission(index)).await;
+    admitted.ok_or_else(|| io::Error::other("this member stopped while it waited for a damaged value"))
 }
 
 impl RaftStateMachine<Types> for StateMachine {
@@ -86,15 +106,11 @@ impl RaftStateMachine<Types> for StateMachine {
                     self.snapshots.request_snapshot();
                 }
                 match step {
-                    Step::Done(outcomes) | Step::Restored(_, outcomes) => {
-                        if let Some(responder) = responder {
-                            responder.send(outcomes);
-                        }
-                        break;
-                    }
-                    Step::LongCommand(away) => {
-                        self.spawn_long_command(*away, responder);
-                        break;
+                    Step::Done(outcomes) | Step::Restored(_, outcomes) => break respond(responder, outcomes),
+                    Step::Unanswered => break,
+                    Step::LongCommand(away) => break self.spawn_long_command(away, responder),
+                    Step::WaitForRepair => {
+                        wait_for_repair(&self.applier, &self.snapshots.tasks, entry.log_id.index).await?;
                     }
                     Step::WaitForLimit => {}
                     Step::WaitForLongCommand => self.applier.wait_for_long_commands().await,

@@ -28,7 +28,7 @@ impl Snapshots {
     ) -> Result<Option<(Revision, RawSnapshot)>, Fault> {
         let (image, last) = loop {
             applier.wait_for_long_command_in(namespace).await;
-            let machine = applier.lock_machines();
+            let machine = applier.lock_whole_machines()?;
             if applier.is_applying_long_command(namespace) {
                 continue;
             }
@@ -47,7 +47,7 @@ impl Snapshots {
         applier: &Applier,
         id: MoveId,
     ) -> Result<Option<SnapshotHandle>, Fault> {
-        let Some(image) = applier.lock_machines().export_frozen(id) else { return Ok(None) };
+        let Some(image) = applier.lock_whole_machines()?.export_frozen(id) else { return Ok(None) };
         let extra = codec::encode(&(BuiltBy(self.id), id))?;
         let (snapshots, meta) =
             (self.clone(), self.build_export_meta(&image, image.applied().unwrap_or_default(), extra));

@@ -1,16 +1,18 @@
 //! Applies the committed log to the state machine. No other code does.
 //!
 //! For each entry it waits until this disk holds it, applies it, notifies the watchers and responds to the proposers.
-//! Invariants: state never runs ahead of the log on this disk; entries are applied once and in order; every responder
-//! gets a response; a fault ends the process through the `fatal` handler. It must not know what a command means.
+//! Invariants: state never runs ahead of the log on this disk; entries are applied once and in order; a fault ends
+//! the process through the `fatal` handler, except that a damaged value makes its entry wait (`blockage`). It must not
+//! know what a command means.
 
 use crate::env::{Clock, block_in_place_if};
 use crate::machine::{Changes, DetachedEntry, EntryResult, Machine, Machines, Reader, Readers, must_wait_for};
-use crate::model::log::{Batch, Command, Op, RestoreKind};
+use crate::model::log::{Batch, Command, Op, Outcome, RestoreKind};
 use crate::model::{Fault, LogPosition, NamespaceId, Revision};
 use crate::raft::log::flushed::FlushTracker;
 use crate::raft::log::store::to_io_error;
 use crate::raft::protocol::types::Outcomes;
+use crate::raft::state::blockage::{Admission, Amended, Blockage, ProposalId};
 use crate::raft::state::recent_hashes::HashHistory;
 use crate::raft::state::restored::{Digest, PreparedBackup, RestoreTarget, Restored};
 use crate::raft::state::tail::LogTail;
@@ -63,6 +65,10 @@ impl Progress {
 /// The result of trying to apply an entry.
 pub(crate) enum Step {
     Done(Outcomes),
+    /// The entry is over, but its outcomes are not known.
+    Unanswered,
+    /// This entry or an earlier one needs a damaged value.
+    WaitForRepair,
     /// The entry is beyond the limit that a repair has set.
     WaitForLimit,
     /// The entry must wait until a namespace has finished its long command.
@@ -90,6 +96,7 @@ pub(crate) struct Applier {
     hash_history: HashHistory,
     /// Entries beyond this index wait.
     index_limit: watch::Sender<u64>,
+    pub(crate) blockage: Blockage,
     /// A loaded backup, ready for a log entry to activate it.
     pub(crate) prepared: Mutex<PreparedBackup>,
     pub(crate) flush_tracker: Arc<FlushTracker>,
@@ -115,6 +122,7 @@ impl Debug for Applier {
 pub(crate) struct ApplierOptions {
     pub(crate) flush_tracker: Arc<FlushTracker>,
     pub(crate) tail: Arc<LogTail>,
+    pub(crate) voided: Vec<ProposalId>,
     pub(crate) mutant: Option<Mutant>,
     pub(crate) publisher: Arc<dyn Publisher>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -125,7 +133,7 @@ pub(crate) struct ApplierOptions {
 impl Applier {
     pub(crate) fn new(restored: Restored, options: ApplierOptions) -> Self {
         let Restored { machine, store } = restored;
-        let ApplierOptions { flush_tracker: flushed, tail, mutant, publisher, clock, metrics, fatal } = options;
+        let ApplierOptions { flush_tracker: flushed, tail, voided, mutant, publisher, clock, metrics, fatal } = options;
         let readers = machine.readers();
         let progress = measure_applied_progress(&machine, &readers);
         notify_replaced(&*publisher, &readers);
@@ -141,6 +149,7 @@ impl Applier {
             tail,
             hash_history: marks,
             index_limit: watch::Sender::new(u64::MAX),
+            blockage: Blockage::new(voided),
             prepared: Mutex::new(None),
             flush_tracker: flushed,
             mutant,
@@ -165,6 +174,15 @@ impl Applier {
 
     pub(crate) fn lock_machines(&self) -> MutexGuard<'_, Machines> {
         self.machine.lock()
+    }
+
+    /// Like `lock_machines`, for taking an image. Fails unless the state is that after a whole entry.
+    pub(crate) fn lock_whole_machines(&self) -> Result<MutexGuard<'_, Machines>, Fault> {
+        let machines = self.machine.lock();
+        if self.blockage.is_blocked() || machines.interrupted_at().is_some() {
+            return Err(Fault::damaged_value("a write is waiting for it"));
+        }
+        Ok(machines)
     }
 
     pub(crate) fn default_reader(&self) -> Reader {
@@ -246,18 +264,58 @@ impl Applier {
         *self.detached_namespace.borrow() == Some(namespace)
     }
 
+    pub(crate) fn has_long_command(&self) -> bool {
+        self.detached_namespace.borrow().is_some()
+    }
+
+    /// Gives up on a state that is blocked, and skips the entries that a snapshot at `index` covers. Does nothing if the
+    /// state has got further.
+    pub(crate) fn abandon_state_for(&self, index: u64) {
+        let machine = self.machine.lock();
+        let applied = machine.applied().map_or(0, |at| at.index);
+        if applied <= index && self.blockage.is_blocked() {
+            self.blockage.skip_through(applied, index);
+        }
+    }
+
+    /// Returns why an entry cannot be applied now, if it cannot. Call it with the machine locked.
+    fn find_obstacle(&self, at: LogPosition) -> Option<Step> {
+        if *self.index_limit.borrow() < at.index {
+            return Some(Step::WaitForLimit);
+        }
+        match self.blockage.admit(at.index) {
+            Admission::Apply => None,
+            Admission::Wait => Some(Step::WaitForRepair),
+            Admission::Skip => Some(Step::Unanswered),
+        }
+    }
+
     /// Records the state hash at `at`. The hash covers all namespaces, so it is skipped while one is applying a long
     /// command.
     fn record_state_hash(&self, at: LogPosition, machine: &Machines) {
-        if self.detached_namespace.borrow().is_none() {
+        if !self.has_long_command() && machine.interrupted_at().is_none() {
             self.hash_history.record(at, machine.state_hash());
         }
     }
 
-    /// Applies the long command of a detached namespace, notifies the watchers and reattaches the namespace.
-    pub(crate) fn apply_long_command(&self, away: DetachedEntry) -> Result<Outcomes, Fault> {
-        let begun = self.clock.monotonic();
-        let mut back = away.run()?;
+    /// Applies the long command of a detached namespace, notifies the watchers and reattaches the namespace. If it
+    /// needs a damaged value, it comes back as a `Step::LongCommand`.
+    pub(crate) fn apply_long_command(&self, mut away: Box<DetachedEntry>) -> Result<Step, Fault> {
+        let (begun, index) = (self.clock.monotonic(), away.index());
+        if self.blockage.skips_through().is_some() {
+            let back = away.give_up()?;
+            self.machine.lock().reattach_store(back);
+            self.detached_namespace.send_replace(None);
+            return Ok(Step::Unanswered);
+        }
+        let amended = self.blockage.amend(index, away.batch_mut());
+        let mut back = match away.run() {
+            Err(fault) if fault.is_value_damaged() => {
+                self.blockage.mark_stuck((index, 0), fault, &amended);
+                return Ok(Step::LongCommand(away));
+            }
+            back => back?,
+        };
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
         self.tail.add_apply_time(took);
@@ -268,13 +326,14 @@ impl Applier {
         let changes = machine.reattach_store(back);
         self.update_progress(&machine);
         self.detached_namespace.send_replace(None);
+        self.blockage.unmark(|stuck| stuck == index);
         if let Some(at) = machine.applied() {
             self.record_state_hash(at, &machine);
         }
         // Dropping many events takes a while, so release the lock first.
         drop(machine);
         drop(changes);
-        Ok(Outcomes(outcomes))
+        Ok(to_final_step(&amended, outcomes))
     }
 
     /// Returns the block store that holds the state machines.
@@ -288,10 +347,10 @@ impl Applier {
         self.replace_state_locked(current, restored);
     }
 
-    /// Like `replace_state`, but only if `at` is the last applied entry. Returns whether it was.
+    /// Like `replace_state`, but only if `at` is the last entry that was applied or skipped. Returns whether it was.
     pub(crate) fn replace_state_if_at(&self, at: LogPosition, restored: Restored) -> bool {
         let current = self.machine.lock();
-        let fits = current.applied() == Some(at);
+        let fits = self.blockage.skipped_to().map_or(current.applied() == Some(at), |index| index == at.index);
         if fits {
             self.replace_state_locked(current, restored);
         }
@@ -308,6 +367,7 @@ impl Applier {
         former.into_iter().for_each(|id| self.notify_if_deleted(id));
         self.tail.reset();
         self.update_progress(&current);
+        self.blockage.reset();
     }
 
     /// Reports a fault to the `fatal` handler, which normally ends the process. The returned error stops Raft in any
@@ -331,10 +391,10 @@ impl Applier {
 
     fn apply_restore(&self, at: LogPosition, batch: &Batch, wanted: RestoreTarget) -> Result<Step, Fault> {
         let mut current = self.machine.lock();
-        if *self.index_limit.borrow() < at.index {
-            return Ok(Step::WaitForLimit);
+        if let Some(step) = self.find_obstacle(at) {
+            return Ok(step);
         }
-        if self.detached_namespace.borrow().is_some() {
+        if self.has_long_command() {
             return Ok(Step::WaitForLongCommand);
         }
         let only = wanted.single_namespace();
@@ -375,15 +435,16 @@ impl Applier {
         // Applying waits for the engine when the write-behind queue is full.
         let crowded = self.store.load().is_queue_long();
         let brief = batch.proposals.iter().all(|proposal| proposal.command.touches_only_single_keys());
-        block_in_place_if(crowded || !brief, || self.apply_decoded(at, &batch, bytes.len()))
+        block_in_place_if(crowded || !brief, || self.apply_decoded(at, &mut batch, bytes.len()))
     }
 
-    fn apply_decoded(&self, at: LogPosition, batch: &Batch, bytes: usize) -> Result<Step, Fault> {
+    fn apply_decoded(&self, at: LogPosition, batch: &mut Batch, bytes: usize) -> Result<Step, Fault> {
         let begun = self.clock.monotonic();
         let mut machine = self.machine.lock();
-        if *self.index_limit.borrow() < at.index {
-            return Ok(Step::WaitForLimit);
+        if let Some(step) = self.find_obstacle(at) {
+            return Ok(step);
         }
+        let amended = self.blockage.amend(at.index, batch);
         let away = *self.detached_namespace.borrow();
         if away.is_some_and(|away| must_wait_for(batch, away)) {
             return Ok(Step::WaitForLongCommand);
@@ -401,14 +462,21 @@ impl Applier {
                 return Ok(Step::LongCommand(Box::new(away)));
             }
         }
-        let mut applied = machine.apply_batch(at, batch)?;
+        let mut applied = match (machine.apply_batch(at, batch), machine.interrupted_at()) {
+            (Err(fault), Some(position)) => {
+                self.blockage.mark_stuck((at.index, position), fault, &amended);
+                return Ok(Step::WaitForRepair);
+            }
+            (applied, _) => applied?,
+        };
         self.record_state_hash(at, &machine);
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
         self.tail.add_apply_time(took);
         self.tail.add_bytes(bytes);
         self.publish_changes(machine, &mut applied);
-        Ok(Step::Done(Outcomes(applied.outcomes)))
+        self.blockage.unmark(|stuck| stuck == at.index);
+        Ok(to_final_step(&amended, applied.outcomes))
     }
 
     /// Notifies watchers, the lessor and waiting reads of an applied entry, and then unlocks the machine.
@@ -435,14 +503,18 @@ impl Applier {
 
     pub(crate) fn apply_raft_entry(&self, at: LogPosition, membership: Option<Vec<u8>>) -> Result<Step, Fault> {
         let mut machine = self.machine.lock();
-        if *self.index_limit.borrow() < at.index {
-            return Ok(Step::WaitForLimit);
+        if let Some(step) = self.find_obstacle(at) {
+            return Ok(step);
         }
         machine.apply_empty_entry(at, membership.map(Into::into))?;
         self.record_state_hash(at, &machine);
         self.update_progress(&machine);
         Ok(Step::Done(Outcomes::default()))
     }
+}
+
+fn to_final_step(amended: &Amended, outcomes: Vec<Outcome>) -> Step {
+    amended.correct(outcomes).map_or(Step::Unanswered, |outcomes| Step::Done(Outcomes(outcomes)))
 }
 
 /// A planted bug: corrupts values, so that this member applies something other than what was proposed.

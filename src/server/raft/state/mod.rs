@@ -1,6 +1,7 @@
 //! Applies the log to the state machine, and keeps the bookkeeping that goes with it.
 
 pub(super) mod applier;
+pub(super) mod blockage;
 mod recent_hashes;
 pub(super) mod restored;
 pub(super) mod tail;

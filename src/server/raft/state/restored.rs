@@ -36,6 +36,7 @@ impl RestoreTarget {
 pub type NewStore = Arc<dyn Fn() -> Result<Arc<BlockStore>, Fault> + Send + Sync>;
 
 /// The factory and options for creating an empty state machine.
+#[derive(Clone)]
 pub(crate) struct MachineFactory {
     pub(crate) new_store: NewStore,
     pub(crate) machine: machine::Options,

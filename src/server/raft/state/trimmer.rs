@@ -44,6 +44,7 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
                     held = clock.monotonic().saturating_sub(begun);
                     match trimmed {
                         Some(trimmed) => trimmed.finish(),
+                        None if applier.blockage.is_blocked() => held = IDLE_PAUSE,
                         // The namespace was deleted, or is applying a long command.
                         None => held = PAUSE,
                     }
@@ -76,9 +77,12 @@ fn trim_next_namespace(readers: &Readers, after: NamespaceId, budget: usize) -> 
     let ids = readers.ids();
     let (former, later) = ids.split_at(ids.partition_point(|id| *id <= after));
     for id in later.iter().chain(former) {
-        let step = readers.get(*id).map_or(Ok(TrimStep::Rest), |reader| reader.trim(budget))?;
-        if !matches!(step, TrimStep::Rest) {
-            return Ok((*id, step));
+        let step = readers.get(*id).map_or(Ok(TrimStep::Rest), |reader| reader.trim(budget));
+        match step {
+            Ok(TrimStep::Rest) => {}
+            // That block now waits for repair.
+            Err(fault) if fault.is_value_damaged() => {}
+            step => return Ok((*id, step?)),
         }
     }
     Ok((after, TrimStep::Rest))

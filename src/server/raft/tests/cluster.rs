@@ -246,6 +246,20 @@ impl Cluster {
         Self { net, nodes, disks, wal_driver: pump.unwrap(), stall }
     }
 
+    pub(super) async fn stop_member(&mut self, id: MemberId) {
+        self.net.members.lock().remove(&id);
+        self.nodes.remove(&id).unwrap().stop().await;
+    }
+
+    pub(super) async fn start_member(&mut self, id: MemberId) {
+        let wire = Arc::new(MemoryTransport { net: self.net.clone(), from: id });
+        let options = Options { mutant: None, snapshot_log_bytes: LOG_BYTES, ..Options::new(id) };
+        let open = |disk: &SimDisk, faults: &_| open_wal(disk, faults, Threading::Own);
+        let node = Node::start_with(&self.disks[&id], options, (wire, Arc::new(NoopPublisher)), open).await.unwrap();
+        self.net.members.lock().insert(id, node.consensus.clone());
+        self.nodes.insert(id, node);
+    }
+
     pub(crate) async fn stop(mut self) {
         // Stop the followers first, so that the leader has no member to transfer leadership to.
         for (_, node) in std::mem::take(&mut self.nodes).into_iter().rev() {

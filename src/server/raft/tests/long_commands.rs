@@ -33,7 +33,7 @@ fn build_namespaced_put(namespace: NamespaceId, key: &str) -> Proposal {
     build_system_proposal(build_put_proposal(key, "v").command.in_namespace(namespace))
 }
 
-async fn create_namespace(node: &Node, name: &str) -> NamespaceId {
+pub(super) async fn create_namespace(node: &Node, name: &str) -> NamespaceId {
     let limits =
         NamespaceLimits { bytes: 1 << 30, keys: None, leases: None, history_ms: None, requests: None, watches: None };
     let create = NamespaceCommand::Create { name: name.to_owned(), limits, hosts: Vec::new() };

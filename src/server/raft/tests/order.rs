@@ -36,6 +36,7 @@ impl Fixture {
         let options = ApplierOptions {
             flush_tracker: flushed.clone(),
             tail: Arc::default(),
+            voided: Vec::new(),
             mutant,
             publisher: Arc::new(NoopPublisher),
             clock,

@@ -12,17 +12,17 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use tenure_test_support::settings::short_or_long;
 
-const DIR: &str = "/data/snapshot";
+pub(super) const DIR: &str = "/data/snapshot";
 /// Value files begin at half of this, and take that much. No snapshot comes before a test asks for it.
 const LOG_BYTES: u64 = 256 << 10;
 /// Each value fills a block.
-const VALUE_BYTES: usize = 15_000;
+pub(super) const VALUE_BYTES: usize = 15_000;
 
-fn build_value(number: usize) -> String {
+pub(super) fn build_value(number: usize) -> String {
     format!("{number:05}").repeat(VALUE_BYTES / 5)
 }
 
-async fn try_start(disk: &SimDisk) -> Result<Node, StartError> {
+pub(super) async fn try_start(disk: &SimDisk) -> Result<Node, StartError> {
     let node = Node::start(disk, Options { snapshot_log_bytes: LOG_BYTES, ..default_options() }).await?;
     if node.consensus.roster().list().is_empty() {
         node.consensus.membership().bootstrap([(1, build_member(1))].into()).await.unwrap();
@@ -42,17 +42,17 @@ async fn start_with_values(disk: &SimDisk, count: usize) -> Node {
 }
 
 impl Node {
-    async fn run(&self, command: Command) -> Result<Outcome, Failure> {
+    pub(super) async fn run(&self, command: Command) -> Result<Outcome, Failure> {
         self.consensus.submit(&Proposal { caller: Caller::System, idempotency: None, command }, LONG).await
     }
 
-    async fn put_values(&self, numbers: Range<usize>) {
+    pub(super) async fn put_values(&self, numbers: Range<usize>) {
         for number in numbers {
             self.put(&format!("k{number:03}"), &build_value(number)).await.unwrap();
         }
     }
 
-    async fn put_values_and_snapshot(&self, numbers: Range<usize>) -> SnapshotId {
+    pub(super) async fn put_values_and_snapshot(&self, numbers: Range<usize>) -> SnapshotId {
         self.put_values(numbers).await;
         let at = self.consensus.storage().write_snapshot(LONG).await.unwrap();
         SnapshotId { index: at.index, term: at.term }
@@ -66,7 +66,7 @@ impl Node {
     }
 
     #[track_caller]
-    fn assert_values(&self, numbers: Range<usize>) {
+    pub(super) fn assert_values(&self, numbers: Range<usize>) {
         for number in numbers {
             assert!(
                 self.get(&format!("k{number:03}")) == Some(build_value(number)),
@@ -76,7 +76,7 @@ impl Node {
     }
 }
 
-fn list_files(disk: &SimDisk, suffix: &str) -> Vec<PathBuf> {
+pub(super) fn list_files(disk: &SimDisk, suffix: &str) -> Vec<PathBuf> {
     let names = disk.list(Path::new(DIR)).unwrap().into_iter().filter(|name| name.ends_with(suffix));
     names.map(|name| Path::new(DIR).join(name)).collect()
 }
@@ -219,7 +219,7 @@ async fn snapshot_never_refers_to_a_file_whose_sync_has_failed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_to_any_value_file_is_found_at_the_start() {
+async fn below_level_6_damage_to_any_value_file_is_found_at_the_start() {
     let prepared = SimDisk::new();
     let node = start_with_values(&prepared, 20).await;
     eventually("the log is purged", LONG, async || node.consensus.state().purged.is_some()).await;
@@ -261,19 +261,6 @@ async fn damage_to_any_value_file_is_found_at_the_start() {
             }
         }
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_that_a_download_finds_is_reported() {
-    let disk = SimDisk::new();
-    let node = start_with_values(&disk, 20).await;
-    let id = node.put_values_and_snapshot(20..30).await;
-    assert!(!node.consensus.storage().has_damaged_values());
-    disk.open(&list_files(&disk, ".values")[0]).unwrap().write_at(b"damage", 100).unwrap();
-    let mut download = node.consensus.snapshots().store().read_raw(id).unwrap();
-    assert!(download.any(|chunk| chunk.is_err()));
-    assert!(node.consensus.storage().has_damaged_values());
-    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -138,6 +138,8 @@ impl<'a> Backups<'a> {
         } else {
             self.snapshot_group_0(context).await?
         };
+        let only = (!self.core.is_default()).then_some(self.core.namespace.id);
+        self.core.parts().consensus.readers().require_current_values(only)?;
         let length = raw.length();
         let (sender, chunks) = tokio::sync::mpsc::channel(CHUNKS_AHEAD);
         // The reads block. They stop at the end of the file or when the connection drops the receiver, which also

@@ -27,7 +27,7 @@ impl Groups<'_> {
         context: &Context,
     ) -> Result<(Revision, RawSnapshot), Failure> {
         let storage = self.core.parts().consensus.storage();
-        let (own, mut placed) = (storage.capture_images().await, BTreeMap::new());
+        let (own, mut placed) = (storage.capture_images().await?, BTreeMap::new());
         for namespace in own.list_placed() {
             placed.extend(self.fetch_image(namespace, context.timeout).await?.map(|image| (namespace, image)));
         }

@@ -159,7 +159,7 @@ impl Past<'_> {
         };
         context.audit_read(&op.range);
         let (header, view) = self.core.read_view(context, read).await?;
-        let mut page = view.changes(&context.caller, &op)?;
+        let mut page = self.core.read_despite_damage(context, || view.changes(&context.caller, &op)).await?;
         page.items.retain(is_wanted);
         if page.next.is_some() {
             // Offer another page only if it would not be empty.
@@ -175,7 +175,7 @@ impl Past<'_> {
     pub async fn diff(self, context: &Context, read: ReadOptions, op: DiffOp) -> Result<Answer<DiffPage>, Failure> {
         context.audit_read(&op.range);
         let (header, mut view) = self.core.read_view(context, read).await?;
-        let mut page = view.diff(&context.caller, &op)?;
+        let mut page = self.core.read_despite_damage(context, || view.diff(&context.caller, &op)).await?;
         while page.next.is_some() {
             let left = op.limit.saturating_sub(len_as_u64(&page.items));
             let room = op.bytes_max.saturating_sub(page.items.iter().map(difference_bytes).sum());
@@ -186,7 +186,7 @@ impl Past<'_> {
             tokio::task::yield_now().await;
             view = self.core.view();
             let step = DiffOp { resume: page.next.take(), limit: left, bytes_max: room, ..op.clone() };
-            let step = view.diff(&context.caller, &step)?;
+            let step = self.core.read_despite_damage(context, || view.diff(&context.caller, &step)).await?;
             page.items.extend(step.items);
             page.next = step.next;
         }

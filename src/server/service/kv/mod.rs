@@ -132,7 +132,7 @@ impl Kv<'_> {
         let over = tokio::time::sleep(wait.wait);
         tokio::pin!(over);
         loop {
-            let body = view.range(&context.caller, &range)?;
+            let body = self.core.read_despite_damage(context, || view.range(&context.caller, &range)).await?;
             let unchanged = body.kvs.first().map(|kv| kv.mod_revision) == wait.known;
             if !unchanged || over.is_elapsed() {
                 self.service.rules().audit_entries(context, &body.kvs);
@@ -226,7 +226,8 @@ impl Kv<'_> {
         self.core.validate_command(command)?;
         context.ensure_command_auditable(command)?;
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
-        let Some(reply) = view.run_read_only_txn(&context.caller, txn)? else { return Ok(None) };
+        let run = || view.run_read_only_txn(&context.caller, txn);
+        let Some(reply) = self.core.read_despite_damage(context, run).await? else { return Ok(None) };
         let reply = Reply::Txn(reply);
         if let Some(trail) = &context.trail {
             trail.record_proposal(command, Some(&reply), Some(header.revision), false);

@@ -4,12 +4,17 @@
 
 use super::certificates;
 use super::certificates::CERTIFICATE;
+use crate::machine::RequiredRights;
 use crate::machine::{LimitUsage, View};
 use crate::model::group::{GROUP_0, GroupId};
-use crate::raft::DivergenceStatus;
+use crate::model::namespace::DEFAULT_NAME;
+use crate::model::{Caller, Revision};
+use crate::raft::{DamageReport, DivergenceStatus, LISTED_KEYS_MAX};
 use crate::service::cluster::capacity::Resource;
 use crate::service::{Certificates, Check, Context, Health, Service, Status, to_millis};
+use crate::telemetry::damage::DamageSample;
 use crate::telemetry::limits::LimitSample;
+use bytes::Bytes;
 use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
@@ -34,7 +39,7 @@ pub(crate) const DISK_LOW: &str = "disk-low";
 pub(crate) const MEMORY_LOW: &str = "memory-low";
 /// The alarm while writes that add data are refused, because too few voters have memory left.
 pub(crate) const MEMORY_FULL: &str = "memory-full";
-/// A value file of this member is damaged.
+/// This member has damaged values that it has not repaired, or a key's value is lost.
 pub(crate) const VALUES_DAMAGED: &str = "values-damaged";
 /// Autopilot cannot go on until an operator acts. Only the leader raises it.
 pub(crate) const AUTOPILOT_BLOCKED: &str = "autopilot-blocked";
@@ -43,6 +48,13 @@ pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
 const NEAR_LIMIT_PERCENT: u64 = 80;
 /// Bounds the series in the metrics.
 const NAMESPACE_SERIES_MAX: usize = 100;
+
+pub(crate) struct LostKey {
+    pub(crate) namespace: Arc<str>,
+    pub(crate) key: Bytes,
+    /// The revision that wrote the lost value.
+    pub(crate) revision: Revision,
+}
 
 #[derive(Debug, Default)]
 pub(in crate::service) struct HealthState {
@@ -133,6 +145,7 @@ impl<'a> Health<'a> {
             minor("certificate", self.find_certificate_problem()),
             minor("backup", self.backup_alarm()),
         ];
+        checks.extend(self.find_damage_alarm().map(|alarm| minor(VALUES_DAMAGED, Some(alarm))));
         checks.extend(groups.flatten());
         checks
     }
@@ -187,6 +200,46 @@ impl<'a> Health<'a> {
         near.into_iter().take(NAMESPACE_SERIES_MAX).map(to_sample).collect()
     }
 
+    fn list_damage_reports(self) -> Vec<DamageReport> {
+        self.list_replicas().iter().map(|replica| replica.core.parts().consensus.repairs().report()).collect()
+    }
+
+    pub(crate) fn sample_damage(self) -> DamageSample {
+        let reports = self.list_damage_reports();
+        let sum = |count: fn(&DamageReport) -> u64| reports.iter().map(count).sum();
+        DamageSample {
+            incidents: sum(|report| report.incidents),
+            repaired: sum(|report| report.repaired),
+            unrepaired: sum(|report| report.unrepaired),
+            blocked_replicas: sum(|report| report.is_blocked.into()),
+            lost_versions: sum(|report| report.lost_versions),
+            lost_keys: sum(|report| report.lost_key_count),
+            scrubbed_at_ms: reports.iter().map(|report| report.scrubbed_at_ms).min().flatten().unwrap_or(0),
+        }
+    }
+
+    /// Returns some of the keys on this member whose current value is lost. Only those on call may see them.
+    pub(crate) fn list_lost_keys(self, caller: &Caller) -> Vec<LostKey> {
+        let table = self.core.table_view();
+        if !self.core.is_default() || table.require_access(caller, &RequiredRights::for_on_call_role()).is_err() {
+            return Vec::new();
+        }
+        let describe = |(id, key, revision)| LostKey {
+            namespace: table.name_of_namespace(id).unwrap_or_else(|| DEFAULT_NAME.into()),
+            key,
+            revision,
+        };
+        let keys = self.list_damage_reports().into_iter().flat_map(|report| report.lost_keys);
+        keys.take(LISTED_KEYS_MAX).map(describe).collect()
+    }
+
+    fn find_damage_alarm(self) -> Option<String> {
+        self.list_replicas().iter().find_map(|replica| {
+            let alarm = replica.core.parts().consensus.repairs().find_alarm()?;
+            Some(prefix_with_group(replica.core.group_id(), alarm))
+        })
+    }
+
     fn find_snapshot_failure(self) -> Option<String> {
         self.list_replicas().iter().find_map(|replica| {
             let failure = replica.core.parts().consensus.storage().snapshot_failure()?;
@@ -229,7 +282,7 @@ impl<'a> Health<'a> {
         if logs.clone().any(|consensus| consensus.integrity().divergence_status() != DivergenceStatus::Sound) {
             alarms.push("corrupt");
         }
-        if logs.clone().any(|consensus| consensus.storage().has_damaged_values()) {
+        if self.find_damage_alarm().is_some() {
             alarms.push(VALUES_DAMAGED);
         }
         if logs.any(|consensus| consensus.storage().stalled_for().is_some()) {

@@ -28,6 +28,8 @@ const SAMPLES_TTL: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Document {
     Status,
+    /// The status with what only operators may see.
+    FullStatus,
     Settings,
     Metrics,
 }
@@ -190,7 +192,7 @@ impl Reports<'_> {
                 codec::encode(&StatusReport { status: render(Document::Status)?, memory_bytes: resident_bytes() })
             }
             ReportRequest::Checkup => codec::encode(&Checkup {
-                status: render(Document::Status)?,
+                status: render(Document::FullStatus)?,
                 settings: render(Document::Settings)?,
                 metrics: render(Document::Metrics)?,
                 backup_warning: self.service.health().backup_alarm(),

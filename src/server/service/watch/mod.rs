@@ -240,11 +240,12 @@ impl WatchGroup {
     }
 }
 
-/// Returns the state before each event, unless it has been compacted.
+/// Returns the state before each event, unless it has been compacted or is lost.
 fn read_previous_values(view: &View, events: &RevisionEvents) -> Result<Vec<Option<KeyValue>>, Failure> {
     let read = |event: &Event| match event.prev.map(|prev| view.read_previous_version(prev)) {
         Some(Ok(kv)) => Ok(Some(kv)),
         Some(Err(Failure::Rejected(Rejection::Compacted { .. }))) | None => Ok(None),
+        Some(Err(failure)) if failure.is_value_lost() => Ok(None),
         Some(Err(failure)) => Err(failure),
     };
     events.events.iter().map(read).collect()

@@ -4,18 +4,21 @@
 //! used such files, and to those of a snapshot that was received or written by an earlier release.
 //!
 //! Invariants: an export holds every file that it has named. The store learns of the copies only after the snapshot is
-//! published, so one that fails leaves nothing behind. This module must not know the snapshot's format.
+//! published, so one that fails leaves nothing behind. Publishing lets go of the log behind the previous snapshot, so
+//! the blocks that this one was the first to refer to are read back first. This module must not know the snapshot's
+//! format.
 
 use super::generations::BlockPlace;
 use super::large::{FileEngine, FileSettings};
-use super::read::{BlockContent, BlockLocation, find_block_from};
+use super::read::{BlockContent, BlockLocation, BlockSource, find_block_from};
 use super::state::HistoryHandle;
 use super::{BlockStore, Shared};
 use crate::model::Fault;
 use crate::storage::record::Place;
 use crate::storage::snapshot::YieldHooks;
-use crate::storage::value_files::{Slot, ValueFile};
+use crate::storage::value_files::{NamedFile, Slot, ValueFile};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 /// How many blocks are listed or reassigned before readers and apply get the store's lock again.
@@ -27,12 +30,19 @@ pub(crate) struct BlockExport {
     settings: FileSettings,
     hooks: YieldHooks,
     /// The files by their own numbers.
-    referenced: BTreeMap<u64, Arc<ValueFile>>,
+    referenced: BTreeMap<u64, ReferencedFile>,
     copies: Vec<CopiedFile>,
     /// The size of all large blocks when the export began.
     large_bytes: u64,
     /// Which engines an erasure had replaced when the export began.
     replaced_below: u64,
+}
+
+struct ReferencedFile {
+    file: Arc<ValueFile>,
+    /// The same file as the next start will find it.
+    named: NamedFile,
+    last: Slot,
 }
 
 struct CopiedFile {
@@ -46,14 +56,7 @@ pub(crate) struct LargeBlock {
     pub(crate) first: Place,
     pub(crate) last: Place,
     pub(crate) records: u32,
-    history: u64,
-    id: u64,
-    home: Home,
-}
-
-enum Home {
-    ValueFile(Arc<FileEngine>),
-    Engine(BlockLocation),
+    location: BlockLocation,
 }
 
 impl BlockStore {
@@ -66,7 +69,10 @@ impl BlockStore {
         let last_queued = state.engines.pending.last_key_value().map_or(0, |(id, _)| *id);
         state.engines.idle_waiters += 1;
         self.shared.work_available.notify_one();
-        while state.engines.check_usable().is_ok() && state.engines.pending.range(..=last_queued).next().is_some() {
+        while state.engines.check_usable().is_ok()
+            && !state.engines.is_disk_full
+            && state.engines.pending.range(..=last_queued).next().is_some()
+        {
             self.shared.progress.wait(&mut state);
         }
         state.engines.idle_waiters -= 1;
@@ -96,36 +102,44 @@ impl BlockExport {
         }
         let mut blocks = Vec::new();
         for (&first, info) in history.blocks.range(from..).take(BLOCKS_PER_LOCK) {
-            let Some(number) = info.engine_number.filter(|_| info.is_large) else { break };
-            let home = match engines.generations.find_file(number) {
-                Some(file) => Home::ValueFile(file),
-                None => Home::Engine(engines.locate_block(first, info)?),
-            };
-            blocks.push(LargeBlock {
-                first,
-                last: info.last,
-                records: info.records,
-                history: store.number,
-                id: info.id,
-                home,
-            });
+            if info.engine_number.is_none() || !info.is_large {
+                break;
+            }
+            let location = engines.locate_block((store.number, first), info)?;
+            blocks.push(LargeBlock { first, last: info.last, records: info.records, location });
         }
         Ok(blocks)
     }
 
     /// Returns the number of the value file that has `block`, and its slot there.
     pub(crate) fn refer_to(&mut self, block: LargeBlock) -> Result<(u64, Slot), Fault> {
-        let engine = match block.home {
-            Home::ValueFile(engine) => engine,
-            Home::Engine(location) => self.copy_to_value_file(block.history, &location)?,
+        let located = &block.location;
+        let engine = match &located.source {
+            BlockSource::ValueFile(engine) => Arc::clone(engine),
+            _ => self.copy_to_value_file(located)?,
         };
-        let slot = engine.find_slot(block.id);
+        let slot = engine.find_slot(located.id);
         let slot = slot.ok_or_else(|| Fault::Invariant(format!("block {:?} has no slot", block.first)))?;
-        self.referenced.entry(engine.file.number()).or_insert_with(|| Arc::clone(&engine.file));
+        self.add_reference(&engine.file, slot).map_err(|cause| self.shared.report_damage(located, &cause))?;
         Ok((engine.file.number(), slot))
     }
 
-    fn copy_to_value_file(&mut self, history: u64, block: &BlockLocation) -> Result<Arc<FileEngine>, Fault> {
+    fn add_reference(&mut self, file: &Arc<ValueFile>, slot: Slot) -> Result<(), Fault> {
+        let referenced = match self.referenced.entry(file.number()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                new.insert(ReferencedFile { file: Arc::clone(file), named: file.reopen()?, last: slot })
+            }
+        };
+        referenced.last = referenced.last.max(slot);
+        if file.is_newly_referenced(slot) {
+            (self.hooks.give_way)();
+            referenced.named.check_block(slot)?;
+        }
+        Ok(())
+    }
+
+    fn copy_to_value_file(&mut self, block: &BlockLocation) -> Result<Arc<FileEngine>, Fault> {
         (self.hooks.give_way)();
         let loaded = self.shared.load_block(block).inspect_err(|fault| self.shared.mark_failed(fault))?;
         let BlockContent::Stored(stored) = loaded else {
@@ -139,7 +153,7 @@ impl BlockExport {
         for slot in engine.file.append(std::iter::once(&stored.bytes()[..]))? {
             engine.set_slot(block.id, slot);
         }
-        blocks.push(((history, block.first), block.id));
+        blocks.push(((block.history, block.first), block.id));
         if engine.file.is_sync_due() {
             let synced = (self.hooks.take_turns)(&|| engine.file.sync().map(drop).map_err(std::io::Error::other));
             synced.map_err(|error| Fault::io("write out a value file", &error))?;
@@ -149,11 +163,12 @@ impl BlockExport {
 
     /// Makes every block that was referred to durable. Call it before the snapshot is published.
     pub(crate) fn make_durable(&self, go_on: &dyn Fn() -> Result<(), Fault>) -> Result<(), Fault> {
-        self.settings.files.make_durable(self.referenced.values().map(Arc::as_ref), go_on)
+        self.settings.files.make_durable(self.referenced.values().map(|referenced| &*referenced.file), go_on)
     }
 
     /// Has the store read the copied blocks from their value files. Call it once the snapshot is published.
     pub(crate) fn finish(self) {
+        self.referenced.values().for_each(|referenced| referenced.file.note_referenced_up_to(referenced.last));
         for CopiedFile { engine, blocks } in self.copies {
             let mut state = self.shared.state.lock();
             // The copies may have records that an erasure has removed from the store since.

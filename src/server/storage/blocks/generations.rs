@@ -10,6 +10,7 @@
 //! engine keeps it alive.
 
 use super::large::FileEngine;
+use super::read::BlockSource;
 use crate::model::Fault;
 use crate::storage::engine::Engine;
 use crate::storage::record::Place;
@@ -152,13 +153,9 @@ impl Generations {
         self.older.iter().chain([&self.newest])
     }
 
-    pub(super) fn find_engine(&self, number: u64) -> Option<Arc<dyn Engine>> {
-        let found = self.iter().chain(&self.files).find(|generation| generation.number == number);
-        found.map(|generation| Arc::clone(&generation.engine))
-    }
-
-    pub(super) fn find_file(&self, number: u64) -> Option<Arc<FileEngine>> {
-        self.files.iter().find(|generation| generation.number == number)?.file.clone()
+    pub(super) fn find_source(&self, number: u64) -> Option<BlockSource> {
+        let found = self.iter().chain(&self.files).find(|generation| generation.number == number)?;
+        Some(found.file.clone().map_or_else(|| BlockSource::Engine(Arc::clone(&found.engine)), BlockSource::ValueFile))
     }
 
     pub(super) fn find_open_file(&self) -> Option<&Generation> {

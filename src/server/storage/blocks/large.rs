@@ -60,7 +60,8 @@ fn parse_engine_key(key: &[u8]) -> Result<u64, Fault> {
 
 impl Engine for FileEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        self.find_slot(parse_engine_key(key)?).map(|slot| self.file.read_slot(slot)).transpose()
+        let block = self.find_slot(parse_engine_key(key)?).map(|slot| self.file.read_block(slot)).transpose()?;
+        Ok(block.map(|block| block.bytes().clone()))
     }
 
     fn commit(&self, batch: EngineBatch) -> Result<(), Fault> {
@@ -109,30 +110,22 @@ impl Engines {
 }
 
 impl Shared {
-    /// Returns the file that takes large blocks, and creates one if none is open. Returns `None` if the store has no
-    /// value files.
-    pub(super) fn open_value_file(&self) -> Result<Option<Destination>, Fault> {
-        let files = {
-            let engines = &self.state.lock().engines;
-            let Some(settings) = &engines.file_settings else { return Ok(None) };
-            if let Some(open) = engines.generations.find_open_file() {
-                return Ok(Some(open.to_destination()));
+    /// Returns the file that takes large blocks, and creates one if none is open.
+    pub(super) fn open_value_file(&self, files: &Arc<ValueFiles>) -> Result<Destination, Fault> {
+        {
+            let engines = &mut self.state.lock().engines;
+            if std::mem::take(&mut engines.damage.is_open_file_suspect) {
+                engines.close_open_file();
             }
-            Arc::clone(&settings.files)
-        };
+            if let Some(open) = engines.generations.find_open_file() {
+                return Ok(open.to_destination());
+            }
+        }
         let engine = FileEngine::new(files.create()?);
         let engines = &mut self.state.lock().engines;
         let number = engines.add_file(Arc::clone(&engine));
         engines.generations.open_file = Some(number);
-        Ok(Some(Destination { number, engine }))
-    }
-
-    /// Reports a damaged block to the value file that holds it. Returns `None` if it is in no such file.
-    pub(super) fn report_damaged_value_block(&self, id: u64) -> Option<Fault> {
-        let files = &self.state.lock().engines.generations.files;
-        // A block that was copied to a newer file is still listed in the older one, so search the newest first.
-        let mut newest_first = files.iter().rev().filter_map(|generation| generation.file.as_ref());
-        newest_first.find_map(|engine| Some(engine.file.report_damaged_block(engine.find_slot(id)?)))
+        Ok(Destination { number, engine })
     }
 
     pub(super) fn close_value_file_if_full(&self) {

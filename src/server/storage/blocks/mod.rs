@@ -5,18 +5,21 @@
 //! the newest engine, several at a time. The tail and unwritten blocks are served from memory. An in-memory map records
 //! where each block is and how much of it is still live. Blocks never change. The space of a block that has left the
 //! map is freed when its whole engine is dropped (`generations`). Blocks with large values may be kept in value files
-//! instead (`large`), which a snapshot can refer to (`export`).
+//! instead (`large`), which a snapshot can refer to (`export`). A block that cannot be read fails that read and is
+//! queued for repair (`damage`). Its records count as missing until they are put back (`gaps`).
 //!
 //! Invariants:
 //! - Records arrive in ascending order, and a batch becomes visible atomically.
-//! - Every record is readable at all times until a trim removes it.
+//! - Until a trim removes a record, a read returns it or fails. It is never silently absent.
 //! - Only the write-behind thread writes to an engine.
 //!
 //! Nothing here is durable until an export makes it so. It must not know keys, leases, the rules of compaction or which
 //! engine is used.
 
 mod cache;
+mod damage;
 mod export;
+mod gaps;
 mod generations;
 mod large;
 mod read;
@@ -28,7 +31,9 @@ mod writer;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::storage_blocks::*;
+pub(crate) use damage::CheckCursor;
 pub(crate) use export::{BlockExport, LargeBlock};
+pub(crate) use gaps::{MissingRecord, Remains, Salvage, Search};
 pub use generations::Rotation;
 pub use read::{KeyFilter, WalkResult, WalkedBlock, WalkedContent, next_place};
 pub(crate) use scrub::ScrubStep;
@@ -40,7 +45,7 @@ use super::engine::Engine;
 use super::record::Record;
 use crate::model::{Fault, Revision, limits};
 use cache::BlockCache;
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use state::{HistoryHandle, State};
 use std::fmt::{self, Debug};
 use std::sync::Arc;
@@ -51,7 +56,7 @@ pub type CommitWrapper = Arc<dyn Fn(&mut dyn FnMut()) + Send + Sync>;
 
 #[derive(Clone)]
 pub struct BlockOptions {
-    /// Called on an engine fault or corrupt content. The process should end soon afterwards.
+    /// Called when a block cannot be written, or an invariant is violated. The process should end soon afterwards.
     pub fatal: Fatal,
     /// Wraps every engine commit. It must call its argument exactly once.
     pub around_commit: CommitWrapper,
@@ -193,12 +198,7 @@ impl BlockStore {
         &self,
         append: impl FnOnce(HistoryHandle<'_>) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        let mut state = self.shared.state.lock();
-        while state.engines.pending_bytes >= self.shared.options.pending_bytes_max
-            && state.engines.check_usable().is_ok()
-        {
-            self.shared.progress.wait(&mut state);
-        }
+        let mut state = self.shared.lock_when_queue_has_room();
         let (idle, before) = (state.engines.queue.is_empty(), state.engines.pending_bytes);
         let appended = append(state.open_history(self.number)?);
         let added = state.engines.pending_bytes - before;
@@ -289,8 +289,24 @@ impl Drop for Writer {
 }
 
 impl Shared {
-    /// Marks the store as failed, so that every later call is refused, and calls `fatal` to end the process.
+    /// Does not wait while the disk is full. Deletes must still be applied then, and writes that add data are refused.
+    fn lock_when_queue_has_room(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        while state.engines.pending_bytes >= self.options.pending_bytes_max
+            && !state.engines.is_disk_full
+            && state.engines.check_usable().is_ok()
+        {
+            self.progress.wait(&mut state);
+        }
+        state
+    }
+
+    /// Marks the store as failed, so that every later call is refused, and calls `fatal` to end the process. A damaged
+    /// value does neither.
     fn mark_failed(&self, fault: &Fault) {
+        if fault.is_value_damaged() {
+            return;
+        }
         let first = {
             let mut state = self.state.lock();
             // Errors after a failure or close are only its consequences, so they are not reported.

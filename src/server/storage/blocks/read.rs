@@ -1,8 +1,9 @@
 //! Reads records: a single one by position, or a run of whole revisions. Readers hold the state lock only to consult
 //! the block map, never during engine calls.
 
-use super::state::HistoryHandle;
-use super::state::{BlockInfo, Engines, History, SealedBlock, SealedContent};
+use super::generations::BlockPlace;
+use super::large::FileEngine;
+use super::state::{BlockInfo, Engines, History, HistoryHandle, SealedBlock, SealedContent};
 use super::{BlockStore, Shared, engine_key};
 use crate::model::{Fault, Revision, limits};
 use crate::storage::engine::Engine;
@@ -13,13 +14,17 @@ use std::sync::Arc;
 pub(super) enum BlockSource {
     Memory(Arc<SealedBlock>),
     Engine(Arc<dyn Engine>),
+    ValueFile(Arc<FileEngine>),
 }
 
 /// A block's map entry at the time of the lookup.
 pub(super) struct BlockLocation {
+    pub(super) history: u64,
     pub(super) first: Place,
     pub(super) last: Place,
     pub(super) id: u64,
+    /// `None` for a block in memory.
+    pub(super) engine_number: Option<u64>,
     pub(super) source: BlockSource,
 }
 
@@ -119,13 +124,13 @@ impl BlockContent {
 
 impl Engines {
     /// Finds where the block of a map entry can be read from.
-    pub(super) fn locate_block(&self, first: Place, info: &BlockInfo) -> Result<BlockLocation, Fault> {
+    pub(super) fn locate_block(&self, (history, first): BlockPlace, info: &BlockInfo) -> Result<BlockLocation, Fault> {
         let source = match info.engine_number {
             None => self.pending.get(&info.id).cloned().map(BlockSource::Memory),
-            Some(number) => self.generations.find_engine(number).map(BlockSource::Engine),
+            Some(number) => self.generations.find_source(number),
         };
         let source = source.ok_or_else(|| Fault::Invariant(format!("block {first:?} is nowhere")))?;
-        Ok(BlockLocation { first, last: info.last, id: info.id, source })
+        Ok(BlockLocation { history, first, last: info.last, id: info.id, engine_number: info.engine_number, source })
     }
 }
 
@@ -135,22 +140,33 @@ impl Shared {
         if let Some(block) = self.cache.get(located.id) {
             return Ok(BlockContent::Stored(block));
         }
-        let engine = match &located.source {
-            BlockSource::Memory(sealed) => return self.load_pending_block(sealed),
-            BlockSource::Engine(engine) => engine,
-        };
-        let bytes = engine.get(&engine_key(located.id))?.ok_or_else(|| {
-            Fault::corrupt("the engine", format!("the block of history at {:?} is missing", located.first))
-        })?;
-        if engine.is_crowded() {
-            self.work_available.notify_one();
+        if let BlockSource::Memory(sealed) = &located.source {
+            return self.load_pending_block(sealed);
         }
-        let block = Block::open(bytes).map_err(|fault| self.report_damaged_value_block(located.id).unwrap_or(fault))?;
-        if block.first_place() != located.first {
-            return Err(Fault::corrupt("the engine", format!("another block is stored at {:?}", located.first)));
-        }
+        let block = self.read_stored_block(located).map_err(|cause| self.report_damage(located, &cause))?;
         self.cache.insert(located.id, &block);
         Ok(BlockContent::Stored(block))
+    }
+
+    /// Reads a block from its engine or value file, and verifies it.
+    pub(super) fn read_stored_block(&self, located: &BlockLocation) -> Result<Block, Fault> {
+        let BlockLocation { first, id, .. } = *located;
+        let missing = || Fault::corrupt("the engine", format!("the block of history at {first:?} is missing"));
+        let block = match &located.source {
+            BlockSource::Memory(_) => return Err(Fault::Invariant(format!("block {first:?} is not stored yet"))),
+            BlockSource::ValueFile(engine) => engine.file.read_block(engine.find_slot(id).ok_or_else(missing)?)?,
+            BlockSource::Engine(engine) => {
+                let bytes = engine.get(&engine_key(id))?.ok_or_else(missing)?;
+                if engine.is_crowded() {
+                    self.work_available.notify_one();
+                }
+                Block::open(bytes)?
+            }
+        };
+        if block.first_place() != first {
+            return Err(Fault::corrupt("the engine", format!("another block is stored at {first:?}")));
+        }
+        Ok(block)
     }
 
     fn load_pending_block(&self, sealed: &Arc<SealedBlock>) -> Result<BlockContent, Fault> {
@@ -171,14 +187,16 @@ impl Shared {
             if history.tail.first().is_some_and(|first| first.place() <= place) {
                 return Ok(find_record(&history.tail, place));
             }
+            history.gaps.require_present(place)?;
             let holds = history.blocks.range(..=place).next_back().filter(|(_, info)| info.last >= place);
             let Some((first, info)) = holds else { return Ok(None) };
-            engines.locate_block(*first, info)?
+            engines.locate_block((number, *first), info)?
         };
         self.load_block(&located)?.find(place)
     }
 
-    fn walk_records(
+    /// Skips missing records.
+    pub(super) fn walk_records(
         &self,
         number: u64,
         from: Revision,
@@ -192,7 +210,7 @@ impl Shared {
                 let mut state = self.state.lock();
                 let HistoryHandle { history, engines, .. } = state.open_history(number)?;
                 match find_block_from(history, next) {
-                    Some((first, info)) => engines.locate_block(first, info)?,
+                    Some((first, info)) => engines.locate_block((number, first), info)?,
                     None => {
                         walk.extend(&history.tail[first_index_from(&history.tail, next)..]);
                         return Ok(walk.into_result());
@@ -212,7 +230,7 @@ impl Shared {
                 let mut state = self.state.lock();
                 let HistoryHandle { history, engines, .. } = state.open_history(number)?;
                 match find_block_from(history, next) {
-                    Some((first, info)) => engines.locate_block(first, info)?,
+                    Some((first, info)) => engines.locate_block((number, first), info)?,
                     None => {
                         let first = history.tail.get(first_index_from(&history.tail, next));
                         return Ok(first.map(|record| (record.main, record.stamp.at_ms)));
@@ -232,7 +250,7 @@ impl Shared {
             let mut state = self.state.lock();
             let HistoryHandle { history, engines, .. } = state.open_history(number)?;
             match find_block_from(history, from) {
-                Some((first, info)) => engines.locate_block(first, info)?,
+                Some((first, info)) => engines.locate_block((number, first), info)?,
                 None => return Ok(tail_as_block(history, from)),
             }
         };
@@ -363,7 +381,7 @@ impl BlockStore {
     /// Returns the record at this position, or `None` if there never was one or a trim removed it.
     ///
     /// # Errors
-    /// A fault if the engine fails or its content is corrupt, or if the store has failed or is closed.
+    /// A fault if the record cannot be read, which leaves the store usable, or if the store has failed or is closed.
     pub fn get(&self, main: Revision, sub: u32) -> Result<Option<Arc<Record>>, Fault> {
         self.shared.get_record(self.number, (main, sub)).inspect_err(|fault| self.shared.mark_failed(fault))
     }
@@ -404,8 +422,14 @@ impl BlockStore {
         max_records: usize,
         wanted: KeyFilter<'_>,
     ) -> Result<WalkResult, Fault> {
-        self.shared
-            .walk_records(self.number, from, max_records, wanted)
-            .inspect_err(|fault| self.shared.mark_failed(fault))
+        let changes = self.count_gap_changes();
+        let walked = self.shared.walk_records(self.number, from, max_records, wanted);
+        self.stop_before_gap(walked.inspect_err(|fault| self.shared.mark_failed(fault))?, from, wanted, changes)
+    }
+
+    /// Like `walk`, but skips missing records.
+    pub(crate) fn walk_present(&self, from: Revision, max_records: usize) -> Result<Vec<Record>, Fault> {
+        let walked = self.shared.walk_records(self.number, from, max_records, &|_| true);
+        Ok(walked.inspect_err(|fault| self.shared.mark_failed(fault))?.records)
     }
 }

@@ -1,13 +1,11 @@
 //! Starts new engines and empties sparse ones, according to the policy in `generations`.
 
+use super::Shared;
 use super::generations::{BlockPlace, Destination, Generation, Rotation};
+use super::read::BlockLocation;
 use super::state::{Engines, State};
-use super::writer::OutgoingBlock;
-use super::{Shared, engine_key};
+use super::writer::{OutgoingBlock, ignore_corruption};
 use crate::model::Fault;
-use crate::storage::engine::Engine;
-use crate::storage::record::Block;
-use std::sync::Arc;
 
 /// The size of one chunk of copying. Writes wait while a chunk is copied.
 const COPY_BLOCKS: usize = 16;
@@ -15,15 +13,8 @@ const COPY_BYTES: u64 = 256 << 10;
 
 /// A block to copy, as found in the map.
 struct BlockToCopy {
-    place: BlockPlace,
-    id: u64,
+    location: BlockLocation,
     is_large: bool,
-}
-
-/// A chunk to copy out of one engine.
-struct CopyChunk {
-    blocks: Vec<BlockToCopy>,
-    from: Arc<dyn Engine>,
 }
 
 impl Engines {
@@ -33,6 +24,10 @@ impl Engines {
     }
 
     fn find_generation_to_drain(&self, rotation: Option<&Rotation>) -> Option<&Generation> {
+        // A damaged block cannot be copied until it is repaired.
+        if !self.damage.blocks.is_empty() {
+            return None;
+        }
         let engine =
             rotation.and_then(|rotation| self.generations.find_engine_to_drain(rotation, self.content_bytes()));
         engine.or_else(|| self.generations.find_file_to_drain(self.file_settings.as_ref()?.full_bytes_min))
@@ -46,8 +41,8 @@ impl Engines {
 }
 
 impl State {
-    fn next_chunk_to_copy(&self, rotation: Option<&Rotation>) -> Option<CopyChunk> {
-        let from = self.engines.find_generation_to_drain(rotation)?;
+    fn next_chunk_to_copy(&self, rotation: Option<&Rotation>) -> Result<Vec<BlockToCopy>, Fault> {
+        let Some(from) = self.engines.find_generation_to_drain(rotation) else { return Ok(Vec::new()) };
         let mut bytes = 0;
         let of_map = from.blocks.iter().filter_map(|place| Some((*place, self.block_info(*place)?)));
         let chunk = of_map.take(COPY_BLOCKS).take_while(|(_, info)| {
@@ -55,8 +50,11 @@ impl State {
             bytes += info.bytes;
             !enough
         });
-        let blocks = chunk.map(|(place, info)| BlockToCopy { place, id: info.id, is_large: info.is_large }).collect();
-        Some(CopyChunk { blocks, from: Arc::clone(&from.engine) })
+        chunk
+            .map(|(place, info)| {
+                Ok(BlockToCopy { location: self.engines.locate_block(place, info)?, is_large: info.is_large })
+            })
+            .collect()
     }
 }
 
@@ -92,20 +90,30 @@ impl Shared {
                 state.engines.retired.extend(empty);
             }
         }
-        engine.let_go()
+        ignore_corruption(engine.let_go())
+    }
+
+    /// Has the next block go to a new engine, because the newest is damaged. Returns false if there is no other.
+    pub(super) fn abandon_newest_engine(&self) -> Result<bool, Fault> {
+        let Some(rotation) = &self.options.rotation else { return Ok(false) };
+        let next = (rotation.factory)()?;
+        let engines = &mut self.state.lock().engines;
+        let number = engines.allocate_engine_number();
+        engines.generations.push_newest(Generation::new(number, next));
+        engines.retired.extend(engines.generations.take_empty_engines());
+        Ok(true)
     }
 
     /// Copies one chunk, if there is anything to copy.
     pub(super) fn copy_next_chunk(&self) -> Result<(), Fault> {
-        let Some(copy) = self.state.lock().next_chunk_to_copy(self.options.rotation.as_ref()) else { return Ok(()) };
-        let mut blocks = Vec::with_capacity(copy.blocks.len());
-        for BlockToCopy { place, id, is_large } in copy.blocks {
-            let missing = || Fault::corrupt("the engine", format!("the block of history at {:?} is missing", place.1));
-            let bytes = copy.from.get(&engine_key(id))?.ok_or_else(missing)?;
-            if Block::open(bytes.clone())?.first_place() != place.1 {
-                return Err(missing());
+        let chunk = self.state.lock().next_chunk_to_copy(self.options.rotation.as_ref())?;
+        let mut blocks = Vec::with_capacity(chunk.len());
+        for BlockToCopy { location, is_large } in chunk {
+            let (place, id) = ((location.history, location.first), location.id);
+            match self.read_stored_block(&location) {
+                Ok(block) => blocks.push(OutgoingBlock { place, id, is_large, bytes: block.bytes().clone() }),
+                Err(cause) => drop(self.report_damage(&location, &cause)),
             }
-            blocks.push(OutgoingBlock { place, id, is_large, bytes });
         }
         self.store_blocks(blocks)
     }

@@ -25,7 +25,11 @@ impl BlockStore {
     /// Marks all histories that share the engines as not scrubbed.
     pub(crate) fn begin_scrub(&self) {
         let mut state = self.shared.state.lock();
-        state.histories.values_mut().for_each(|history| history.scrub_cursor = Some((Revision::MIN, 0)));
+        for history in state.histories.values_mut() {
+            history.scrub_cursor = Some((Revision::MIN, 0));
+            // What is left of a damaged block may include dead records, and cannot be rewritten.
+            history.gaps.remains.clear();
+        }
     }
 
     /// Rewrites this history's next block without the records up to revision `upto` that `keep` rejects. It ignores
@@ -54,7 +58,7 @@ impl BlockStore {
                 history.scrub_cursor = None;
                 return Ok(ScrubStep::Done);
             };
-            engines.locate_block(*first, info)?
+            engines.locate_block((self.number, *first), info)?
         };
         let (mut survivors, mut has_dead_record) = (Vec::new(), false);
         self.shared.load_block(&located)?.for_each(|record| {

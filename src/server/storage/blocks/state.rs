@@ -2,6 +2,8 @@
 //! histories share the engines and the write queue. This is plain data under one lock, and makes no engine calls.
 
 use super::BlockStats;
+use super::damage::Damage;
+use super::gaps::Gaps;
 use super::generations::{BlockPlace, Generations};
 use super::large::{FileSettings, LARGE_RECORD_BYTES};
 use crate::model::{Fault, Revision, limits};
@@ -198,6 +200,9 @@ pub(super) struct Engines {
     pub(super) large_bytes: u64,
     /// `None` while large blocks go to the engine like all others.
     pub(super) file_settings: Option<FileSettings>,
+    /// Whether the writer waits for disk space.
+    pub(super) is_disk_full: bool,
+    pub(super) damage: Damage,
     next_id: u64,
     pub(super) failed: Option<Fault>,
     pub(super) closed: bool,
@@ -220,6 +225,7 @@ pub(super) struct History {
     pub(super) cursor: Place,
     /// Where the scrub continues, or `None` unless one is due.
     pub(super) scrub_cursor: Option<Place>,
+    pub(super) gaps: Gaps,
     totals: HistoryTotals,
 }
 
@@ -326,6 +332,7 @@ impl State {
         let info = self.histories.get_mut(&history).or(ended).and_then(|history| history.blocks.get_mut(&first));
         let Some(info) = info.filter(|info| info.id == id) else { return };
         let former = info.engine_number.replace(number);
+        self.engines.damage.blocks.remove(&place);
         self.engines.generations.add_block(number, place, info.bytes);
         match former {
             None => self.engines.remove_pending_block(id),
@@ -374,6 +381,8 @@ impl Engines {
             content_bytes: 0,
             large_bytes: 0,
             file_settings: None,
+            is_disk_full: false,
+            damage: Damage::default(),
             next_id: 1,
             failed: None,
             closed: false,
@@ -551,6 +560,7 @@ impl HistoryHandle<'_> {
                 None => self.engines.remove_pending_block(info.id),
             }
         }
+        self.engines.damage.blocks.remove(&(self.number, first));
         self.history.empty.remove(&first);
         self.history.sparse.remove(&first);
     }
@@ -569,6 +579,7 @@ impl History {
             sparse: BTreeSet::new(),
             cursor: (Revision::MIN, 0),
             scrub_cursor: None,
+            gaps: Gaps::default(),
             totals: HistoryTotals::default(),
         }
     }

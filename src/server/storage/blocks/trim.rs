@@ -147,7 +147,7 @@ impl HistoryHandle<'_> {
         let room = u64::try_from(merge_room_bytes(bytes)).unwrap_or(0);
         let fits =
             neighbour.filter(|(first, info)| scope.contains_block(**first, info.last) && info.live_bytes_min() <= room);
-        fits.map(|(first, info)| self.engines.locate_block(*first, info)).transpose()
+        fits.map(|(first, info)| self.engines.locate_block((self.number, *first), info)).transpose()
     }
 
     /// Replaces a run of adjacent blocks with their surviving records. Returns false if one of the blocks has changed
@@ -211,7 +211,10 @@ impl Shared {
             let turn =
                 { self.state.lock().open_history(number)?.next_trim_action(upto, self.options.pending_bytes_max) };
             match turn {
-                TrimAction::Done { pinned } => return Ok(TrimProgress { pinned, ..progress }),
+                TrimAction::Done { pinned } => {
+                    let is_held = self.forget_dead_missing_records(number, upto, keep)?;
+                    return Ok(TrimProgress { pinned: pinned || is_held, ..progress });
+                }
                 TrimAction::WaitForWriter => break,
                 TrimAction::Dropped { blocks, records } => {
                     self.work_available.notify_one();
@@ -238,7 +241,7 @@ impl Shared {
             let mut state = self.state.lock();
             let HistoryHandle { history, engines, .. } = state.open_history(number)?;
             let Some(info) = history.blocks.get(&first) else { return Ok(()) };
-            engines.locate_block(first, info)?
+            engines.locate_block((number, first), info)?
         };
         let block = self.examine_block(&located, keep)?;
         progress.examined += block.records;
@@ -323,7 +326,7 @@ impl BlockStore {
     /// held.
     ///
     /// # Errors
-    /// A fault if the engine fails or its content is corrupt, or if the store has failed or is closed.
+    /// As `get`.
     pub fn trim(
         &self,
         upto: Revision,

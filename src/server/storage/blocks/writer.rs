@@ -4,12 +4,14 @@
 //! machine's lock.
 
 use super::generations::{BlockPlace, Destination};
+use super::large::FileSettings;
 use super::state::{Engines, SealedBlock, SealedContent};
 use super::{Shared, engine_key};
 use crate::model::Fault;
 use crate::storage::engine::{Engine, EngineBatch};
 use crate::storage::panic_message;
 use crate::storage::record::encode_block;
+use crate::storage::value_files::ValueFiles;
 use bytes::Bytes;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -23,6 +25,8 @@ const LINGER: Duration = Duration::from_millis(50);
 const LINGERS_MAX: u32 = 4;
 /// How often the writer checks whether readers have released an emptied engine.
 const RETIRED_POLL: Duration = Duration::from_millis(200);
+/// How often the writer tries again while the disk is full.
+const DISK_FULL_PAUSE: Duration = Duration::from_millis(200);
 
 /// An encoded block on its way to an engine.
 pub(super) struct OutgoingBlock {
@@ -35,6 +39,11 @@ pub(super) struct OutgoingBlock {
 /// Returns whether enough is queued to commit without waiting for more.
 pub(super) fn should_commit_now(pending_bytes: usize) -> bool {
     pending_bytes >= COMMIT_BYTES
+}
+
+/// Ignores damage that an engine meets during its housekeeping. The reader of a damaged block reports it.
+pub(super) fn ignore_corruption(result: Result<(), Fault>) -> Result<(), Fault> {
+    if matches!(result, Err(Fault::Corrupt { .. })) { Ok(()) } else { result }
 }
 
 enum Task {
@@ -164,17 +173,44 @@ impl Shared {
 
     /// Writes large blocks to the open value file if the store uses such files, and all others to the newest engine.
     pub(super) fn store_blocks(&self, mut blocks: Vec<OutgoingBlock>) -> Result<(), Fault> {
-        if blocks.iter().any(|block| block.is_large)
-            && let Some(file) = self.open_value_file()?
-        {
+        let settings = self.state.lock().engines.file_settings.clone();
+        if let Some(FileSettings { files, .. }) = settings.filter(|_| blocks.iter().any(|block| block.is_large)) {
             let large: Vec<_> = blocks.extract_if(.., |block| block.is_large).collect();
-            self.store_in_engine(&file, &large)?;
+            self.store_in_value_file(&files, &large)?;
         }
         if blocks.is_empty() {
             return Ok(());
         }
-        let newest = self.state.lock().engines.generations.newest().to_destination();
-        self.store_in_engine(&newest, &blocks)
+        let store = || {
+            let newest = self.state.lock().engines.generations.newest().to_destination();
+            self.store_in_engine(&newest, &blocks)
+        };
+        match store() {
+            Err(fault @ Fault::Corrupt { .. }) if self.abandon_newest_engine()? => {
+                tracing::error!(%fault, "the engine's file is damaged, so a new one takes over");
+                store()
+            }
+            stored => stored,
+        }
+    }
+
+    /// Waits while the disk is full. The blocks are served from memory meanwhile, and the log has their records.
+    fn store_in_value_file(&self, files: &Arc<ValueFiles>, blocks: &[OutgoingBlock]) -> Result<(), Fault> {
+        loop {
+            let stored = self.open_value_file(files).and_then(|file| self.store_in_engine(&file, blocks));
+            let mut state = self.state.lock();
+            let was_full = std::mem::replace(&mut state.engines.is_disk_full, stored.is_err() && files.is_disk_full());
+            match stored {
+                Err(fault) if state.engines.is_disk_full && !was_full => {
+                    tracing::warn!(%fault, "the disk is full, so new values stay in memory and in the log");
+                }
+                Err(_) if state.engines.is_disk_full => {}
+                stored => return stored,
+            }
+            self.progress.notify_all();
+            self.work_available.wait_for(&mut state, DISK_FULL_PAUSE);
+            state.engines.check_usable()?;
+        }
     }
 
     fn store_in_engine(&self, to: &Destination, blocks: &[OutgoingBlock]) -> Result<(), Fault> {
@@ -188,7 +224,7 @@ impl Shared {
     /// Makes one heavily read engine release its cached pages. One per turn keeps writes going under a heavy read load.
     fn evict_one_engine_cache(&self) -> Result<(), Fault> {
         let crowded = self.state.lock().engines.generations.find_engine_to_evict();
-        crowded.map_or(Ok(()), |engine| engine.let_go())
+        crowded.map_or(Ok(()), |engine| ignore_corruption(engine.let_go()))
     }
 
     fn commit_to_engine(&self, engine: &dyn Engine, batch: EngineBatch) -> Result<(), Fault> {

@@ -340,6 +340,26 @@ impl Block {
     }
 }
 
+/// Decodes what it can of a block that fails its checksum. Any field of any record may be wrong, so the caller must
+/// have another way to verify them.
+pub(crate) fn guess_records(bytes: Bytes) -> Vec<Record> {
+    let mut fields = Cursor { bytes: bytes.get(1..).unwrap_or_default() };
+    let Some(Header { count, mut main, sub, .. }) = fields.read_header() else { return Vec::new() };
+    let stamps = if bytes[0] == PLAIN_FORMAT { None } else { StampTable::decode(&mut fields) };
+    let block =
+        Block { bytes: bytes.clone(), first: (main, sub), count, stamps: stamps.unwrap_or_default(), records_at: 0 };
+    let mut records = Vec::new();
+    while let Some(encoded) = fields.read_length().and_then(|length| fields.read_bytes(length)) {
+        let mut rest = Cursor { bytes: encoded };
+        let (Some(distance), Some(Ok(sub))) = (rest.read_varint(), rest.read_varint().map(u32::try_from)) else {
+            continue;
+        };
+        main = main.wrapping_add(distance.cast_signed());
+        records.extend(RawRecord { place: (main, sub), rest }.parse_fields(&block));
+    }
+    records
+}
+
 struct RawRecords<'a> {
     cursor: Cursor<'a>,
     previous: Option<Place>,

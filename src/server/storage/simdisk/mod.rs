@@ -78,6 +78,7 @@ struct Inode {
     synced_pages: Pages,
     synced_len: u64,
     dirty: BTreeSet<u64>,
+    is_unreadable: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -188,6 +189,14 @@ impl SimDisk {
     /// Makes all reads fail, or work again.
     pub fn fail_reads(&self, fail: bool) {
         self.state.lock().read_error = fail;
+    }
+
+    /// Makes all reads of one file fail for good, as bad sectors do.
+    pub(crate) fn make_unreadable(&self, path: &Path) {
+        let state = &mut *self.state.lock();
+        if let Some(node) = state.names.get(path).and_then(|node| state.files.get_mut(node)) {
+            node.is_unreadable = true;
+        }
     }
 
     /// Sets the disk's total size. Growth beyond it fails as on a full disk.
@@ -497,7 +506,7 @@ impl SimFile {
 impl DiskFile for SimFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut state = self.lock_if_handle_valid()?;
-        if state.read_error {
+        if state.read_error || self.inode_mut(&mut state)?.is_unreadable {
             return Err(io::Error::other("injected: read error"));
         }
         let page_bytes = state.page_bytes;

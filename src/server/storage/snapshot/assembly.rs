@@ -1,4 +1,4 @@
-//! Streams a snapshot that refers to value files as one self-contained file, for other members and for backups.
+//! Streams a snapshot, which may refer to value files, as one self-contained file, for other members and for backups.
 //!
 //! Invariants: the same snapshot always gives the same bytes, so a transfer can resume. Nothing is written to disk, and
 //! the digest is emitted only after every block has been verified. This module must not know where the bytes go.
@@ -7,6 +7,8 @@ use super::format::{self, Format, Hasher};
 use super::reader::SnapshotReader;
 use crate::model::Fault;
 use bytes::Bytes;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Returns the length of the file that an `Assembly` of `reader` produces.
 pub(super) fn measure_assembled_bytes(mut reader: SnapshotReader) -> Result<u64, Fault> {
@@ -28,10 +30,12 @@ pub(super) struct Assembly {
     buffered: Bytes,
     produced_bytes: u64,
     is_complete: bool,
+    /// Set when a block cannot be read, so that somebody looks for the damage.
+    has_failed: Arc<AtomicBool>,
 }
 
 impl Assembly {
-    pub(super) fn new(reader: SnapshotReader) -> Result<Self, Fault> {
+    pub(super) fn new(reader: SnapshotReader, has_failed: Arc<AtomicBool>) -> Result<Self, Fault> {
         let header = format::encode_header(reader.meta(), Format::SelfContained)?;
         let mut assembly = Self {
             reader,
@@ -41,6 +45,7 @@ impl Assembly {
             buffered: Bytes::new(),
             produced_bytes: 0,
             is_complete: false,
+            has_failed,
         };
         assembly.hasher.update(&header);
         assembly.set_buffered(header);
@@ -51,10 +56,10 @@ impl Assembly {
     /// over, and one that is far ahead reads all blocks on the way.
     pub(super) fn read_at(&mut self, offset: u64, bytes_max: usize) -> Result<Bytes, Fault> {
         if offset < self.produced_bytes - self.buffered.len() as u64 {
-            *self = Self::new(self.reader.reopen()?)?;
+            *self = Self::new(self.reader.reopen()?, Arc::clone(&self.has_failed))?;
         }
         while self.produced_bytes <= offset && !self.is_complete {
-            self.produce(bytes_max)?;
+            self.produce(bytes_max).inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed))?;
         }
         let left = usize::try_from(self.produced_bytes.saturating_sub(offset)).unwrap_or(usize::MAX);
         let start = self.buffered.len() - left;

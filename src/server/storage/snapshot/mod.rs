@@ -13,6 +13,7 @@
 //! It must not know what is in the blocks, or the Raft library.
 
 mod assembly;
+mod check;
 mod format;
 mod leftovers;
 mod raw;
@@ -20,13 +21,14 @@ mod reader;
 mod references;
 mod temporary;
 mod values;
+mod voided;
 mod writer;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::storage_snapshot::*;
 pub use raw::RawSnapshot;
 pub use reader::{ReadAhead, SnapshotBytes, SnapshotReader, read_file, verify_file};
-pub(crate) use references::{Reference, ReferencedFiles};
+pub(crate) use references::{LOCAL_KIND, Reference, ReferencedFiles};
 pub use writer::{SnapshotImport, SnapshotWriter, VerifiedImport};
 
 use super::disk::{Disk, DiskFile, remove_incrementally};
@@ -39,6 +41,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
 const SUFFIX: &str = ".snap";
@@ -138,6 +141,8 @@ struct Inner {
     dir: PathBuf,
     yield_hooks: YieldHooks,
     value_files: Arc<ValueFiles>,
+    /// Set when a published snapshot could not be read for sending.
+    has_failed_read: Arc<AtomicBool>,
     state: Mutex<State>,
 }
 
@@ -179,6 +184,8 @@ struct VerifiedSnapshot {
     /// The numbers of the value files that it refers to, and how many of their bytes.
     value_files: Vec<u64>,
     referenced_bytes: u64,
+    /// Whether it fails to load if one of those bytes is damaged, as snapshots below feature level 6 do.
+    needs_intact_values: bool,
     /// The size of its self-contained form, once that has been measured.
     assembled_bytes: OnceLock<u64>,
 }
@@ -191,6 +198,7 @@ impl VerifiedSnapshot {
             has_references: false,
             value_files: Vec::new(),
             referenced_bytes: 0,
+            needs_intact_values: false,
             assembled_bytes: OnceLock::new(),
         }
     }
@@ -226,7 +234,8 @@ impl SnapshotStore {
         }
         let value_files = ValueFiles::find(Arc::clone(&disk), dir.clone())?;
         value_files.remove_new_files()?;
-        let inner = Inner { disk, dir, yield_hooks: courtesy, value_files, state: Mutex::default() };
+        let (has_failed_read, state) = Default::default();
+        let inner = Inner { disk, dir, yield_hooks: courtesy, value_files, has_failed_read, state };
         for name in inner.list_file_names()? {
             if name.ends_with(TEMPORARY_SUFFIX) {
                 inner.remove_file(&inner.dir.join(name))?;
@@ -277,7 +286,7 @@ impl SnapshotStore {
         loop {
             let found = self.newest_loadable()?;
             match &found.snapshot {
-                Some((summary, _)) if self.has_damaged_values(SnapshotId::from_meta(&summary.meta)) => {}
+                Some((summary, _)) if self.check_values(SnapshotId::from_meta(&summary.meta)).is_err() => {}
                 _ => return Ok(found),
             }
         }
@@ -400,16 +409,16 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault, or a damaged header.
     pub fn read(&self, id: SnapshotId) -> Result<SnapshotReader, Fault> {
-        self.inner.read(id, ReferencedFiles::new(Arc::clone(&self.inner.value_files)))
+        let opened = self.inner.read(id, ReferencedFiles::new(Arc::clone(&self.inner.value_files)));
+        opened.inspect_err(|_| self.inner.note_failed_read(id))
     }
 
-    /// Streams the bytes of one snapshot as a self-contained file, for download.
+    /// Streams the bytes of one snapshot as a self-contained file, for download. Each block is verified on the way.
     ///
     /// # Errors
     /// A disk fault.
     pub fn read_raw(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
-        let file = self.inner.open_file(&self.inner.snapshot_path(id))?;
-        if self.read(id)?.has_references() { self.assemble(id, file) } else { RawSnapshot::open(file) }
+        self.assemble(id).inspect_err(|_| self.inner.note_failed_read(id))
     }
 }
 

@@ -14,7 +14,7 @@ pub struct RawSnapshot {
     file: Arc<dyn DiskFile>,
     offset: u64,
     length: u64,
-    /// The source of the bytes if the file refers to value files.
+    /// The source of the bytes if the file is a published snapshot.
     assembly: Option<Box<Assembly>>,
     /// Set if the file is temporary. It is then removed when this is dropped.
     _temporary: Option<TemporaryFile>,

@@ -4,7 +4,7 @@ use super::format::{
     COUNTS_BYTES, CRC_BYTES, DIGEST_BYTES, FRAME_BYTES, Format, HEADER_FIXED_BYTES, Hasher, block_crc,
     encode_trailer_counts, parse_fixed_header, trailer_padding_len,
 };
-use super::references::{Reference, ReferencedFiles};
+use super::references::{Reference, ReferencedFiles, is_local};
 use super::{SnapshotMeta, SnapshotSummary, VerifiedSnapshot};
 use crate::model::{Fault, codec, limits};
 use crate::storage::disk::{Disk, DiskFile, read_fully};
@@ -196,12 +196,19 @@ impl SnapshotReader {
         self.into_summary()
     }
 
-    /// Like `verify`, but of the value files it checks only that they exist and are long enough.
+    /// Like `verify`, but does not read the value files. If the snapshot cannot load without them, they must exist and
+    /// be long enough.
     pub(super) fn verify_without_values(mut self) -> Result<VerifiedSnapshot, Fault> {
-        let mut referenced_bytes = 0;
+        let (mut referenced_bytes, mut needs_intact_values) = (0, false);
         while let Some(block) = self.next_stored_block()? {
             let Some((reference, files)) = self.parse_reference(&block)? else { continue };
-            reference.extents.iter().try_for_each(|extent| files.open(extent.file)?.check_reaches(extent))?;
+            for extent in &reference.extents {
+                let opened = files.open(extent.file);
+                if extent.span.is_none() {
+                    needs_intact_values = true;
+                    opened?.check_reaches(extent)?;
+                }
+            }
             referenced_bytes += reference.bytes();
         }
         let value_files = self.value_files.as_ref().map(ReferencedFiles::list_opened).unwrap_or_default();
@@ -210,13 +217,14 @@ impl SnapshotReader {
             has_references,
             value_files,
             referenced_bytes,
+            needs_intact_values,
             ..VerifiedSnapshot::new(self.into_summary()?)
         })
     }
 
     /// Skips the next block, and returns the length that it has once its references are resolved.
     pub(super) fn measure_next_block(&mut self) -> Result<Option<u64>, Fault> {
-        let Some(block) = self.next_stored_block()? else { return Ok(None) };
+        let Some(block) = self.next_portable_block()? else { return Ok(None) };
         match self.parse_reference(&block)? {
             Some((reference, files)) => files.measure(&reference).map(Some),
             None => Ok(Some(block.len() as u64)),
@@ -271,14 +279,29 @@ impl SnapshotReader {
     }
 
     fn next_block(&mut self) -> Result<Option<Bytes>, Fault> {
-        let Some(block) = self.next_stored_block()? else { return Ok(None) };
         if self.keeps_references {
-            return Ok(Some(block));
+            return self.next_stored_block();
         }
+        let Some(block) = self.next_portable_block()? else { return Ok(None) };
         match self.parse_reference(&block)? {
             Some((reference, files)) => files.resolve(&reference).map(Some),
             None => Ok(Some(block)),
         }
+    }
+
+    /// Skips the blocks that the self-contained form lacks.
+    fn next_portable_block(&mut self) -> Result<Option<Bytes>, Fault> {
+        loop {
+            match self.next_stored_block()? {
+                Some(block) if self.has_references() && is_local(&block) => {}
+                block => return Ok(block),
+            }
+        }
+    }
+
+    /// Drops the system's cached copy of the file, so that this reader reads the disk.
+    pub(super) fn evict_from_cache(&self) {
+        self.source.file.evict_from_cache(0, self.source.length);
     }
 
     fn next_stored_block(&mut self) -> Result<Option<Bytes>, Fault> {

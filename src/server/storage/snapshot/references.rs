@@ -3,6 +3,9 @@
 //! Such a block is the byte `MARKER`, the first byte of the block that it stands for, and a list of extents. The rest of
 //! the block that it stands for is the history blocks of those extents, each after its length.
 //!
+//! A block that begins with `LOCAL_KIND`, or stands for such a block, is only for loading the file where it is. The
+//! self-contained form lacks it.
+//!
 //! Invariant: references are followed only in a file on this member's disk. One that arrives from elsewhere could
 //! otherwise read another namespace's values. This module must not know what the first byte means.
 
@@ -14,6 +17,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const MARKER: u8 = 0xff;
+pub(crate) const LOCAL_KIND: u8 = 0xfe;
+
+pub(super) fn is_local(block: &[u8]) -> bool {
+    matches!(block, [LOCAL_KIND, ..] | [MARKER, LOCAL_KIND, ..])
+}
 
 /// A block whose content is in value files.
 #[derive(Debug)]

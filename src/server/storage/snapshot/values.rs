@@ -7,7 +7,6 @@ use super::format::Format;
 use super::{Inner, RawSnapshot, ReferencedFiles, SnapshotId, SnapshotMeta, SnapshotReader, SnapshotStore};
 use super::{SnapshotWriter, Verification, VerifiedSnapshot, YieldHooks};
 use crate::model::Fault;
-use crate::storage::disk::DiskFile;
 use crate::storage::mutant::LaterMutant;
 use crate::storage::value_files::ValueFiles;
 use std::sync::Arc;
@@ -31,7 +30,7 @@ impl SnapshotStore {
         self.find_verified(id).is_some_and(|verified| verified.has_references)
     }
 
-    fn find_verified(&self, id: SnapshotId) -> Option<Arc<VerifiedSnapshot>> {
+    pub(super) fn find_verified(&self, id: SnapshotId) -> Option<Arc<VerifiedSnapshot>> {
         match self.inner.state.lock().verifications.get(&id)? {
             Verification::Good(verified) => Some(Arc::clone(verified)),
             Verification::Damaged(_) => None,
@@ -43,16 +42,25 @@ impl SnapshotStore {
         self.find_verified(id).map_or(0, |verified| verified.referenced_bytes)
     }
 
-    /// Reads all that a snapshot refers to. If that fails, the snapshot counts as damaged from then on.
+    /// Whether a verified snapshot would not load if one of the values that it refers to were damaged.
+    pub(crate) fn needs_intact_values(&self, id: SnapshotId) -> bool {
+        self.find_verified(id).is_some_and(|verified| verified.needs_intact_values)
+    }
+
+    /// Whether a snapshot has failed to load because of its values. It then counts as damaged from now on.
     pub(crate) fn has_damaged_values(&self, id: SnapshotId) -> bool {
+        self.needs_intact_values(id) && self.check_values(id).is_err()
+    }
+
+    /// Reads all that a snapshot refers to, and marks the snapshot as damaged if that fails.
+    pub(super) fn check_values(&self, id: SnapshotId) -> Result<(), Fault> {
         if self.referenced_bytes(id) == 0 {
-            return false;
+            return Ok(());
         }
-        let Err(fault) = self.read(id).map(SnapshotReader::skip_digest).and_then(SnapshotReader::verify) else {
-            return false;
-        };
-        self.inner.state.lock().verifications.insert(id, Verification::Damaged(fault));
-        true
+        let checked = self.read(id).map(SnapshotReader::skip_digest).and_then(SnapshotReader::verify);
+        checked.map(drop).inspect_err(|fault| {
+            self.inner.state.lock().verifications.insert(id, Verification::Damaged(fault.clone()));
+        })
     }
 
     /// Removes the value files that have no handle, and that no snapshot refers to.
@@ -60,8 +68,9 @@ impl SnapshotStore {
         self.inner.remove_unused_value_files()
     }
 
-    /// Returns the self-contained form of a snapshot with references. `file` is the snapshot.
-    pub(super) fn assemble(&self, id: SnapshotId, file: Arc<dyn DiskFile>) -> Result<RawSnapshot, Fault> {
+    /// Returns the self-contained form of a snapshot.
+    pub(super) fn assemble(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
+        let file = self.inner.open_file(&self.inner.snapshot_path(id))?;
         let verified = match self.inner.verify_cached(id) {
             Verification::Good(verified) => verified,
             Verification::Damaged(fault) => return Err(fault),
@@ -72,10 +81,11 @@ impl SnapshotStore {
         let reader = self.inner.read(id, files)?.skip_digest();
         let length = match verified.assembled_bytes.get() {
             Some(length) => *length,
+            None if !verified.has_references => verified.summary.file_bytes,
             None => measure_assembled_bytes(reader.reopen()?.skip_digest())?,
         };
         verified.assembled_bytes.get_or_init(|| length);
-        Ok(RawSnapshot::from_assembly(file, Assembly::new(reader)?, length))
+        Ok(RawSnapshot::from_assembly(file, Assembly::new(reader, Arc::clone(&self.inner.has_failed_read))?, length))
     }
 }
 

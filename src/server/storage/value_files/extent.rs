@@ -3,13 +3,14 @@
 //! A value file is a sequence of history blocks, each after its length (4 bytes, little-endian). It has no header,
 //! because each block begins with its own version. This module must not do I/O.
 
+use crate::model::codec::Since;
 use crate::storage::record::{Block, Place};
 use serde::{Deserialize, Serialize};
 
 pub(super) const LENGTH_BYTES: u32 = 4;
 
 /// Where one block is in a value file. `length` includes the length prefix.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Slot {
     pub(super) offset: u64,
     pub(super) length: u32,
@@ -24,7 +25,7 @@ pub(crate) struct StoredBlock {
     pub(crate) block: Block,
 }
 
-/// A run of adjacent blocks in a value file, which a snapshot refers to.
+/// A block in a value file, which a snapshot refers to. In snapshots of 0.4.0 it is a run of adjacent blocks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Extent {
     pub(crate) file: u64,
@@ -34,6 +35,9 @@ pub(crate) struct Extent {
     pub(super) checksum: u32,
     /// The records that belong to the snapshot, in order, or `None` if all do. Only a single block has such a list.
     pub(crate) kept: Option<Vec<Place>>,
+    /// The positions of the block's first and last record. With them, the snapshot loads even if the block is damaged.
+    #[serde(with = "Since::<6>")]
+    pub(crate) span: Option<(Place, Place)>,
 }
 
 pub(super) fn add_to_checksum(checksum: u32, slot: Slot) -> u32 {
@@ -41,16 +45,8 @@ pub(super) fn add_to_checksum(checksum: u32, slot: Slot) -> u32 {
 }
 
 impl Extent {
-    pub(crate) fn new(file: u64, slot: Slot, kept: Option<Vec<Place>>) -> Self {
-        Self { file, offset: slot.offset, length: slot.length, checksum: add_to_checksum(0, slot), kept }
-    }
-
-    /// Adds a whole block if it follows this extent directly. Returns whether it does.
-    pub(crate) fn try_extend(&mut self, file: u64, slot: Slot) -> bool {
-        let is_adjacent = self.kept.is_none() && self.file == file && self.end() == slot.offset;
-        let Some(length) = self.length.checked_add(slot.length).filter(|_| is_adjacent) else { return false };
-        (self.length, self.checksum) = (length, add_to_checksum(self.checksum, slot));
-        true
+    pub(crate) fn new(file: u64, slot: Slot, kept: Option<Vec<Place>>, span: Option<(Place, Place)>) -> Self {
+        Self { file, offset: slot.offset, length: slot.length, checksum: add_to_checksum(0, slot), kept, span }
     }
 
     pub(super) fn end(&self) -> u64 {

@@ -1,7 +1,7 @@
 //! One value file: appending blocks, making them durable, and reading them.
 //!
-//! Invariants: only one thread appends. A sync or read-back that has failed is final, because the kernel reports a lost
-//! write only once. This module must not know who refers to the file.
+//! Invariants: only one thread appends. A sync that has failed is final, because the kernel reports a lost write only
+//! once. This module must not know who refers to the file.
 
 use super::ValueFiles;
 use super::extent::{Extent, LENGTH_BYTES, Slot, StoredBlock, add_to_checksum};
@@ -12,14 +12,15 @@ use crate::storage::record::Block;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A file is synced whenever it has grown by this much. Otherwise the kernel writes hundreds of megabytes at once, and
 /// the log's syncs have to wait for that.
 const SYNC_INTERVAL_BYTES: u64 = 2 * SYNC_STEP_BYTES;
-const READ_BACK_BYTES: u64 = 256 << 10;
-const CHECKSUM_MISMATCH: &str = "do not match their checksum";
+/// The usual size of a page in the system's cache.
+const EVICTION_MARGIN_BYTES: u64 = 4 << 10;
 
 pub(crate) struct ValueFile {
     files: Arc<ValueFiles>,
@@ -28,8 +29,8 @@ pub(crate) struct ValueFile {
     length: AtomicU64,
     /// The offset up to which the file is durable, or why it never will be. The lock is held during a sync.
     synced_to: Mutex<Result<u64, Fault>>,
-    /// The offset up to which the file has been read back. That of an earlier run is verified by loading it.
-    read_back_to: AtomicU64,
+    /// The part of the file that only the newest snapshot refers to. The log or an older file still has its values.
+    newly_referenced: Mutex<Range<u64>>,
 }
 
 impl fmt::Debug for ValueFile {
@@ -40,8 +41,15 @@ impl fmt::Debug for ValueFile {
 
 impl ValueFile {
     pub(super) fn new(files: Arc<ValueFiles>, number: u64, file: Arc<dyn DiskFile>, length: u64) -> Self {
-        let (synced_to, read_back_to) = (Mutex::new(Ok(length)), AtomicU64::new(length));
-        Self { files, number, file, length: AtomicU64::new(length), synced_to, read_back_to }
+        // It is not known how much of a file from an earlier run the older snapshot refers to.
+        let (synced_to, newly_referenced) = (Mutex::new(Ok(length)), Mutex::new(0..length));
+        Self { files, number, file, length: AtomicU64::new(length), synced_to, newly_referenced }
+    }
+
+    /// Opens the file again by its name, as the next start will. The result is only for reading.
+    pub(crate) fn reopen(&self) -> Result<NamedFile, Fault> {
+        let file = self.files.open_by_name(self.number)?;
+        Ok(NamedFile { file, name: self.display_name() })
     }
 
     pub(crate) fn number(&self) -> u64 {
@@ -60,17 +68,6 @@ impl ValueFile {
         Fault::io(format!("{action} {}", self.display_name()), error)
     }
 
-    fn report_damage(&self, offset: u64, detail: &str) -> Fault {
-        let fault = Fault::corrupt(self.display_name(), format!("the values at byte {offset} {detail}"));
-        self.files.note_damage(self.number, &fault);
-        fault
-    }
-
-    /// Marks this file as damaged because the block in `slot` cannot be decoded. Returns a fault with the file name.
-    pub(crate) fn report_damaged_block(&self, slot: Slot) -> Fault {
-        self.report_damage(slot.offset, CHECKSUM_MISMATCH)
-    }
-
     /// Appends encoded blocks with one write, and returns their slots. They are not durable yet.
     pub(crate) fn append<'a>(&self, blocks: impl Iterator<Item = &'a [u8]> + Clone) -> Result<Vec<Slot>, Fault> {
         let start = self.bytes();
@@ -85,7 +82,8 @@ impl ValueFile {
             buffer.extend_from_slice(&(length - LENGTH_BYTES).to_le_bytes());
             buffer.extend_from_slice(block);
         }
-        self.file.write_at(&buffer, start).map_err(|error| self.io_fault("write", &error))?;
+        let written = self.files.note_space(self.file.write_at(&buffer, start));
+        written.map_err(|error| self.io_fault("write", &error))?;
         self.length.store(start + buffer.len() as u64, Ordering::Release);
         Ok(slots)
     }
@@ -108,27 +106,15 @@ impl ValueFile {
         synced_to.clone()
     }
 
-    /// Makes the file durable, and verifies the blocks that were appended since the last call.
-    pub(super) fn sync_and_read_back(&self, go_on: &dyn Fn() -> Result<(), Fault>) -> Result<(), Fault> {
-        let end = self.sync()?;
-        let mut offset = self.read_back_to.load(Ordering::Relaxed);
-        while offset < end {
-            go_on()?;
-            offset = self.verify_next_blocks(offset, end).inspect_err(|fault| {
-                *self.synced_to.lock() = Err(fault.clone());
-            })?;
-            self.read_back_to.store(offset, Ordering::Relaxed);
-        }
-        Ok(())
+    /// Whether the next snapshot lets go of the other copy of this block.
+    pub(crate) fn is_newly_referenced(&self, slot: Slot) -> bool {
+        self.newly_referenced.lock().contains(&slot.offset)
     }
 
-    /// Verifies at least one block between these offsets, and returns the offset of the next.
-    fn verify_next_blocks(&self, offset: u64, end: u64) -> Result<u64, Fault> {
-        let first = self.read_bytes(offset, LENGTH_BYTES.into())?;
-        let wanted = parse_slot_length(&first).map_or(0, u64::from).max(READ_BACK_BYTES);
-        let blocks = self.split_blocks(offset, self.read_bytes(offset, wanted.min(end - offset))?)?;
-        let last = blocks.last().ok_or_else(|| self.report_damage(offset, "are cut short"))?;
-        Ok(last.slot.offset + last.slot.bytes())
+    /// Records that a snapshot was published whose last block in this file is `last`.
+    pub(crate) fn note_referenced_up_to(&self, last: Slot) {
+        let mut range = self.newly_referenced.lock();
+        *range = range.end..range.end.max(last.offset + last.bytes());
     }
 
     /// Checks that the file is long enough for `extent`.
@@ -139,42 +125,76 @@ impl ValueFile {
     /// Reads and verifies the blocks of an extent. They share one buffer.
     pub(crate) fn read_extent(&self, extent: &Extent) -> Result<Vec<StoredBlock>, Fault> {
         self.check_reaches(extent)?;
-        let blocks = self.split_blocks(extent.offset, self.read_bytes(extent.offset, extent.length.into())?)?;
-        let bytes: u64 = blocks.iter().map(|stored| stored.slot.bytes()).sum();
-        let checksum = blocks.iter().fold(0, |checksum, stored| add_to_checksum(checksum, stored.slot));
-        if (bytes, checksum) != (extent.length.into(), extent.checksum) {
-            return Err(self.report_damage(extent.offset, "are not those that the snapshot refers to"));
-        }
-        Ok(blocks)
-    }
-
-    /// Reads one encoded block. The caller verifies it against its own checksum.
-    pub(crate) fn read_slot(&self, slot: Slot) -> Result<Bytes, Fault> {
-        let bytes = self.read_bytes(slot.offset, slot.bytes())?;
-        if bytes.last_chunk() != Some(&slot.checksum.to_le_bytes()) {
-            return Err(self.report_damage(slot.offset, "are not those that were written"));
-        }
-        Ok(bytes.slice(LENGTH_BYTES as usize..))
-    }
-
-    fn read_bytes(&self, offset: u64, length: u64) -> Result<Bytes, Fault> {
-        let mut bytes = vec![0; usize::try_from(length).map_err(|_| self.report_damage(offset, "are too long"))?];
-        let filled = read_fully(&*self.file, &mut bytes, offset).map_err(|error| self.io_fault("read", &error))?;
-        if filled < bytes.len() { Err(self.report_damage(offset, "are cut short")) } else { Ok(bytes.into()) }
-    }
-
-    /// Verifies and returns the blocks that lie wholly in `bytes`, which were read at `offset`.
-    fn split_blocks(&self, mut offset: u64, mut bytes: Bytes) -> Result<Vec<StoredBlock>, Fault> {
-        let mut blocks = Vec::new();
+        let mut bytes = self.read_bytes(extent.offset, extent.length)?;
+        let (mut blocks, mut offset) = (Vec::new(), extent.offset);
         while let Some(length) = parse_slot_length(&bytes).filter(|length| *length as usize <= bytes.len()) {
             let encoded = bytes.split_to(length as usize).slice(LENGTH_BYTES as usize..);
             let checksum = encoded.last_chunk().map_or(0, |checksum| u32::from_le_bytes(*checksum));
-            let block = Block::open(encoded).map_err(|_| self.report_damage(offset, CHECKSUM_MISMATCH))?;
+            let Ok(block) = Block::open(encoded) else { break };
             blocks.push(StoredBlock { slot: Slot { offset, length, checksum }, block });
             offset += u64::from(length);
         }
+        let checksum = blocks.iter().fold(0, |checksum, stored| add_to_checksum(checksum, stored.slot));
+        if (offset, checksum) != (extent.end(), extent.checksum) {
+            return Err(damage_fault(self.display_name(), extent.offset));
+        }
         Ok(blocks)
     }
+
+    /// Reads what is left of the block in `extent`, without verifying it.
+    pub(crate) fn read_remains(&self, extent: &Extent) -> Result<Bytes, Fault> {
+        self.read_bytes(extent.offset + u64::from(LENGTH_BYTES), extent.length.saturating_sub(LENGTH_BYTES))
+    }
+
+    /// Reads and verifies one block.
+    pub(crate) fn read_block(&self, slot: Slot) -> Result<Block, Fault> {
+        verify_slot(self.read_bytes(slot.offset, slot.length)?, slot)
+            .ok_or_else(|| damage_fault(self.display_name(), slot.offset))
+    }
+
+    /// Returns fewer bytes if the file ends early.
+    fn read_bytes(&self, offset: u64, length: u32) -> Result<Bytes, Fault> {
+        read_range(&*self.file, offset, length).map_err(|error| self.io_fault("read", &error))
+    }
+}
+
+/// A value file as it is found under its name, which may be another file than the one that is in use.
+pub(crate) struct NamedFile {
+    file: Arc<dyn DiskFile>,
+    name: String,
+}
+
+impl NamedFile {
+    /// Drops the system's cached copy of a block, so that `check_block` reads it from the disk.
+    pub(crate) fn evict_from_cache(&self, slot: Slot) {
+        // The system drops only the pages that lie wholly within the range.
+        let start = slot.offset.saturating_sub(EVICTION_MARGIN_BYTES);
+        self.file.evict_from_cache(start, slot.offset - start + slot.bytes() + EVICTION_MARGIN_BYTES);
+    }
+
+    pub(crate) fn check_block(&self, slot: Slot) -> Result<(), Fault> {
+        let bytes = read_range(&*self.file, slot.offset, slot.length);
+        let bytes = bytes.map_err(|error| Fault::io(format!("read {}", self.name), &error))?;
+        verify_slot(bytes, slot).map(drop).ok_or_else(|| damage_fault(self.name.clone(), slot.offset))
+    }
+}
+
+fn read_range(file: &dyn DiskFile, offset: u64, length: u32) -> std::io::Result<Bytes> {
+    let mut bytes = vec![0; length as usize];
+    let filled = read_fully(file, &mut bytes, offset)?;
+    bytes.truncate(filled);
+    Ok(bytes.into())
+}
+
+fn verify_slot(bytes: Bytes, slot: Slot) -> Option<Block> {
+    let is_expected = bytes.len() == slot.length as usize
+        && parse_slot_length(&bytes) == Some(slot.length)
+        && bytes.last_chunk() == Some(&slot.checksum.to_le_bytes());
+    is_expected.then(|| Block::open(bytes.slice(LENGTH_BYTES as usize..)).ok()).flatten()
+}
+
+fn damage_fault(name: String, offset: u64) -> Fault {
+    Fault::corrupt(name, format!("the values at byte {offset} do not match their checksum"))
 }
 
 /// Returns the length of the slot that begins with these bytes.

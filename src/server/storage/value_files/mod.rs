@@ -6,7 +6,7 @@
 //! | After this step | The next start finds |
 //! |---|---|
 //! | blocks are appended | a `.new` file, which it removes, or unused bytes at the end of a file. The log has the data |
-//! | the file is synced, read back and renamed | a file that no snapshot refers to. It goes after the next snapshot |
+//! | the file is synced and renamed | a file that no snapshot refers to. It goes after the next snapshot |
 //! | the directory is synced, and the snapshot is published | every block that the snapshot refers to |
 //! | the removal of an old snapshot is synced | files that only it referred to, perhaps partly truncated |
 //!
@@ -20,13 +20,15 @@ mod extent;
 mod file;
 
 pub(crate) use extent::{Extent, Slot, StoredBlock};
-pub(crate) use file::ValueFile;
+pub(crate) use file::{NamedFile, ValueFile};
 
-use super::disk::{Disk, remove_incrementally};
+use super::disk::{Disk, DiskFile, is_disk_full, remove_incrementally};
 use crate::model::Fault;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 const SUFFIX: &str = ".values";
@@ -38,6 +40,7 @@ pub(crate) struct ValueFiles {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     registry: Mutex<Registry>,
+    is_disk_full: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -52,7 +55,6 @@ struct Entry {
     /// The file's size when its last handle was dropped.
     bytes: u64,
     is_new: bool,
-    is_damaged: bool,
 }
 
 impl Entry {
@@ -78,7 +80,7 @@ impl ValueFiles {
             registry.files.insert(number, Entry { bytes, is_new: new_number.is_some(), ..Entry::default() });
             registry.last_number = registry.last_number.max(number);
         }
-        Ok(Arc::new(Self { disk, dir, registry: Mutex::new(registry) }))
+        Ok(Arc::new(Self { disk, dir, registry: Mutex::new(registry), is_disk_full: AtomicBool::new(false) }))
     }
 
     fn path(&self, number: u64, is_new: bool) -> PathBuf {
@@ -90,7 +92,8 @@ impl ValueFiles {
         let mut registry = self.registry.lock();
         registry.last_number += 1;
         let (number, path) = (registry.last_number, self.path(registry.last_number, true));
-        let file = self.disk.create(&path).map_err(|error| Fault::io(format!("create {}", path.display()), &error))?;
+        let file = self.note_space(self.disk.create(&path));
+        let file = file.map_err(|error| Fault::io(format!("create {}", path.display()), &error))?;
         let file = Arc::new(ValueFile::new(Arc::clone(self), number, file, 0));
         registry.files.insert(number, Entry { handle: Arc::downgrade(&file), is_new: true, ..Entry::default() });
         Ok(file)
@@ -99,6 +102,8 @@ impl ValueFiles {
     /// Returns a file that a snapshot refers to. It is not removed while the handle lives.
     pub(crate) fn open(self: &Arc<Self>, number: u64) -> Result<Arc<ValueFile>, Fault> {
         let mut registry = self.registry.lock();
+        // The number of a missing file is not used again, so that an operator can put the file back.
+        registry.last_number = registry.last_number.max(number);
         let path = || self.path(number, false);
         let entry = registry.files.get_mut(&number).filter(|entry| !entry.is_new);
         let entry = entry.ok_or_else(|| Fault::corrupt(path().display().to_string(), "the file is missing"))?;
@@ -112,6 +117,24 @@ impl ValueFiles {
         Ok(file)
     }
 
+    fn open_by_name(&self, number: u64) -> Result<Arc<dyn DiskFile>, Fault> {
+        // The lock keeps the file from being renamed meanwhile.
+        let registry = self.registry.lock();
+        let path = self.path(number, registry.files.get(&number).is_some_and(|entry| entry.is_new));
+        self.disk.open_read(&path).map_err(|error| Fault::io(format!("open {}", path.display()), &error))
+    }
+
+    /// Records whether a write has failed for lack of space, and passes its result on.
+    fn note_space<T>(&self, result: io::Result<T>) -> io::Result<T> {
+        self.is_disk_full.store(result.as_ref().is_err_and(is_disk_full), Ordering::Relaxed);
+        result
+    }
+
+    /// Whether the last attempt to create or extend a file failed for lack of space. Such an attempt can be repeated.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.is_disk_full.load(Ordering::Relaxed)
+    }
+
     /// Prepares these files for a snapshot that refers to them: makes their contents and their final names durable.
     pub(crate) fn make_durable<'a>(
         &self,
@@ -119,7 +142,8 @@ impl ValueFiles {
         go_on: &dyn Fn() -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         for file in files {
-            file.sync_and_read_back(go_on)?;
+            go_on()?;
+            file.sync()?;
             let mut registry = self.registry.lock();
             let Some(entry) = registry.files.get_mut(&file.number()).filter(|entry| entry.is_new) else { continue };
             let (from, to) = (self.path(file.number(), true), self.path(file.number(), false));
@@ -127,19 +151,6 @@ impl ValueFiles {
             entry.is_new = false;
         }
         self.disk.sync_dir(&self.dir).map_err(|error| Fault::io("flush the snapshot directory", &error))
-    }
-
-    /// Records and logs the first damage that is found in a file. The reader may be a transfer, which only retries.
-    fn note_damage(&self, number: u64, fault: &Fault) {
-        if let Some(entry) = self.registry.lock().files.get_mut(&number).filter(|entry| !entry.is_damaged) {
-            entry.is_damaged = true;
-            tracing::error!(%fault, "a value file is damaged");
-        }
-    }
-
-    /// Returns whether a file that is in use was found damaged.
-    pub(crate) fn is_any_damaged(&self) -> bool {
-        self.registry.lock().files.values().any(|entry| entry.is_damaged && !entry.is_idle())
     }
 
     /// Returns the numbers of the files that have no handle.
@@ -164,7 +175,7 @@ impl ValueFiles {
         let Some((_, entry)) = taken else { return Ok(()) };
         let path = self.path(number, entry.is_new);
         match remove_incrementally(&*self.disk, &path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 self.registry.lock().files.insert(number, entry);
                 Err(Fault::io(format!("remove {}", path.display()), &error))
             }

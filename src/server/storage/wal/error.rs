@@ -65,6 +65,12 @@ pub enum WalError {
     Io(#[from] Fault),
 }
 
+/// `WalError` is a released type, and has no variant for this.
+pub(super) fn missing_end_error(last_found: u32) -> WalError {
+    let detail = format!("its file {} is missing. {RECOVERY_ADVICE}", file_name(last_found + 1));
+    Fault::corrupt("the log", detail).into()
+}
+
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -235,7 +235,12 @@ impl Wal {
     /// # Errors
     /// If the log is damaged, incomplete or of another format, in which case nothing is changed, or if the disk fails.
     pub fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Self, Recovered), WalError> {
-        open::open(disk, options)
+        open::open(disk, options, open::MissingEnd::Refuse)
+    }
+
+    /// Like `open`, but takes what there is if the newest files are missing. `open` goes on refusing such a log.
+    pub(crate) fn open_remainder(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Self, Recovered), WalError> {
+        open::open(disk, options, open::MissingEnd::Accept)
     }
 
     /// Returns whether so much is queued that `append` would wait.

@@ -2,6 +2,7 @@
 //!
 //! Nothing is written until the whole log has been read and validated.
 
+use super::error::missing_end_error;
 use super::index::{LogIndex, Position};
 use super::recover::{Replay, SegmentEnd, decode_segment_header, find_nonzero_end};
 use super::state::{Lifecycle, OpenSegment, State, Tail};
@@ -15,7 +16,18 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-pub(super) fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Wal, Recovered), WalError> {
+/// What to do if the newest segments are missing.
+#[derive(PartialEq)]
+pub(super) enum MissingEnd {
+    Refuse,
+    Accept,
+}
+
+pub(super) fn open(
+    disk: Arc<dyn Disk>,
+    options: WalOptions,
+    missing_end: MissingEnd,
+) -> Result<(Wal, Recovered), WalError> {
     let io = |what: &str, error: &io::Error| Fault::io(format!("log: {what} {}", options.dir.display()), error);
     disk.create_dir_all(&options.dir).map_err(|error| io("create", &error))?;
     if let Some(parent) = options.dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
@@ -24,7 +36,18 @@ pub(super) fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Wal, Rec
     let names = disk.list(&options.dir).map_err(|error| io("list", &error))?;
     let found: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();
     let log = ReplayedLog::replay_segments(&*disk, &options, &found)?;
-    for name in names.iter().filter(|name| *name == segment::SPARE_NAME || name.ends_with(segment::DROPPED_SUFFIX)) {
+    // A spare is created only once the segment before it has its name.
+    let is_beyond_gap = |name: &str| {
+        let spare = name.strip_suffix(segment::SPARE_SUFFIX).and_then(segment::parse_file_name);
+        spare.zip(found.last()).is_some_and(|(spare, last)| spare > last.saturating_add(1))
+    };
+    if let Some(last) = found.last().filter(|_| missing_end == MissingEnd::Refuse)
+        && names.iter().any(|name| is_beyond_gap(name))
+    {
+        return Err(missing_end_error(*last));
+    }
+    let is_leftover = |name: &str| name.ends_with(segment::SPARE_SUFFIX) || name.ends_with(segment::DROPPED_SUFFIX);
+    for name in names.iter().filter(|name| is_leftover(name) && !is_beyond_gap(name)) {
         disk.remove(&options.dir.join(name)).map_err(|error| io("remove what is left of segments of", &error))?;
     }
     log.start_wal(disk, options, &found)

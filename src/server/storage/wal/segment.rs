@@ -14,8 +14,9 @@ pub(super) const FORMAT_VERSION: u32 = 1;
 const MAGIC: [u8; 8] = *b"TENURWAL";
 const SUFFIX: &str = ".wal";
 
-/// The preallocated file that becomes the next segment.
-pub(super) const SPARE_NAME: &str = "next.spare";
+/// The suffix of the preallocated file that becomes the next segment. Its name has that segment's number, which shows
+/// whether the one before it is missing. Releases up to 0.4.0 called it `next.spare`.
+pub(super) const SPARE_SUFFIX: &str = ".spare";
 
 /// The suffix of a segment that is no longer part of the log, while its space is being freed.
 pub(super) const DROPPED_SUFFIX: &str = ".dropped";
@@ -82,6 +83,10 @@ pub(super) fn dropped_file_name(segment: u32) -> String {
 }
 
 /// Returns the segment number in a file name, or `None` if the file is not a segment.
+pub(super) fn spare_file_name(segment: u32) -> String {
+    format!("{}{SPARE_SUFFIX}", file_name(segment))
+}
+
 pub(super) fn parse_file_name(name: &str) -> Option<u32> {
     let digits = name.strip_suffix(SUFFIX)?;
     let well_formed = digits.len() == 10 && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -135,7 +140,7 @@ mod tests {
             "42.wal",
             "4294967296.wal",
             "IDENTITY",
-            SPARE_NAME,
+            &spare_file_name(42),
             "+000000042.wal",
             "0000000042.wal.bak",
             &dropped_file_name(42),

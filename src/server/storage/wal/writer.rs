@@ -9,6 +9,7 @@ use crate::model::Fault;
 use crate::storage::disk::{Disk, DiskFile, is_disk_full};
 use crate::storage::mutant::Mutant;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 /// A buffer larger than this is not kept for the next group.
@@ -227,7 +228,7 @@ impl Writer {
         let fault = |what: &str, error: &io::Error| self.segment_io_fault(what, piece.segment, error);
         let file = match reserved {
             Some(file) => file,
-            None => self.allocate_spare_segment().map_err(|error| fault("allocate", &error))?,
+            None => self.allocate_spare_segment(piece.segment).map_err(|error| fault("allocate", &error))?,
         };
         let dir = &self.options.dir;
         file.write_at(&piece.bytes, 0).map_err(|error| fault("write", &error))?;
@@ -235,7 +236,7 @@ impl Writer {
         self.options.observer.syncing();
         self.check_sync_result(file.sync_data(), piece.segment)?;
         let path = dir.join(segment::file_name(piece.segment));
-        self.disk.rename(&dir.join(segment::SPARE_NAME), &path).map_err(|error| fault("name", &error))?;
+        self.disk.rename(&self.spare_path(piece.segment), &path).map_err(|error| fault("name", &error))?;
         self.check_sync_result(self.disk.sync_dir(dir), piece.segment)?;
         self.active_segment = Some((piece.segment, file.clone()));
         self.written_to = written_to;
@@ -261,8 +262,12 @@ impl Writer {
         Ok(end + zeros.len() as u64)
     }
 
-    fn allocate_spare_segment(&self) -> io::Result<Arc<dyn DiskFile>> {
-        let path = self.options.dir.join(segment::SPARE_NAME);
+    fn spare_path(&self, segment: u32) -> PathBuf {
+        self.options.dir.join(segment::spare_file_name(segment))
+    }
+
+    fn allocate_spare_segment(&self, segment: u32) -> io::Result<Arc<dyn DiskFile>> {
+        let path = self.spare_path(segment);
         let file = self.disk.create(&path)?;
         if let Err(error) = file.allocate(u64::from(self.options.segment_bytes_clamped())) {
             // Free the name for the next attempt. If this removal fails, that attempt fails too.
@@ -275,19 +280,15 @@ impl Writer {
     /// Preallocates the next segment. A full disk is not an error here: the space already reserved can still be used,
     /// and this is retried when segments are deleted.
     pub(super) fn ensure_spare_segment(&mut self) -> Result<(), Fault> {
-        if self.spare.is_some() {
-            return Ok(());
-        }
+        let Some((active, _)) = self.active_segment.as_ref().filter(|_| self.spare.is_none()) else { return Ok(()) };
+        let next = active.saturating_add(1);
         self.options.observer.started();
-        let made = self.allocate_spare_segment();
+        let made = self.allocate_spare_segment(next);
         self.options.observer.finished(0);
         match made {
             Ok(file) => self.spare = Some(file),
             Err(error) if is_disk_full(&error) => return Ok(()),
-            Err(error) => {
-                let path = self.options.dir.join(segment::SPARE_NAME);
-                return Err(Fault::io(format!("log: allocate {}", path.display()), &error));
-            }
+            Err(error) => return Err(Fault::io(format!("log: allocate {}", self.spare_path(next).display()), &error)),
         }
         self.shared.state.lock().spare_ready = true;
         Ok(())

@@ -12,6 +12,7 @@ use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::api::rest::codec::query::{AllowedParams, parse_choice};
 use crate::api::{ETCD_VERSION, receive};
 use crate::env::format_timestamp as wall_moment;
+use crate::model::Caller;
 use crate::model::group::autopilot::AutopilotMode;
 use crate::net::tls::format_unix_seconds;
 use crate::service::{
@@ -76,11 +77,12 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
 pub(crate) async fn get_status(call: &mut Call) -> Outcome {
     call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
-    let json = render_status(&call.service, call.state.clock.wall_ms());
+    let json = render_status(&call.service, Some(&call.caller), call.state.clock.wall_ms());
     call.json_response(StatusCode::OK, None, json)
 }
 
-pub(super) fn render_status(service: &Service, now_ms: u64) -> Writer {
+/// Without a `caller`, it has only what every user may see.
+pub(super) fn render_status(service: &Service, caller: Option<&Caller>, now_ms: u64) -> Writer {
     let status = service.health().status();
     // Omit disk space while the disk is stalled, because the last measurement may be out of date.
     let space = status.disk_space.filter(|_| !status.alarms.contains(&SLOW_DISK));
@@ -133,6 +135,9 @@ pub(super) fn render_status(service: &Service, now_ms: u64) -> Writer {
         status.missing.iter().for_each(|name| json.write_string_item(name));
         json.end_array();
     }
+    if let Some(caller) = caller {
+        write_lost_keys(&mut json, service, caller);
+    }
     if let Some(why) = &status.snapshot_failure {
         json.write_string("snapshot_failure", why);
     }
@@ -153,6 +158,23 @@ pub(super) fn render_status(service: &Service, now_ms: u64) -> Writer {
     }
     json.end_object();
     json
+}
+
+fn write_lost_keys(json: &mut Writer, service: &Service, caller: &Caller) {
+    let lost_keys = service.health().list_lost_keys(caller);
+    if lost_keys.is_empty() {
+        return;
+    }
+    json.write_field_name("lost_keys");
+    json.begin_array();
+    for lost in lost_keys {
+        json.begin_object();
+        json.write_string("namespace", &lost.namespace);
+        json.write_store_key(&lost.key);
+        json.write_i64("mod_revision", lost.revision);
+        json.end_object();
+    }
+    json.end_array();
 }
 
 pub(crate) async fn get_state_hash(call: &mut Call) -> Outcome {

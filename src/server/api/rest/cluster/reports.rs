@@ -9,7 +9,7 @@ use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::api::ops::metrics::write_member_metrics;
 use crate::api::rest::codec::query::AllowedParams;
-use crate::model::Need;
+use crate::model::{Caller, Need};
 use crate::service::audit::{RECENT_LINES_MAX, read_line_time};
 use crate::service::observe::reports::{Document, MemberAnswer};
 use crate::service::observe::samples::{SAMPLE_INTERVAL_MS, SERIES, Sample};
@@ -23,8 +23,10 @@ const AUDIT_LIMIT_DEFAULT: i64 = 200;
 
 /// Renders one of this member's documents, for a report to another member.
 pub(crate) fn render_document(state: &State, document: Document) -> Option<String> {
+    let status = |caller| String::from_utf8(render_status(&state.service, caller, state.clock.wall_ms()).into_bytes());
     match document {
-        Document::Status => String::from_utf8(render_status(&state.service, state.clock.wall_ms()).into_bytes()).ok(),
+        Document::Status => status(None).ok(),
+        Document::FullStatus => status(Some(&Caller::System)).ok(),
         Document::Settings => Some(state.options.config.borrow().to_string()),
         Document::Metrics => {
             let mut page = String::new();

@@ -8,7 +8,7 @@ use crate::machine::state::hash;
 use crate::machine::state::index::{self, Head, History, KeyRecord, ValueSlot};
 use crate::machine::writer::ContentTypes;
 use crate::model::Fault;
-use crate::storage::blocks::EncodedBlock;
+use crate::storage::blocks::{EncodedBlock, Remains};
 use crate::storage::record::{Block, Place, Record, RecordKind};
 use crate::storage::value_files::{Extent, StoredBlock, ValueFile};
 use bytes::Bytes;
@@ -21,8 +21,11 @@ pub(super) enum RecordBlock {
         content: Bytes,
         lies_at: Option<u64>,
     },
-    Referenced(Vec<(Arc<ValueFile>, Extent)>),
+    Referenced(Vec<ReferencedBlock>),
 }
+
+/// An extent, and the result of opening its file.
+type ReferencedBlock = (Result<Arc<ValueFile>, Fault>, Extent);
 
 /// One decoded block of the image: its record blocks, and each key's newest version in it, sorted by key. Older
 /// versions are kept only as locations, so a frequently written key costs little memory.
@@ -33,6 +36,8 @@ pub(super) struct DecodedBlock {
     pub(super) records: u64,
     /// The records in `blocks` that do not belong to the image.
     pub(super) left_out: Vec<Place>,
+    /// The referenced blocks that cannot be read, and why.
+    pub(super) damaged: Vec<(Remains, Fault)>,
     /// The bytes of the records whose values are cached.
     pub(super) value_bytes: u64,
 }
@@ -83,16 +88,20 @@ impl DecodedBlock {
         Ok(records)
     }
 
-    fn read_referenced_blocks(
-        &mut self,
-        extents: &[(Arc<ValueFile>, Extent)],
-        give_way: fn(),
-    ) -> Result<Vec<Record>, Fault> {
+    fn read_referenced_blocks(&mut self, extents: &[ReferencedBlock], give_way: fn()) -> Result<Vec<Record>, Fault> {
         let mut records = Vec::new();
         for (file, extent) in extents {
             give_way();
-            for StoredBlock { slot, block } in file.read_extent(extent)? {
-                let mut encoded = EncodedBlock::from_slot(Arc::clone(file), slot);
+            let (blocks, file) = match file.clone().and_then(|file| Ok((file.read_extent(extent)?, file))) {
+                Ok(read) => read,
+                Err(cause) => {
+                    let remains = Remains::from_extent(extent.clone(), file.clone().ok());
+                    self.damaged.push((remains.ok_or_else(|| cause.clone())?, cause));
+                    continue;
+                }
+            };
+            for StoredBlock { slot, block } in blocks {
+                let mut encoded = EncodedBlock::from_slot(Arc::clone(&file), slot);
                 block.for_each(|record| {
                     encoded.count_record(&record);
                     if extent.includes(record.place()) {

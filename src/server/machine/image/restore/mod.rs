@@ -4,12 +4,13 @@
 //! any mismatch is a `Fault::Corrupt`. A restored machine has the same hash and gives the same replies as the original.
 
 mod decode;
+mod gaps;
 pub(in crate::machine) mod verify;
 
 use super::file::BlockOffsets;
 use crate::machine::image::{
-    ATTACHMENTS, AUTH, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS, MESSAGES,
-    NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
+    ATTACHMENTS, AUTH, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS, LOST,
+    MESSAGES, NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
 };
 use crate::machine::state::auth::PortableAuth;
 use crate::machine::state::hash;
@@ -22,11 +23,12 @@ use crate::machine::state::values::ValueCache;
 use crate::machine::writer::{Machine, Options};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Fault, LeaseId, NamespaceId, codec};
-use crate::storage::blocks::{BlockStore, EncodedBlock};
+use crate::storage::blocks::{BlockStore, EncodedBlock, Remains, Search};
 use crate::storage::record::Place;
-use crate::storage::snapshot::{Reference, ReferencedFiles, SnapshotBytes};
+use crate::storage::snapshot::{LOCAL_KIND, Reference, ReferencedFiles, SnapshotBytes};
 use bytes::Bytes;
 use decode::{DecodedBlock, RecordBlock};
+use gaps::ImageGaps;
 use std::sync::Arc;
 
 /// The number of threads that decode record blocks, and how many bytes they get at a time. Referenced blocks count for
@@ -132,6 +134,7 @@ struct ImageLoader {
     value_bytes_max: u64,
     give_way: fn(),
     last: Place,
+    gaps: ImageGaps,
     end: Option<End>,
 }
 
@@ -164,6 +167,7 @@ impl ImageLoader {
             undecoded: Vec::new(),
             undecoded_bytes: 0,
             last: (0, 0),
+            gaps: ImageGaps::default(),
             end: None,
         }
     }
@@ -192,13 +196,10 @@ impl ImageLoader {
         }
         let content = block.slice(1..);
         let lies_at = self.offsets.as_mut().map(|places| places.advance_past(block).saturating_add(1));
-        if let Some(files) = &mut self.value_files
-            && let Some(reference) = Reference::parse(block)?.filter(|reference| reference.kind == RECORDS)
+        if self.value_files.is_some()
+            && let Some(reference) = Reference::parse(block)?
         {
-            let bytes = reference.bytes() / REFERENCED_BYTES_DIVISOR;
-            let extents = reference.extents.into_iter().map(|extent| Ok((files.open(extent.file)?, extent)));
-            let extents = extents.collect::<Result<_, Fault>>()?;
-            return self.queue_record_block(RecordBlock::Referenced(extents), bytes);
+            return self.load_reference(reference);
         }
         match *kind {
             HEADER => self.load_header(codec::decode("the image's header", &content)?),
@@ -253,11 +254,40 @@ impl ImageLoader {
                 )
             }
             RECORDS => self.queue_record_block(RecordBlock::Inline { content, lies_at }, to_u64(block.len())),
+            LOCAL_KIND if self.value_files.is_some() => {
+                self.load_record_blocks()?;
+                if self.gaps.has_damaged_blocks() {
+                    self.gaps.add_outlines(codec::decode("the image's outlines", &content)?, Search::Open);
+                }
+                Ok(())
+            }
+            LOST => {
+                self.gaps.add_outlines(codec::decode("the image's lost records", &content)?, Search::Lost);
+                Ok(())
+            }
             END => {
                 self.end = Some(codec::decode("the image's end", &content)?);
                 Ok(())
             }
             unknown => Err(corrupt_image_error(format!("block kind {unknown} is unknown to this release"))),
+        }
+    }
+
+    fn load_reference(&mut self, reference: Reference) -> Result<(), Fault> {
+        let files = self.value_files.as_mut().ok_or_else(|| corrupt_image_error("a reference without value files"))?;
+        let bytes = reference.bytes() / REFERENCED_BYTES_DIVISOR;
+        let extents = reference.extents.into_iter().map(|extent| (files.open(extent.file), extent));
+        match reference.kind {
+            RECORDS => {
+                let block = RecordBlock::Referenced(extents.collect());
+                self.queue_record_block(block, bytes)
+            }
+            LOCAL_KIND => {
+                self.gaps
+                    .add_known_remains(extents.filter_map(|(file, extent)| Remains::from_extent(extent, file.ok())));
+                Ok(())
+            }
+            unknown => Err(corrupt_image_error(format!("a reference of kind {unknown} is unknown to this release"))),
         }
     }
 
@@ -334,7 +364,8 @@ impl ImageLoader {
         });
         let compacted = self.header.as_ref().map_or(0, |header| header.numbers.compacted);
         for part in decoded {
-            for DecodedBlock { blocks, versions, records, left_out, value_bytes } in part? {
+            for DecodedBlock { blocks, versions, records, left_out, damaged, value_bytes } in part? {
+                damaged.into_iter().for_each(|(remains, cause)| self.gaps.add_damaged_block(remains, &cause));
                 self.records += records;
                 self.check_record_order(&blocks)?;
                 self.value_bytes += value_bytes;
@@ -390,7 +421,8 @@ impl ImageLoader {
         let (Some(header), Some(end)) = (self.header.take(), self.end.take()) else {
             return Err(corrupt_image_error("its end is missing"));
         };
-        let records = self.records;
+        let records = self.records + self.gaps.count_versions();
+        self.last = self.last.max(self.gaps.last_place().unwrap_or_default());
         let index = self.build_index()?;
         let mut root = self.root;
         root.index = index;
@@ -419,6 +451,7 @@ impl ImageLoader {
     fn build_index(&mut self) -> Result<Index, Fault> {
         self.merge_versions()?;
         let mut keys = std::mem::take(&mut self.versions);
+        std::mem::take(&mut self.gaps).fill_in(&mut keys, &self.root.values.store)?;
         self.attachments.sort();
         let mut attachments = std::mem::take(&mut self.attachments).into_iter().peekable();
         for (count, newest) in keys.iter_mut().enumerate() {

@@ -147,16 +147,19 @@ impl DigestPartitions<'_> {
         let decoded = RecordBlock::Inline { content: block.clone(), lies_at: None }.decode(false, restore.give_way)?;
         restore.records += decoded.records;
         restore.check_record_order(&decoded.blocks)?;
-        for digest in decoded.versions.iter().map(|record| KeyDigest::new(record)) {
-            let number = usize::from(digest.key_hash.to_le_bytes()[0]);
-            let pile = &mut self.partitions[number];
-            if pile.buffer.len() == BUFFERED_DIGESTS_MAX * DIGEST_BYTES {
-                self.spill.append(number, &pile.buffer).map_err(to_spill_fault)?;
-                pile.buffer.clear();
-            }
-            digest.write_to(&mut pile.buffer);
-            pile.count += 1;
+        decoded.versions.iter().try_for_each(|record| self.add_key(record))
+    }
+
+    fn add_key(&mut self, record: &KeyRecord) -> Result<(), Fault> {
+        let digest = KeyDigest::new(record);
+        let number = usize::from(digest.key_hash.to_le_bytes()[0]);
+        let pile = &mut self.partitions[number];
+        if pile.buffer.len() == BUFFERED_DIGESTS_MAX * DIGEST_BYTES {
+            self.spill.append(number, &pile.buffer).map_err(to_spill_fault)?;
+            pile.buffer.clear();
         }
+        digest.write_to(&mut pile.buffer);
+        pile.count += 1;
         Ok(())
     }
 
@@ -182,6 +185,8 @@ impl DigestPartitions<'_> {
 
     /// Returns a machine that has the namespace's hash, but none of its keys.
     fn finish_namespace(&mut self, mut restore: ImageLoader) -> Result<Machine, Fault> {
+        restore.records += restore.gaps.count_versions();
+        std::mem::take(&mut restore.gaps).into_heads().try_for_each(|key| self.add_key(&key))?;
         let mut unmatched = restore.attachments.len();
         let attached: BTreeSet<u128> =
             restore.attachments.drain(..).map(|(key, _)| XxHash3_128::oneshot(&key)).collect();

@@ -2,6 +2,7 @@
 
 mod autopilot;
 mod connectivity;
+mod damage;
 mod groups;
 mod maintenance;
 mod resources;
@@ -41,7 +42,10 @@ const CHECKS: &[Check] = &[
     maintenance::check_access_control,
     maintenance::check_secret_files,
     maintenance::check_backups,
-    resources::check_damaged_values,
+    damage::check_lost_keys,
+    damage::check_unrepaired_damage,
+    damage::check_disk_wear,
+    damage::check_scrubs,
     resources::check_snapshot_failures,
     resources::check_watch_lag,
     resources::check_open_file_limit,

@@ -1,6 +1,5 @@
 //! Checks for scarce resources: quota, disk space, memory, disk latency, open files, and watchers that do not keep up.
 
-use super::connectivity::format_replace_command;
 use super::maintenance::format_rough_duration;
 use crate::node::config::parse;
 use crate::node::doctor::facts::{ClusterFacts, MemberReport};
@@ -185,26 +184,6 @@ pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
         Some(Finding::new(Level::Soon, "flush", problem).with_members([name]).with_advice(advice))
     };
     examined.member_reports().filter_map(slow).collect()
-}
-
-pub(super) fn check_damaged_values(examined: &ClusterFacts) -> Vec<Finding> {
-    let report = |(name, _): (&str, &MemberReport)| {
-        let problem = format!(
-            "a data file on {name} is damaged, so the member will not start again if it stops. Its log names the file"
-        );
-        let finding = Finding::new(Level::Now, "values-damaged", problem).with_members([name]);
-        if examined.members.len() == 1 {
-            return finding.with_advice(
-                "it is the only member, so keep it running and stop its clients. Do not export everything at once: the \
-                 member exits for good when it reads a damaged value. Follow \"Damaged files on the only member\" in the \
-                 manual (docs/on-call.md)",
-            );
-        }
-        finding
-            .with_advice("replace the member, so that it gets a fresh copy of the data from the others:")
-            .with_command(format_replace_command(name))
-    };
-    examined.member_reports().filter(|(_, own)| own.has_alarm("values-damaged")).map(report).collect()
 }
 
 pub(super) fn check_snapshot_failures(examined: &ClusterFacts) -> Vec<Finding> {

@@ -3,8 +3,8 @@
 use super::run_checks;
 use crate::node::config::KEYS;
 use crate::node::doctor::facts::{
-    Certificate, ClockOffset, ClusterFacts, ForeignStore, Known, MemberFacts, MemberReport, Setting, SilentEndpoint,
-    Status, resolve_wildcard_host,
+    Certificate, ClockOffset, ClusterFacts, ForeignStore, Known, LostKey, MemberFacts, MemberReport, Setting,
+    SilentEndpoint, Status, resolve_wildcard_host,
 };
 use crate::node::doctor::finding::{Finding, Level};
 use crate::node::doctor::metrics_page::Metrics;
@@ -271,6 +271,47 @@ fn scarce_resources_are_reported() {
             "refused 7 requests",
         ),
     ]);
+}
+
+#[test]
+fn damage_is_reported_by_how_much_it_has_cost() {
+    fn set_metrics(all: &mut ClusterFacts, page: &str) {
+        report_mut(all, 2).metrics_after = Metrics::parse(page);
+    }
+    let found_once =
+        "tenure_damage_found_total 1\ntenure_damage_repaired_total 4\ntenure_scrub_end_time_seconds 1797764400";
+    let mut all = healthy_cluster(3);
+    set_metrics(&mut all, found_once);
+    assert!(
+        run_checks(&all)[0].problem.ends_with("repaired: 4. Versions lost: 0. Its last scrub ended 60 minutes ago")
+    );
+    assert_single_findings(&[
+        (|all| set_metrics(all, "tenure_damage_found_total 2"), Level::Note, "disk-damage", "2 times"),
+        (|all| set_metrics(all, "tenure_damage_found_total 3"), Level::Soon, "failing-disk", "3 times"),
+        (|all| set_metrics(all, "tenure_scrub_end_time_seconds 1797500000"), Level::Soon, "scrub", "3 days ago"),
+        (|all| set_metrics(all, "tenure_lost_keys 2"), Level::Now, "values-damaged", "of 2 keys"),
+        (|all| set_metrics(all, "tenure_damage_blocked 1"), Level::Now, "values-damaged", "n2 serves no requests"),
+    ]);
+    set_metrics(&mut all, "tenure_damage_blocked 1");
+    make_unreachable(&mut all, 3);
+    assert!(run_checks(&all).iter().any(|finding| finding.command == "tenure member remove n3"));
+}
+
+#[test]
+fn key_that_all_members_have_lost_gets_one_finding_with_its_command() {
+    let mut all = healthy_cluster(3);
+    all.view.id = "c1".to_owned();
+    for at in 1..=3 {
+        let (own, key) = (report_mut(&mut all, at), Some("my key".to_owned()));
+        own.status.lost_keys = vec![LostKey { namespace: "team".to_owned(), key, key_base64: None }];
+    }
+    let findings = run_checks(&all);
+    assert_eq!(levels_and_checks(&findings), [(Level::Now, "values-damaged")]);
+    let command = "tenure --ns team restore --from s3://backups/a --prefix='my key' --lost-values --confirm c1";
+    assert_eq!(findings[0].command, command);
+    (1..=3).for_each(|at| report_mut(&mut all, at).status.lost_keys[0].key_base64 = Some("YWL/Yw==".to_owned()));
+    let finding = &run_checks(&all)[0];
+    assert!(finding.problem.contains(r"'ab\xffc'") && finding.command.contains(" --prefix=ab "), "{finding:?}");
 }
 
 fn certificates_expiring_at(not_after: &str) -> Vec<Certificate> {

@@ -71,12 +71,19 @@ fn store_with_written_records(main_max: i64) -> (Arc<MemoryEngine>, BlockStore, 
     (engine, store, told)
 }
 
+#[track_caller]
+fn assert_only_one_block_has_failed(store: &BlockStore, told: &Receiver<Fault>) {
+    assert!(told.try_recv().is_err(), "the process goes on");
+    assert_eq!(store.count_damaged_blocks(), 1);
+    assert_eq!(store.get(50, 0).unwrap(), Some(make_record(50, 0, 1000)));
+}
+
 #[test]
 fn a_lost_block_is_a_fault_and_not_a_missing_record() {
     let (engine, store, told) = store_with_written_records(100);
     engine.simulate_lost_entry(&engine_key(1));
     assert!(store.get(1, 0).unwrap_err().to_string().contains("missing"));
-    told.recv().unwrap();
+    assert_only_one_block_has_failed(&store, &told);
 }
 
 #[test]
@@ -87,12 +94,12 @@ fn a_damaged_or_misplaced_block_is_a_fault() {
     damaged[5000] ^= 4;
     engine.commit(vec![(key, damaged.into())]).unwrap();
     assert!(store.walk(1, 100).unwrap_err().to_string().contains("checksum"));
-    told.recv().unwrap();
+    assert_only_one_block_has_failed(&store, &told);
 
     let (engine, store, told) = store_with_written_records(100);
     engine.commit(vec![(engine_key(1), engine.get(&engine_key(2)).unwrap().unwrap())]).unwrap();
     assert!(store.trim(100, &|_, _, _| false, 1000).unwrap_err().to_string().contains("another block"));
-    told.recv().unwrap();
+    assert_only_one_block_has_failed(&store, &told);
 }
 
 /// An engine whose every commit waits for a token.

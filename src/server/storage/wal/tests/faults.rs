@@ -3,7 +3,7 @@
 use super::harness::*;
 use crate::storage::mutant::Mutant;
 use crate::storage::simdisk::{Injected, Operation, SimDisk, Survivors};
-use crate::storage::wal::segment::SPARE_NAME;
+use crate::storage::wal::segment::SPARE_SUFFIX;
 
 const SEGMENT_BYTES: u64 = 2048;
 
@@ -18,7 +18,8 @@ fn count_disk_operations() -> u64 {
 fn is_nonfatal_fault(disk: &SimDisk, operation: u64, injected: Injected) -> bool {
     let trace = disk.trace();
     let Some((kind, path)) = usize::try_from(operation).ok().and_then(|at| trace.get(at)) else { return false };
-    let reserving = matches!(kind, Operation::Create | Operation::Allocate) && path.ends_with(SPARE_NAME);
+    let reserving =
+        matches!(kind, Operation::Create | Operation::Allocate) && path.to_string_lossy().ends_with(SPARE_SUFFIX);
     injected == Injected::Enospc && reserving
 }
 
@@ -103,8 +104,9 @@ fn exceeded_quota_at_startup_is_tolerated_like_a_full_disk() {
     driver.wal.close();
     let trial = disk.fork();
     Driver::open(&trial, SEGMENT_BYTES, None).unwrap().wal.close_without_flushing();
-    let reserves =
-        |(kind, path): &(Operation, std::path::PathBuf)| *kind == Operation::Allocate && path.ends_with(SPARE_NAME);
+    let reserves = |(kind, path): &(Operation, std::path::PathBuf)| {
+        *kind == Operation::Allocate && path.to_string_lossy().ends_with(SPARE_SUFFIX)
+    };
     let operation = trial.trace().iter().rposition(reserves).unwrap() as u64;
     assert!(operation >= disk.operation_count(), "the second start reserves as well");
     disk.inject_fault(operation, Injected::Edquot);

@@ -1,0 +1,111 @@
+//! Indexes the versions whose records an image cannot supply, from their outlines.
+//!
+//! Invariant: the index and the state hash come out as if every record had been read. This module must not know how a
+//! record is repaired.
+
+use super::{WRITTEN_TWICE, corrupt_image_error};
+use crate::machine::image::outline::{Outline, is_within};
+use crate::machine::state::index::{self, Head, History, KeyRecord, ValueSlot};
+use crate::model::Fault;
+use crate::storage::blocks::{BlockStore, MissingRecord, Remains, Search};
+use crate::storage::record::Place;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+#[derive(Default)]
+pub(super) struct ImageGaps {
+    /// The spans of the blocks that this load found damaged, in order.
+    damaged: Vec<RangeInclusive<Place>>,
+    /// Those blocks, and the ones that were damaged already when the image was written.
+    remains: Vec<Remains>,
+    missing: BTreeMap<Place, MissingRecord>,
+    keys: BTreeMap<Bytes, MissingVersions>,
+}
+
+#[derive(Default)]
+struct MissingVersions {
+    head: Option<Head>,
+    older: Vec<index::Place>,
+}
+
+impl ImageGaps {
+    pub(super) fn add_damaged_block(&mut self, remains: Remains, cause: &Fault) {
+        if self.damaged.is_empty() {
+            tracing::error!(fault = %cause, "found damaged data on this member's disk");
+        }
+        self.damaged.push(remains.span.clone());
+        self.remains.push(remains);
+    }
+
+    pub(super) fn add_known_remains(&mut self, remains: impl Iterator<Item = Remains>) {
+        self.remains.extend(remains);
+    }
+
+    pub(super) fn has_damaged_blocks(&self) -> bool {
+        !self.damaged.is_empty()
+    }
+
+    /// Takes all versions that are `Lost`, and otherwise only those in damaged blocks.
+    pub(super) fn add_outlines(&mut self, outlines: Vec<Outline>, search: Search) {
+        for Outline { key, head, older } in outlines {
+            let is_missing = |place| search == Search::Lost || is_within(&self.damaged, place);
+            let to_missing = |value| MissingRecord { key: key.clone(), search, value };
+            if let Some(mut head) = head.filter(|head| is_missing(head.place)) {
+                self.missing.insert(head.place, to_missing(head.value.take()));
+                self.keys.entry(key.clone()).or_default().head = Some(head.into_head());
+            }
+            for ((main, sub), tombstone) in older.into_iter().filter(|(place, _)| is_missing(*place)) {
+                self.missing.insert((main, sub), to_missing(None));
+                self.keys.entry(key.clone()).or_default().older.push(index::Place { main, sub, tombstone });
+            }
+        }
+    }
+
+    pub(super) fn count_versions(&self) -> u64 {
+        self.missing.len() as u64
+    }
+
+    pub(super) fn last_place(&self) -> Option<Place> {
+        self.missing.keys().next_back().copied()
+    }
+
+    /// Returns the keys whose newest version is missing, without their histories.
+    pub(super) fn into_heads(self) -> impl Iterator<Item = KeyRecord> {
+        self.keys.into_iter().filter_map(|(key, missing)| Some(build_key(key, missing.head?, History::None)))
+    }
+
+    /// Adds the missing versions to `keys`, which are sorted, and tells the store about them.
+    pub(super) fn fill_in(self, keys: &mut Vec<Arc<KeyRecord>>, store: &BlockStore) -> Result<(), Fault> {
+        let loaded_count = keys.len();
+        for (key, MissingVersions { head, older: mut places }) in self.keys {
+            let at = keys[..loaded_count].binary_search_by(|loaded| loaded.key.cmp(&key)).ok();
+            let loaded = at.map(|at| &*keys[at]);
+            places.extend(loaded.into_iter().flat_map(KeyRecord::versions).skip(usize::from(head.is_none())));
+            places.sort_by_key(|place| place.main);
+            let head = head.or_else(|| Some(loaded?.head.clone())).filter(|_| !key.is_empty());
+            let head = head.ok_or_else(|| corrupt_image_error("an outline of no key"))?;
+            if !places.iter().map(|place| place.main).chain([head.main]).is_sorted_by(|a, b| a < b) {
+                return Err(corrupt_image_error(WRITTEN_TWICE));
+            }
+            let whole = Arc::new(build_key(key, head, History::from_places(places.into_iter())));
+            match at {
+                Some(at) => keys[at] = whole,
+                None => keys.push(whole),
+            }
+        }
+        if keys.len() > loaded_count {
+            keys.sort_by(|a, b| a.key.cmp(&b.key));
+        }
+        store.add_gaps(self.missing, self.remains, self.damaged.len() as u64);
+        Ok(())
+    }
+}
+
+fn build_key(key: Bytes, head: Head, history: History) -> KeyRecord {
+    let slot = ValueSlot::default();
+    // An outline does not say which lease the record was written with.
+    slot.mark_lease_changed();
+    KeyRecord { key, head, history, slot }
+}

@@ -1,0 +1,207 @@
+//! Says which of a store's records are missing because of damage, and puts copies of them back.
+//!
+//! Invariants: nothing here changes logical state. A copy is accepted only if it matches the hash that the index keeps
+//! of a newest version, or comes from a store with the same history. It must not know where other stores are.
+
+use crate::machine::image::outline::is_within;
+use crate::machine::read::Reader;
+use crate::machine::state::hash;
+use crate::machine::state::index::{Direction, KeyRecord};
+use crate::machine::state::root::Root;
+use crate::machine::state::scalars::Numbers;
+use crate::model::{Fault, KeyRange, Revision};
+use crate::storage::blocks::{BlockStore, MissingRecord, Salvage, Search};
+use crate::storage::mutant::LaterMutant;
+use crate::storage::record::{Block, Place, Record, RecordKind, encode_block};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+/// One answer has at least one copy, and no more once it is this large.
+const COPIES_BYTES_MAX: usize = 1 << 20;
+
+/// One state of one store. It keeps that state's history from being trimmed.
+#[derive(Debug, Clone)]
+pub(crate) struct Repair(Arc<Root>);
+
+/// What a store has of the records that it was asked for. Members send it to each other.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Copies {
+    revision: Revision,
+    compacted: Revision,
+    /// How many of the positions this answers, from the first on.
+    pub(crate) answered: usize,
+    /// The copies, as a block.
+    block: Option<Bytes>,
+    /// The positions that this store has no copy of, and will not get from its own files.
+    pub(crate) lacking: Vec<Place>,
+}
+
+impl Copies {
+    /// Returns the answer of a member that has no such store.
+    pub(crate) fn without_store(places: &[Place], is_final: bool) -> Self {
+        Self { answered: places.len(), lacking: if is_final { places.to_vec() } else { Vec::new() }, ..Self::default() }
+    }
+}
+
+/// The readable versions of a store whose records are missing.
+#[derive(Debug, Default)]
+pub(crate) struct Losses {
+    /// The versions that may yet be found, and the damaged blocks that have not been examined.
+    pub(crate) unsettled: u64,
+    pub(crate) lost_versions: u64,
+    /// The keys whose current value is lost, and the revision of that value.
+    pub(crate) lost_keys: Vec<(Bytes, Revision)>,
+}
+
+impl Reader {
+    pub(crate) fn begin_repair(&self) -> Repair {
+        Repair(self.published.newest())
+    }
+}
+
+impl Repair {
+    fn store(&self) -> &BlockStore {
+        &self.0.values.store
+    }
+
+    pub(crate) fn is_needed(&self) -> bool {
+        self.store().count_damaged_blocks() > 0 || self.store().has_missing(0..=Revision::MAX)
+    }
+
+    /// Returns the missing records whose search has not got as far as `search`, or all of them.
+    pub(crate) fn list_wanted(&self, before: Option<Search>) -> Vec<Place> {
+        let missing = self.0.list_missing_records().into_iter();
+        missing.filter(|(_, missing)| before.is_none_or(|before| missing.search < before)).map(|(at, _)| at).collect()
+    }
+
+    pub(crate) fn advance_search(&self, places: &[Place], search: Search) {
+        self.store().advance_search(places, search);
+    }
+
+    /// Keeps the positions whose damaged block is in a value file. What is left of such a block outlasts a restart.
+    pub(crate) fn retain_in_value_files(&self, places: &mut Vec<Place>) {
+        let remains = self.store().list_remains();
+        places.retain(|place| remains.iter().any(|remains| remains.extent().is_some() && remains.span.contains(place)));
+    }
+
+    pub(crate) fn count_losses(&self) -> Losses {
+        let mut losses = Losses { unsettled: self.store().count_damaged_blocks() as u64, ..Losses::default() };
+        for (place, missing) in self.0.list_missing_records() {
+            if missing.search != Search::Lost {
+                losses.unsettled += 1;
+                continue;
+            }
+            losses.lost_versions += 1;
+            if missing.value.is_none() && self.find_live_key(&missing.key, place).is_some() {
+                losses.lost_keys.push((missing.key, place.0));
+            }
+        }
+        losses
+    }
+
+    /// Returns the key, if its current value is the version at `place`.
+    fn find_live_key(&self, key: &[u8], place: Place) -> Option<&Arc<KeyRecord>> {
+        self.0.index.get(key).filter(|key| key.head.is_live() && (key.head.main, key.head.sub) == place)
+    }
+
+    /// Replaces the blocks that were found damaged by missing records, and saves what it can from them.
+    pub(crate) fn salvage(&self) -> Result<(), Fault> {
+        let Numbers { revision, compacted, .. } = self.0.numbers;
+        self.store().take_out_damaged_blocks((compacted, revision), |spans| self.describe_records(spans))?;
+        for remains in self.store().list_remains() {
+            let records = match remains.salvage() {
+                Salvage::Intact(block) => block.records_from(block.first_place())?,
+                Salvage::Guessed(guesses) => {
+                    let missing = self.store().list_missing(remains.span.start().0..=remains.span.end().0);
+                    missing.iter().filter_map(|(at, missing)| self.confirm_guess(*at, missing, &guesses)).collect()
+                }
+            };
+            self.store().fill_gaps(records)?;
+        }
+        Ok(())
+    }
+
+    fn describe_records(&self, spans: &[RangeInclusive<Place>]) -> BTreeMap<Place, MissingRecord> {
+        let mut records = BTreeMap::new();
+        let (Some(first), Some(last)) = (spans.first(), spans.last()) else { return records };
+        for key in self.0.index.iter(&KeyRange::all(), Direction::Forward, first.start().0 - 1) {
+            let versions = key.versions_upto(last.end().0).take_while(|at| at.main >= first.start().0);
+            for at in versions.filter(|at| is_within(spans, (at.main, at.sub))) {
+                let value = if at == key.head.place() { key.slot.get() } else { None };
+                records.insert((at.main, at.sub), MissingRecord { key: key.key.clone(), search: Search::Open, value });
+            }
+        }
+        records
+    }
+
+    /// Builds a key's current record from what the index knows and what a damaged block seems to say.
+    fn confirm_guess(&self, (main, sub): Place, missing: &MissingRecord, guesses: &[Record]) -> Option<Arc<Record>> {
+        let KeyRecord { key, head, .. } = &**self.find_live_key(&missing.key, (main, sub))?;
+        let complete = |guess: &Record| Record {
+            main,
+            sub,
+            kind: RecordKind::Put,
+            create_revision: head.create,
+            version: head.version,
+            lease: guess.lease,
+            content_type: head.content_type.clone(),
+            key: key.clone(),
+            value: missing.value.clone().unwrap_or_else(|| guess.value.clone()),
+            stamp: guess.stamp.clone(),
+        };
+        let is_right = |record: &Record| {
+            hash::hash_record(record) == hash::join_halves(head.hash)
+                || LaterMutant::RepairTrustsDamagedBlock.is_active()
+        };
+        let similar = guesses.iter().filter(|guess| guess.place() == (main, sub) || guess.key == *key);
+        similar.map(complete).find(is_right).map(Arc::new)
+    }
+
+    /// Answers for some of `places`, which must be in order. `is_final` says that this store will not reach later
+    /// revisions by itself.
+    pub(crate) fn find_copies(&self, places: &[Place], is_final: bool) -> Result<Copies, Fault> {
+        let Numbers { revision, compacted, .. } = self.0.numbers;
+        let (mut copies, mut records, mut bytes) = (Copies { revision, compacted, ..Copies::default() }, Vec::new(), 0);
+        for &(main, sub) in places {
+            if bytes >= COPIES_BYTES_MAX {
+                break;
+            }
+            copies.answered += 1;
+            match self.store().get(main, sub) {
+                Ok(Some(record)) => {
+                    bytes += record.approximate_size();
+                    records.push(record);
+                }
+                Ok(None) => copies.lacking.extend((main > revision && is_final).then_some((main, sub))),
+                Err(fault) if fault.is_value_damaged() => {
+                    let missing = self.store().find_missing((main, sub));
+                    copies
+                        .lacking
+                        .extend(missing.filter(|missing| missing.search != Search::Open).map(|_| (main, sub)));
+                }
+                Err(fault) => return Err(fault),
+            }
+        }
+        copies.block = (!records.is_empty()).then(|| encode_block(&records)).transpose()?;
+        Ok(copies)
+    }
+
+    pub(crate) fn accept_copies(&self, copies: &Copies) -> Result<(), Fault> {
+        let Some(block) = copies.block.clone().map(Block::open).transpose()? else { return Ok(()) };
+        // A restore puts other records at old positions. It also compacts past every revision from before it.
+        let has_same_history =
+            copies.compacted <= self.0.numbers.revision && self.0.numbers.compacted <= copies.revision;
+        let mut records = block.records_from(block.first_place())?;
+        records.retain(|record| match self.find_live_key(&record.key, record.place()) {
+            Some(key) => hash::hash_record(record) == hash::join_halves(key.head.hash),
+            None => {
+                has_same_history
+                    && self.0.index.get(&record.key).is_some_and(|key| key.has_version(record.main, record.sub))
+            }
+        });
+        self.store().fill_gaps(records)
+    }
+}

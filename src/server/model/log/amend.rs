@@ -1,0 +1,45 @@
+//! The two changes that a member may make to a committed proposal, if it needs a value of which no copy is left.
+//!
+//! It must not know when a change is safe.
+
+use super::{Command, Op, Proposal, Txn};
+use crate::model::Caller;
+
+impl Proposal {
+    /// Replaces this with a proposal that changes nothing in its namespace.
+    pub(crate) fn void(&mut self) {
+        let command = Command::Txn(Txn::default()).in_namespace(self.command.namespace());
+        *self = Self { caller: Caller::System, idempotency: None, command };
+    }
+
+    /// Keeps what this writes, but no longer asks for any value in the reply.
+    pub(crate) fn drop_reads(&mut self) {
+        // A retry of the request must not get that reply.
+        self.idempotency.iter_mut().for_each(|idempotency| idempotency.fingerprint = [0; 16]);
+        let mut command = &mut self.command;
+        while let Command::In { command: inner, .. }
+        | Command::Fenced { command: inner, .. }
+        | Command::Annotated { command: inner, .. }
+        | Command::Checked { command: inner, .. } = command
+        {
+            command = inner;
+        }
+        if let Command::Txn(txn) = command {
+            txn.drop_reads();
+        }
+    }
+}
+
+impl Txn {
+    fn drop_reads(&mut self) {
+        for op in self.success.iter_mut().chain(&mut self.failure) {
+            match op {
+                Op::Put(put) => put.prev_kv = false,
+                Op::Delete { prev_kv, .. } | Op::MergePatch { prev_kv, .. } => *prev_kv = false,
+                Op::Range(range) => range.count_only = true,
+                Op::Txn(inner) => inner.drop_reads(),
+                Op::Add { .. } | Op::RateTake { .. } | Op::Session { .. } => {}
+            }
+        }
+    }
+}

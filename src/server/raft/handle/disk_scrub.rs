@@ -1,0 +1,116 @@
+//! The scrub: reads this replica's value files and snapshots again and again, slowly, so that damage is found while
+//! another copy still exists.
+//!
+//! It replaces a damaged snapshot itself, and leaves damaged values to `repair`. It must not know their formats.
+
+use crate::machine::FEATURE_LEVEL_0_5;
+use crate::model::{Failure, Fault};
+use crate::raft::handle::repair::Repairs;
+use crate::raft::handle::replica::Replica;
+use crate::raft::handle::retention::write_newer_snapshot;
+use crate::storage::blocks::CheckCursor;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// A start has just read the newest snapshot and its values, and has other work to do.
+const FIRST_PAUSE: Duration = Duration::from_secs(15);
+/// The pause after a pass is this many times as long as the pass, within these bounds.
+const PAUSE_FACTOR: u32 = 30;
+const PAUSE_MIN: Duration = Duration::from_secs(60);
+const PAUSE_MAX: Duration = Duration::from_secs(12 * 3600);
+const STEP_BYTES: u64 = 1 << 20;
+const BYTES_PER_SECOND: u64 = 8 << 20;
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) async fn run(repairs: Arc<Repairs>) {
+    let (clock, mut pause) = (repairs.replica.clock(), FIRST_PAUSE);
+    loop {
+        drop(tokio::time::timeout(pause, repairs.scrub_wakeup.notified()).await);
+        let began = clock.monotonic();
+        let checked = check_files(&repairs).await;
+        repairs.is_scrub_urgent.store(false, Ordering::Relaxed);
+        pause = (clock.monotonic().saturating_sub(began) * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
+        let mended = match checked {
+            Ok(damaged_snapshots) => {
+                repairs.report.lock().scrubbed_at_ms = Some(clock.wall_ms());
+                mend_snapshots(&repairs, damaged_snapshots).await
+            }
+            Err(fault) => Err(fault.into()),
+        };
+        if let Err(failure) = mended {
+            tracing::debug!(%failure, "the scrub did not finish, will retry");
+            pause = PAUSE_MIN;
+        }
+    }
+}
+
+/// Calls `step` until it returns `None`. It returns how many bytes it has read, which decides the pause.
+async fn run_steps<S: Send + 'static>(
+    repairs: &Repairs,
+    mut state: S,
+    step: fn(&mut S) -> Result<Option<u64>, Fault>,
+) -> Result<(), Fault> {
+    loop {
+        let read;
+        (read, state) = repairs.replica.snapshots.run_blocking(move || Ok((step(&mut state)?, state))).await?;
+        let Some(bytes) = read else { return Ok(()) };
+        if !repairs.is_scrub_urgent.load(Ordering::Relaxed) {
+            tokio::time::sleep(Duration::from_micros(bytes * 1_000_000 / BYTES_PER_SECOND)).await;
+        }
+    }
+}
+
+/// Returns how many snapshots are damaged.
+async fn check_files(repairs: &Repairs) -> Result<u64, Fault> {
+    let Replica { snapshots, link, .. } = &*repairs.replica;
+    // A pass is long, and must not keep a store that a received snapshot has replaced.
+    let values = (Arc::downgrade(&link.applier.block_store()), CheckCursor::default());
+    run_steps(repairs, values, |(store, cursor)| {
+        store.upgrade().map_or(Ok(None), |store| store.check_value_files(cursor, STEP_BYTES))
+    })
+    .await?;
+    let store = snapshots.store().clone();
+    let mut damaged = 0;
+    for check in snapshots.run_blocking(move || store.begin_checks()).await? {
+        if let Err(fault) = run_steps(repairs, check, |check| check.check_next_blocks(STEP_BYTES)).await {
+            tracing::error!(%fault, "found a damaged snapshot");
+            repairs.count_incident();
+            damaged += 1;
+        }
+    }
+    Ok(damaged)
+}
+
+/// Sees to it that a start would find two good snapshots, or one and the whole log.
+async fn mend_snapshots(repairs: &Repairs, damaged_snapshots: u64) -> Result<(), Failure> {
+    let Replica { snapshots, link, .. } = &*repairs.replica;
+    let (own, level) = (Arc::clone(snapshots), link.applier.feature_level());
+    let is_newest_good = move || {
+        let Some(id) = own.newest_id() else { return Ok(true) };
+        let could_be_safer = level >= FEATURE_LEVEL_0_5 && own.store().needs_intact_values(id);
+        Ok(!could_be_safer && own.store().has_all_files(id)?)
+    };
+    if !snapshots.run_blocking(is_newest_good).await? || damaged_snapshots > 0 {
+        snapshots.mark_outdated();
+    }
+    if snapshots.is_outdated() {
+        snapshots.snapshot_applied_state(&link.raft, &link.applier, SNAPSHOT_TIMEOUT).await?;
+    }
+    repairs.report.lock().repaired += damaged_snapshots;
+    let Some(purged) = link.log.purged_position() else { return Ok(()) };
+    let (store, voided) = (snapshots.store().clone(), link.applier.blockage.list_voided());
+    let tidy_up = move || {
+        let mut past = voided.into_iter().filter(|(index, _)| *index <= purged.index);
+        past.try_for_each(|(index, position)| store.set_voided(index, position, false))?;
+        store.second_newest_verified()
+    };
+    let older = snapshots.run_blocking(tidy_up).await?.snapshot;
+    link.applier.blockage.forget_amendments_up_to(purged.index);
+    // After a snapshot was received, the older one no longer reaches the log.
+    if level >= FEATURE_LEVEL_0_5 && older.is_none_or(|older| older.meta.last.index < purged.index) {
+        repairs.replica.ensure_writable()?;
+        write_newer_snapshot(&repairs.replica).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,192 @@
+//! Gets a member past a log entry that needs a value which the repair does not bring back.
+//!
+//! If another member has applied the entry, this one takes its snapshot. If the value is lost and every voter is stuck
+//! on it, they all amend the proposal in the same way. It is voided if nobody can have applied it. Otherwise it may have
+//! been acknowledged, so it keeps its writes and only its reply is given up.
+//!
+//! Invariant: an acknowledged write is never voided. This module must not know what a command means.
+
+use crate::machine::FEATURE_LEVEL_0_5;
+use crate::model::Fault;
+use crate::raft::handle::integrity::Integrity;
+use crate::raft::handle::repair::Repairs;
+use crate::raft::handle::replica::Replica;
+use crate::raft::protocol::message::{About, Call, ProposalFate};
+use crate::raft::protocol::transport::{Lane, Peer};
+use crate::raft::protocol::types::MemberId;
+use crate::raft::state::blockage::{Amendment, ProposalId, Stuck};
+use futures_util::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The time that apply gets to try again after a round of repair.
+const RETRY_TIME: Duration = Duration::from_millis(50);
+/// The pause after a round in which nothing could be done. It doubles up to the maximum.
+const IDLE_PAUSE: Duration = Duration::from_millis(250);
+const IDLE_PAUSE_MAX: Duration = Duration::from_secs(4);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug, PartialEq, Eq)]
+enum Way {
+    Wait,
+    RebuildFrom(Vec<MemberId>),
+    Void,
+    DropReads,
+}
+
+/// Answers `Call::FindFate`.
+pub(super) fn find_fate(replica: &Replica, proposal: ProposalId) -> ProposalFate {
+    let (applier, (index, _)) = (&replica.link.applier, proposal);
+    if let Some(Amendment::Void(_)) = applier.blockage.find_amendment(proposal) {
+        return ProposalFate::Voided;
+    }
+    match applier.blockage.find_stuck() {
+        Some(stuck) if stuck.proposal == proposal && stuck.fault.is_value_lost() => {
+            ProposalFate::Stuck { may_have_applied: replica.link.log.had_entry_at_startup(index) }
+        }
+        // A long command counts as applied from its start.
+        None if applier.progress().covers(index) && !applier.has_long_command() => ProposalFate::Applied,
+        _ => ProposalFate::Pending,
+    }
+}
+
+/// `fates` has the answers of this member and of the others.
+fn choose_way(own: MemberId, voters: &BTreeSet<MemberId>, fates: &BTreeMap<MemberId, ProposalFate>) -> Way {
+    if fates.values().any(|fate| *fate == ProposalFate::Voided) {
+        return Way::Void;
+    }
+    let ahead: Vec<_> = fates.iter().filter(|(_, fate)| **fate == ProposalFate::Applied).map(|(id, _)| *id).collect();
+    if !ahead.is_empty() {
+        return Way::RebuildFrom(ahead);
+    }
+    let ask = |voter| {
+        if let Some(ProposalFate::Stuck { may_have_applied }) = fates.get(voter) {
+            Some(*may_have_applied)
+        } else {
+            None
+        }
+    };
+    match voters.iter().map(ask).collect::<Option<Vec<bool>>>().filter(|_| voters.contains(&own)) {
+        Some(may_have_applied) if may_have_applied.contains(&true) => Way::DropReads,
+        Some(_) => Way::Void,
+        None => Way::Wait,
+    }
+}
+
+pub(super) async fn run(repairs: Arc<Repairs>, integrity: Arc<Integrity>) {
+    let blockage = &repairs.replica.link.applier.blockage;
+    loop {
+        blockage.wait_until_blocked().await;
+        repairs.request_round();
+        tokio::select! {
+            biased;
+            () = blockage.wait_until_unblocked() => tracing::info!("this member applies writes again"),
+            never = keep_trying(&repairs, &integrity) => match never {},
+        }
+    }
+}
+
+async fn keep_trying(repairs: &Repairs, integrity: &Integrity) -> Infallible {
+    let mut pause = IDLE_PAUSE;
+    loop {
+        // Another voter can serve the clients meanwhile.
+        repairs.leadership.transfer().await;
+        let has_changed = repairs.wait_for_round().await;
+        tokio::time::sleep(RETRY_TIME).await;
+        if has_changed {
+            continue;
+        }
+        if let Err(why) = take_next_step(repairs, integrity).await {
+            tracing::warn!("failed to get past a write that needs a damaged value, retrying: {why}");
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(IDLE_PAUSE_MAX);
+    }
+}
+
+async fn take_next_step(repairs: &Repairs, integrity: &Integrity) -> Result<(), String> {
+    let Repairs { replica, roster, .. } = repairs;
+    let (link, blockage) = (&replica.link, &replica.link.applier.blockage);
+    if let Some(through) = blockage.skips_through() {
+        // The snapshot for which the state was given up has not been installed.
+        return integrity.request_snapshot_from(roster.list().into_keys().collect(), through).await;
+    }
+    let Some(Stuck { proposal, fault, was_amended, .. }) = blockage.find_stuck() else { return Ok(()) };
+    let answers = join_all(roster.other_members().map(|peer| ask_for_fate(replica, peer, proposal))).await;
+    let fates = answers.into_iter().flatten().chain([(link.id, find_fate(replica, proposal))]).collect();
+    let (index, position) = proposal;
+    match choose_way(link.id, &roster.voters(), &fates) {
+        Way::RebuildFrom(ahead) => {
+            let applied = link.applier.progress().applied.map_or(0, |at| at.index);
+            return integrity.request_snapshot_from(ahead, applied.max(index)).await;
+        }
+        Way::Void => {
+            let store = replica.snapshots.store().clone();
+            let marked = replica.snapshots.run_blocking(move || store.set_voided(index, position, true)).await;
+            marked.map_err(|fault| fault.to_string())?;
+            tracing::warn!(entry = index, %fault, "refused a write that needs a lost value");
+            blockage.add_amendment(proposal, Amendment::Void(fault));
+        }
+        Way::DropReads if blockage.find_amendment(proposal).is_none() => {
+            blockage.add_amendment(proposal, Amendment::DropReads);
+        }
+        Way::DropReads if was_amended => {
+            let detail = format!(
+                "entry {index} may have been acknowledged, but cannot be applied again: {fault}. Run `tenure recover` \
+                 to get everything else back"
+            );
+            // With other members, a learner may yet come back that has applied it.
+            if roster.list().len() > 1 {
+                return Err(detail);
+            }
+            drop(link.applier.report_fatal(Fault::corrupt("this member's data", detail)));
+        }
+        Way::DropReads | Way::Wait => {}
+    }
+    Ok(())
+}
+
+async fn ask_for_fate(replica: &Replica, peer: Peer, proposal: ProposalId) -> Option<(MemberId, ProposalFate)> {
+    let (link, id, (index, position)) = (&replica.link, peer.id, proposal);
+    match link.call(peer.clone(), Lane::Control, &Call::FindFate { index, position }, CALL_TIMEOUT).await {
+        Ok(fate) => Some((id, fate)),
+        // An earlier release does not know the question.
+        Err(_) if link.applier.feature_level() < FEATURE_LEVEL_0_5 => {
+            let about: About = link.call(peer, Lane::Control, &Call::About, CALL_TIMEOUT).await.ok()?;
+            (about.applied >= Some(index)).then_some((id, ProposalFate::Applied))
+        }
+        Err(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ProposalFate::{Applied, Pending, Voided};
+    use super::*;
+
+    const FRESH: ProposalFate = ProposalFate::Stuck { may_have_applied: false };
+    const REPLAYED: ProposalFate = ProposalFate::Stuck { may_have_applied: true };
+
+    /// Members 1 to 3 vote, and 4 is a learner.
+    fn choose(own: MemberId, fates: &[ProposalFate]) -> Way {
+        choose_way(own, &[1, 2, 3].into(), &(1..).zip(fates.iter().copied()).collect())
+    }
+
+    #[test]
+    fn proposal_is_voided_only_if_no_voter_can_have_applied_it() {
+        assert_eq!(choose(1, &[FRESH, FRESH, FRESH]), Way::Void);
+        assert_eq!(choose(1, &[FRESH, FRESH]), Way::Wait, "a voter has not answered");
+        assert_eq!(choose(1, &[FRESH, FRESH, Pending]), Way::Wait);
+        assert_eq!(choose(1, &[FRESH, FRESH, REPLAYED]), Way::DropReads);
+        assert_eq!(choose(1, &[FRESH, FRESH, FRESH, Applied]), Way::RebuildFrom(vec![4]));
+    }
+
+    #[test]
+    fn others_follow_the_first_voter_that_has_voided() {
+        assert_eq!(choose(4, &[FRESH, FRESH, FRESH, REPLAYED]), Way::Wait, "a learner does not decide");
+        assert_eq!(choose(4, &[FRESH, Voided, FRESH, REPLAYED]), Way::Void);
+        assert_eq!(choose(1, &[REPLAYED, Voided]), Way::Void);
+    }
+}

@@ -1,0 +1,166 @@
+//! Gets back what a member's own snapshots and log still have: records that are missing from its state, or the whole
+//! state of a stopped member.
+//!
+//! A record is found by loading a snapshot into a scratch store and applying the log to it. Invariant: the files are only
+//! read. This module must not know other members.
+
+use crate::machine::{self, Machines, Repair};
+use crate::model::log::Proposal;
+use crate::model::{Fault, NamespaceId};
+use crate::raft::protocol::entry;
+use crate::raft::snapshots::seed::{Replayed, RestoreEntry, replay_entry, replay_until_restore};
+use crate::raft::snapshots::{Snapshots, load_newest};
+use crate::raft::state::restored::{MachineFactory, NewStore, Restored};
+use crate::storage::blocks::Search;
+use crate::storage::snapshot::{SnapshotId, SnapshotStore};
+use crate::storage::wal::{Wal, WalEntry};
+use bytes::Bytes;
+use std::collections::BTreeSet;
+
+/// The scratch store of a running member lives beside the real one.
+const SCRATCH_CACHE_BYTES: u64 = 1 << 20;
+
+pub(crate) struct OwnFiles {
+    wal: Wal,
+    snapshots: SnapshotStore,
+    factory: MachineFactory,
+}
+
+/// The state at the end of a stopped member's log.
+pub(crate) struct RecoveredState {
+    pub(crate) machines: Machines,
+    /// The entry before which the replay had to stop, because it names a backup that never reached the member.
+    pub(crate) stopped_at: Option<u64>,
+    /// How many writes were left out, because what they did depends on a lost value.
+    pub(crate) skipped_writes: u64,
+}
+
+impl Snapshots {
+    pub(crate) fn own_files(&self, wal: Wal) -> OwnFiles {
+        let mut factory = self.restorer.clone();
+        factory.machine.value_cache_bytes = factory.machine.value_cache_bytes.min(SCRATCH_CACHE_BYTES);
+        OwnFiles { wal, snapshots: self.store.clone(), factory }
+    }
+}
+
+fn has_open_search(repairs: &[(NamespaceId, Repair)]) -> bool {
+    repairs.iter().any(|(_, repair)| !repair.list_wanted(Some(Search::NotHere)).is_empty())
+}
+
+impl OwnFiles {
+    pub(crate) fn new(wal: Wal, snapshots: SnapshotStore, new_store: NewStore, machine: machine::Options) -> Self {
+        Self { wal, snapshots, factory: MachineFactory { new_store, machine } }
+    }
+
+    /// Looks for the missing records that it has not looked for yet, in the log up to entry `applied`. Those that it
+    /// does not find become `Search::NotHere`. Returns `false` if some have to be looked for again.
+    pub(crate) fn search(
+        &self,
+        repairs: &[(NamespaceId, Repair)],
+        applied: u64,
+        is_stopping: &dyn Fn() -> bool,
+    ) -> Result<bool, Fault> {
+        let whole_log = self.wal.purged().is_none().then_some(None);
+        let bases = whole_log.into_iter().chain(self.snapshots.list_ids()?.into_iter().rev().map(Some));
+        let mut is_conclusive = true;
+        for base in bases.take_while(|_| has_open_search(repairs) && !is_stopping()) {
+            if let Err(fault) = self.search_from(base, repairs, applied, is_stopping) {
+                tracing::debug!(%fault, ?base, "could not rebuild all records from a snapshot and the log");
+                is_conclusive &= !matches!(fault, Fault::Io { .. });
+            }
+        }
+        for (_, repair) in repairs.iter().filter(|_| !is_stopping()) {
+            let mut places = repair.list_wanted(Some(Search::NotHere));
+            if !is_conclusive {
+                // A read error may pass. Giving up on the other records would let go of their last copy.
+                repair.retain_in_value_files(&mut places);
+            }
+            repair.advance_search(&places, Search::NotHere);
+        }
+        Ok(!has_open_search(repairs))
+    }
+
+    fn search_from(
+        &self,
+        base: Option<SnapshotId>,
+        repairs: &[(NamespaceId, Repair)],
+        applied: u64,
+        is_stopping: &dyn Fn() -> bool,
+    ) -> Result<(), Fault> {
+        let Restored { machine: mut scratch, .. } = match base {
+            Some(id) => self.factory.load_into_store(self.snapshots.read(id)?, (self.factory.new_store)()?)?,
+            None => self.factory.create_empty()?,
+        };
+        let voided = self.snapshots.list_voided()?;
+        let replayed = replay_until_restore(&self.wal, &mut scratch, |scratch, logged| {
+            if logged.index > applied || is_stopping() {
+                return Ok(Replayed::Later);
+            }
+            replay_entry(scratch, &entry::without_voided(logged, &voided)?, None)
+        });
+        // What was applied before a fault is still right.
+        for (namespace, repair) in repairs {
+            let Some(source) = scratch.readers().get(*namespace).map(|reader| reader.begin_repair()) else { continue };
+            let mut wanted = &repair.list_wanted(None)[..];
+            while !wanted.is_empty() {
+                let copies = source.find_copies(wanted, false)?;
+                repair.accept_copies(&copies)?;
+                wanted = &wanted[copies.answered..];
+            }
+        }
+        replayed.map(drop)
+    }
+
+    /// Builds the state at the end of the log, committed or not. Records of which these files have no copy are lost.
+    pub(crate) fn recover_state(&self) -> Result<RecoveredState, Fault> {
+        let load = |_, reader| self.factory.load_into_store(reader, (self.factory.new_store)()?);
+        let Restored { machine: mut machines, .. } = load_newest(&self.snapshots, &mut BTreeSet::new(), load)?
+            .map_or_else(|| self.factory.create_empty(), Ok)?;
+        let (voided, mut skipped_writes, mut stopped_at) = (self.snapshots.list_voided()?, 0, None);
+        let mut apply = |machines: &mut Machines, logged: &WalEntry| {
+            self.apply_despite_damage(machines, entry::without_voided(logged, &voided)?, &mut skipped_writes)
+        };
+        self.repair_or_give_up(&machines)?;
+        while let Some(RestoreEntry { at, batch, wanted }) = replay_until_restore(&self.wal, &mut machines, &mut apply)?
+        {
+            let Some(file) = self.snapshots.read_staged(&wanted.digest)? else {
+                stopped_at = Some(at.index);
+                break;
+            };
+            let backup = Machines::restore_with_shared_storage(&machines.reader(), &self.factory.machine, file)?;
+            machines.restore_backup(wanted.single_namespace(), backup, at, &batch)?;
+        }
+        Ok(RecoveredState { machines, stopped_at, skipped_writes })
+    }
+
+    fn apply_despite_damage(
+        &self,
+        machines: &mut Machines,
+        mut logged: Bytes,
+        skipped_writes: &mut u64,
+    ) -> Result<Replayed, Fault> {
+        let mut without_reads = None;
+        loop {
+            let (fault, position) = match (replay_entry(machines, &logged, None), machines.interrupted_at()) {
+                (Err(fault), Some(position)) => (fault, position),
+                (replayed, _) => return replayed,
+            };
+            if !fault.is_value_lost() {
+                self.repair_or_give_up(machines)?;
+            } else if without_reads.replace(position) == Some(position) {
+                logged = entry::amend(&logged, position, Proposal::void)?;
+                *skipped_writes += 1;
+            } else {
+                logged = entry::amend(&logged, position, Proposal::drop_reads)?;
+            }
+        }
+    }
+
+    fn repair_or_give_up(&self, machines: &Machines) -> Result<(), Fault> {
+        let repairs = machines.readers().list_repairs();
+        repairs.iter().try_for_each(|(_, repair)| repair.salvage())?;
+        self.search(&repairs, machines.applied().map_or(0, |at| at.index), &|| false)?;
+        repairs.iter().for_each(|(_, repair)| repair.advance_search(&repair.list_wanted(None), Search::Lost));
+        Ok(())
+    }
+}

@@ -1,0 +1,176 @@
+//! Finds blocks that cannot be read, and writes them again if a good copy is at hand.
+//!
+//! A read that fails queues its block, and so does the check of the value files. The owner of the store empties the
+//! queue: a block is either rewritten here, or replaced by missing records (`gaps`). This module must not know where
+//! other copies of a record are.
+
+use super::generations::BlockPlace;
+use super::read::{BlockLocation, BlockSource};
+use super::state::{SealedBlock, SealedContent, State};
+use super::{BlockStore, Shared};
+use crate::model::{Fault, Revision};
+use crate::storage::record::Block;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// How many blocks one step of the check lists while it holds the store's lock.
+const CHECKED_BLOCKS_MAX: usize = 256;
+
+/// The damage to all histories that share the engines.
+#[derive(Debug, Default)]
+pub(super) struct Damage {
+    /// The blocks that wait for repair.
+    pub(super) blocks: BTreeSet<BlockPlace>,
+    /// Whether the writer should start a new value file, because the open one is damaged or missing.
+    pub(super) is_open_file_suspect: bool,
+    pub(super) counts: DamageCounts,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct DamageCounts {
+    pub(crate) found_blocks: u64,
+    pub(crate) repaired_records: u64,
+}
+
+/// How far a check of the value files has got.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct CheckCursor {
+    /// The number of the file among the engines, and the last block in it that was checked.
+    file: u64,
+    after: Option<BlockPlace>,
+    /// The newest file when the check began. Later ones are left to the next check, so that this one ends.
+    last_file: Option<u64>,
+}
+
+impl State {
+    /// Whether the map still has this block in the same engine.
+    fn is_still_at(&self, located: &BlockLocation) -> bool {
+        let info = self.block_info((located.history, located.first));
+        info.is_some_and(|info| (info.id, info.engine_number) == (located.id, located.engine_number))
+    }
+
+    /// Lists the next blocks of one value file, up to about `bytes_max`.
+    fn list_blocks_to_check(&self, cursor: &mut CheckCursor, bytes_max: u64) -> Result<Vec<BlockLocation>, Fault> {
+        let files = &self.engines.generations.files;
+        let last_file = *cursor.last_file.get_or_insert(files.last().map_or(0, |file| file.number));
+        let (mut blocks, mut bytes) = (Vec::new(), 0);
+        for file in files.iter().filter(|file| (cursor.file..=last_file).contains(&file.number)) {
+            let after = cursor.after.filter(|_| file.number == cursor.file);
+            let rest = file.blocks.range(after.unwrap_or((0, (Revision::MIN, 0)))..).filter(|at| Some(**at) != after);
+            for (place, info) in rest.filter_map(|place| Some((*place, self.block_info(*place)?))) {
+                blocks.push(self.engines.locate_block(place, info)?);
+                bytes += info.bytes;
+                if bytes >= bytes_max || blocks.len() == CHECKED_BLOCKS_MAX {
+                    break;
+                }
+            }
+            if let Some(last) = blocks.last() {
+                (cursor.file, cursor.after) = (file.number, Some((last.history, last.first)));
+                break;
+            }
+        }
+        Ok(blocks)
+    }
+}
+
+impl Shared {
+    /// Queues a block for repair, and returns the fault for the read that met it.
+    pub(super) fn report_damage(&self, located: &BlockLocation, cause: &Fault) -> Fault {
+        let mut state = self.state.lock();
+        let is_first = state.engines.damage.blocks.is_empty();
+        if state.is_still_at(located) && state.engines.damage.blocks.insert((located.history, located.first)) {
+            let engines = &mut state.engines;
+            engines.damage.counts.found_blocks += 1;
+            engines.damage.is_open_file_suspect |= located.engine_number == engines.generations.open_file;
+            drop(state);
+            // A missing file would otherwise take a line for each of its blocks.
+            if is_first {
+                tracing::error!(fault = %cause, "found damaged data on this member's disk");
+            }
+        }
+        Fault::damaged_value(cause.to_string())
+    }
+
+    /// Queues a good copy of a stored block for writing, in place of the stored one.
+    fn rewrite_block(&self, located: &BlockLocation, copy: &Block) -> Result<(), Fault> {
+        let mut state = self.lock_when_queue_has_room();
+        state.engines.check_usable()?;
+        let (place, true) = ((located.history, located.first), state.is_still_at(located)) else { return Ok(()) };
+        let State { histories, engines, .. } = &mut *state;
+        let Some(history) = histories.get_mut(&located.history) else { return Ok(()) };
+        let Some(info) = history.blocks.get_mut(&located.first) else { return Ok(()) };
+        let (content, weight) = (SealedContent::Encoded(copy.bytes().clone()), copy.size());
+        let sealed = Arc::new(SealedBlock { id: info.id, place, content, weight, is_large: info.is_large });
+        if let Some(former) = info.engine_number.take() {
+            engines.release_block(former, place, info.bytes);
+        }
+        engines.pending.insert(info.id, Arc::clone(&sealed));
+        engines.pending_bytes += weight;
+        engines.queue.push_back(sealed);
+        engines.damage.blocks.remove(&place);
+        engines.damage.counts.repaired_records += u64::from(info.records);
+        history.gaps.changes += 1;
+        self.work_available.notify_one();
+        Ok(())
+    }
+}
+
+impl BlockStore {
+    /// Whether a block of any history that shares the engines waits for repair.
+    pub(crate) fn has_any_damaged_block(&self) -> bool {
+        !self.shared.state.lock().engines.damage.blocks.is_empty()
+    }
+
+    /// Returns how many blocks of this history wait for repair.
+    pub(crate) fn count_damaged_blocks(&self) -> usize {
+        self.shared.state.lock().engines.damage.blocks.range(self.all_places()).count()
+    }
+
+    fn all_places(&self) -> std::ops::Range<BlockPlace> {
+        (self.number, (Revision::MIN, 0))..(self.number + 1, (Revision::MIN, 0))
+    }
+
+    /// Returns what has happened in all histories that share the engines since the last call.
+    pub(crate) fn take_damage_counts(&self) -> DamageCounts {
+        std::mem::take(&mut self.shared.state.lock().engines.damage.counts)
+    }
+
+    /// Rewrites this history's queued blocks that are cached, or can be read after all, as in a file that was removed
+    /// while it was open. Returns the others, in order.
+    pub(super) fn rewrite_readable_blocks(&self) -> Result<Vec<BlockLocation>, Fault> {
+        let queued = {
+            let state = self.shared.state.lock();
+            let places = state.engines.damage.blocks.range(self.all_places());
+            let known = places.filter_map(|place| Some((*place, state.block_info(*place)?)));
+            known.map(|(place, info)| state.engines.locate_block(place, info)).collect::<Result<Vec<_>, _>>()?
+        };
+        let mut unreadable = Vec::new();
+        for located in queued {
+            match self.shared.cache.get(located.id).or_else(|| self.shared.read_stored_block(&located).ok()) {
+                Some(copy) => self.shared.rewrite_block(&located, &copy)?,
+                None => unreadable.push(located),
+            }
+        }
+        Ok(unreadable)
+    }
+
+    /// Verifies about `bytes_max` of the value files on the disk, for all histories that share them. Returns how many
+    /// bytes that was, or `None` at the end.
+    pub(crate) fn check_value_files(&self, cursor: &mut CheckCursor, bytes_max: u64) -> Result<Option<u64>, Fault> {
+        let blocks = self.shared.state.lock().list_blocks_to_check(cursor, bytes_max)?;
+        let Some(BlockSource::ValueFile(engine)) = blocks.first().map(|first| &first.source) else { return Ok(None) };
+        let blocks: Vec<_> =
+            blocks.iter().filter_map(|located| Some((located, engine.find_slot(located.id)?))).collect();
+        // The system's cached copy may be the last good one, so read it before it is dropped.
+        let copies: Vec<_> = blocks.iter().map(|(_, slot)| engine.file.read_block(*slot).ok()).collect();
+        let named = engine.file.reopen();
+        named.iter().for_each(|named| blocks.iter().for_each(|(_, slot)| named.evict_from_cache(*slot)));
+        for ((located, slot), copy) in blocks.iter().zip(copies) {
+            if let Err(cause) = named.as_ref().map_err(Fault::clone).and_then(|named| named.check_block(*slot)) {
+                self.shared.report_damage(located, &cause);
+                copy.iter().try_for_each(|copy| self.shared.rewrite_block(located, copy))?;
+            }
+        }
+        Ok(Some(blocks.iter().map(|(_, slot)| slot.bytes()).sum()))
+    }
+}
