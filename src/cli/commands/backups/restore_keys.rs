@@ -130,7 +130,7 @@ pub(super) async fn restore_prefix(
     send_changes(session, &changes).await.map(|()| done)
 }
 
-/// Writes the lost values under `prefix` again, with their leases. An older value is never put in the place of one.
+/// Writes the lost values under `prefix` again. An older value is never put in the place of one.
 pub(super) async fn restore_lost_values(
     session: &mut Session,
     prefix: &[u8],
@@ -141,9 +141,7 @@ pub(super) async fn restore_lost_values(
     for after in &then {
         let before = now.get(&*after.key).filter(|before| before.mod_revision == after.mod_revision);
         if before.is_some() && lost.remove(&*after.key) {
-            let mut change = plan_key_change(&after.key, before, Some(after));
-            change.op["put"]["keep_ttl"] = true.into();
-            changes.push(change);
+            changes.push(plan_key_change(&after.key, before, Some(after)));
         }
     }
     send_changes(session, &changes).await?;
@@ -152,7 +150,11 @@ pub(super) async fn restore_lost_values(
     }
     let keys: Vec<_> = lost.iter().map(|key| format!("'{}'", escape_bytes(key))).collect();
     Err(CliError::Failed {
-        message: format!("the backup lacks the lost value of {}. Values restored: {}", keys.join(", "), changes.len()),
+        message: format!(
+            "cannot restore {}: the backup lacks that value, or the key has a lease. Values restored: {}",
+            keys.join(", "),
+            changes.len()
+        ),
         hint: Some(
             "write each of those keys again, or delete it. `tenure history KEY` may have an older value".to_owned(),
         ),
