@@ -193,7 +193,8 @@ fn check_files(disk: &SimDisk) -> Result<(), Failure> {
         next = view.events_in_ranges(&[KeyRange::all()], next, usize::MAX)?.upto + 1;
     }
     for number in 0..ARCHIVE_KEYS {
-        if view.get(&Caller::System, &archive_key(number), 0)?.is_none_or(|kv| kv.value != archive_value(number)) {
+        // The snapshot may be older than the last of them. One that it lacks by mistake would fail its state hash.
+        if view.get(&Caller::System, &archive_key(number), 0)?.is_some_and(|kv| kv.value != archive_value(number)) {
             return Err(Failure::Fault(format!("archive/{number} has a wrong byte")));
         }
     }

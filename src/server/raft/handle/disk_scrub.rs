@@ -20,7 +20,7 @@ const PAUSE_FACTOR: u32 = 30;
 const PAUSE_MIN: Duration = Duration::from_secs(60);
 const PAUSE_MAX: Duration = Duration::from_secs(12 * 3600);
 const STEP_BYTES: u64 = 1 << 20;
-const BYTES_PER_SECOND: u64 = 8 << 20;
+const BYTES_PER_SECOND: u64 = 4 << 20;
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(repairs: Arc<Repairs>) {

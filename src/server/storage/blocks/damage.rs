@@ -164,7 +164,7 @@ impl BlockStore {
         // The system's cached copy may be the last good one, so read it before it is dropped.
         let copies: Vec<_> = blocks.iter().map(|(_, slot)| engine.file.read_block(*slot).ok()).collect();
         let named = engine.file.reopen();
-        named.iter().for_each(|named| blocks.iter().for_each(|(_, slot)| named.evict_from_cache(*slot)));
+        named.iter().for_each(|named| named.evict_from_cache(blocks.iter().map(|(_, slot)| *slot)));
         for ((located, slot), copy) in blocks.iter().zip(copies) {
             if let Err(cause) = named.as_ref().map_err(Fault::clone).and_then(|named| named.check_block(*slot)) {
                 self.shared.report_damage(located, &cause);

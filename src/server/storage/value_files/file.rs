@@ -19,8 +19,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// A file is synced whenever it has grown by this much. Otherwise the kernel writes hundreds of megabytes at once, and
 /// the log's syncs have to wait for that.
 const SYNC_INTERVAL_BYTES: u64 = 2 * SYNC_STEP_BYTES;
-/// The usual size of a page in the system's cache.
-const EVICTION_MARGIN_BYTES: u64 = 4 << 10;
+/// The largest unit in which Linux caches a file. It drops only the units that lie wholly within a range.
+const CACHE_UNIT_BYTES: u64 = 2 << 20;
 
 pub(crate) struct ValueFile {
     files: Arc<ValueFiles>,
@@ -165,11 +165,11 @@ pub(crate) struct NamedFile {
 }
 
 impl NamedFile {
-    /// Drops the system's cached copy of a block, so that `check_block` reads it from the disk.
-    pub(crate) fn evict_from_cache(&self, slot: Slot) {
-        // The system drops only the pages that lie wholly within the range.
-        let start = slot.offset.saturating_sub(EVICTION_MARGIN_BYTES);
-        self.file.evict_from_cache(start, slot.offset - start + slot.bytes() + EVICTION_MARGIN_BYTES);
+    /// Drops the system's cached copies of these blocks, so that `check_block` reads them from the disk.
+    pub(crate) fn evict_from_cache(&self, slots: impl Iterator<Item = Slot> + Clone) {
+        let start = slots.clone().map(|slot| slot.offset - slot.offset % CACHE_UNIT_BYTES).min();
+        let end = slots.map(|slot| (slot.offset + slot.bytes()).next_multiple_of(CACHE_UNIT_BYTES)).max();
+        start.zip(end).into_iter().for_each(|(start, end)| self.file.evict_from_cache(start, end - start));
     }
 
     pub(crate) fn check_block(&self, slot: Slot) -> Result<(), Fault> {
