@@ -53,6 +53,7 @@ pub(super) fn register_handlers(service: &Service) {
                 | Question::Report(_)
                 | Question::Erase(_)
                 | Question::TakeLeadership { .. }
+                | Question::Voters { .. }
                 | Question::Replica { .. } => Err(Fault::Invariant("that is asked of every member".to_owned()).into()),
                 Question::AutopilotStatus => {
                     Ok(codec::encode(&service.autopilot().describe_as_leader().await?)?.into())
@@ -86,6 +87,9 @@ pub(super) fn register_handlers(service: &Service) {
             Question::TakeLeadership { group } => {
                 service.inspect(|service| service.autopilot().request_leadership(group));
                 Ok(Bytes::new())
+            }
+            Question::Voters { group } => {
+                Ok(codec::encode(&service.and_then(|service| service.groups().list_voter_sets(group)))?.into())
             }
             Question::NamespacePorts => {
                 Ok(codec::encode(&service.map(|service| service.ports().describe_own_listeners()))?.into())

@@ -57,6 +57,8 @@ pub(super) enum Question {
     AutopilotStatus,
     /// Asks any member to take over the leadership of a group. The answer is empty, and does not wait for that.
     TakeLeadership { group: GroupId },
+    /// Asks any member for the newest voters in its log of a group. The answer is an `Option<Vec<VoterSet>>`.
+    Voters { group: GroupId },
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

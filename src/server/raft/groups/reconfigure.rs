@@ -1,14 +1,13 @@
-//! Brings a group's membership to the wanted replicas, one step at a time: add a learner, promote it once it has caught
-//! up, and remove a voter that is no longer wanted.
+//! Brings a group's membership to the wanted replicas, one step at a time: add a learner, change the voters once it has
+//! caught up, and remove a learner that is no longer wanted.
 //!
-//! Invariants: a step depends only on the current membership, so any leader continues where another stopped; a voter is
-//! removed only while the group has more voters than it should; a replica counts only for what it has applied. It
-//! must not know why a replica is wanted.
+//! Invariants: a step depends only on the current membership, so any leader continues where another stopped; a replica
+//! takes another's place in one joint change, so the group never depends on the newcomer; a replica counts only for what
+//! it has applied. It must not know why a replica is wanted.
 
 use crate::model::group::ReplicaId;
 use crate::model::{Failure, Why};
 use crate::raft::handle::consensus::Consensus;
-use crate::raft::handle::membership::LAG_MAX;
 use crate::raft::protocol::message::{Change, MemberState};
 use crate::raft::protocol::types::Member;
 use crate::storage::mutant::LaterMutant;
@@ -23,16 +22,24 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) enum MembershipStep {
     /// Adds a learner, or records a member's new name.
     SetNode(ReplicaId, Member),
-    Promote(ReplicaId),
-    Remove(ReplicaId),
+    /// Those that leave become learners.
+    ChangeVoters {
+        leaving: BTreeSet<ReplicaId>,
+        joining: BTreeSet<ReplicaId>,
+    },
+    RemoveLearner(ReplicaId),
 }
 
 impl fmt::Display for MembershipStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::SetNode(id, node) => write!(f, "place replica {id:016x} on {}", node.name),
-            Self::Promote(id) => write!(f, "promote replica {id:016x}"),
-            Self::Remove(id) => write!(f, "remove replica {id:016x}"),
+            Self::ChangeVoters { leaving, joining } => match (leaving.is_empty(), joining.is_empty()) {
+                (true, _) => write!(f, "promote replicas {joining:016x?}"),
+                (_, true) => write!(f, "demote replicas {leaving:016x?}"),
+                _ => write!(f, "replace replicas {leaving:016x?} with {joining:016x?}"),
+            },
+            Self::RemoveLearner(id) => write!(f, "remove replica {id:016x}"),
         }
     }
 }
@@ -45,23 +52,32 @@ pub(crate) fn plan_membership_step(
     size: usize,
 ) -> Option<MembershipStep> {
     let (voters, learners): (Vec<_>, Vec<_>) = states.iter().partition(|state| state.voter);
-    let is_unwanted = |state: &&&MemberState| !wanted.contains_key(&state.id);
-    let leaves_quorum = |leaving: &&&MemberState| {
-        let reachable = voters.iter().filter(|voter| voter.id != leaving.id && voter.in_reach).count();
-        let is_surplus = voters.len() > size || (voters.len() == size && LaterMutant::ReplicaRemovedEarly.is_active());
-        is_surplus && reachable > (voters.len() - 1) / 2
-    };
-    // An unreachable voter goes first, and the leader last.
-    let surplus =
-        voters.iter().filter(is_unwanted).filter(leaves_quorum).min_by_key(|voter| (voter.in_reach, voter.leads));
-    if let Some(leaving) = learners.iter().find(is_unwanted).or(surplus) {
-        return Some(MembershipStep::Remove(leaving.id));
+    if let Some(unwanted) = learners.iter().find(|learner| !wanted.contains_key(&learner.id)) {
+        return Some(MembershipStep::RemoveLearner(unwanted.id));
     }
-    if let Some(learner) = learners.iter().find(|learner| learner.is_caught_up()) {
-        return Some(MembershipStep::Promote(learner.id));
+    let mut unwanted: Vec<_> = voters.iter().copied().filter(|voter| !wanted.contains_key(&voter.id)).collect();
+    // An unreachable voter goes first, and the leader last.
+    unwanted.sort_by_key(|voter| (voter.in_reach, voter.leads));
+    let ready: Vec<_> = learners.iter().copied().filter(|learner| learner.is_caught_up()).collect();
+    let change = |(leaving, joining): (usize, usize)| {
+        let to_ids = |states: &[&MemberState]| states.iter().map(|state| state.id).collect::<BTreeSet<_>>();
+        let (leaving, joining) = (to_ids(unwanted.get(..leaving)?), to_ids(ready.get(..joining)?));
+        let reachable = voters.iter().filter(|voter| voter.in_reach && !leaving.contains(&voter.id)).count();
+        let has_quorum = reachable + joining.len() > (voters.len() + joining.len() - leaving.len()) / 2;
+        let is_change = leaving.len() + joining.len() > 0;
+        (has_quorum && is_change).then_some(MembershipStep::ChangeVoters { leaving, joining })
+    };
+    let surplus = (voters.len() + usize::from(LaterMutant::ReplicaRemovedEarly.is_active())).saturating_sub(size);
+    let shrink = (surplus.min(unwanted.len()), 0);
+    // The only voter needs a second one to which it can pass the leadership.
+    let replace = if voters.len() == 1 && !unwanted.is_empty() { (0, 1) } else { (1, 1) };
+    // One more voter alone would add a member that the group depends on, but no tolerance.
+    let grow = (0, size.saturating_sub(voters.len()).min(1 + voters.len() % 2));
+    if let Some(step) = [shrink, replace, grow].into_iter().find_map(change) {
+        return Some(step);
     }
     // Only one learner is sent the data at a time.
-    let may_add = !learners.iter().any(|learner| learner.in_reach);
+    let may_add = learners.iter().all(|learner| !learner.in_reach || learner.is_caught_up());
     let is_due = |(id, node): &(&ReplicaId, &Member)| {
         states.iter().find(|state| state.id == **id).map_or(may_add, |state| state.member != **node)
     };
@@ -74,36 +90,45 @@ pub(crate) async fn take_membership_step(
     step: MembershipStep,
     timeout: Duration,
 ) -> Result<(), Failure> {
-    let change = match step {
+    let (leaving, joining) = match step {
         MembershipStep::SetNode(id, node) => return consensus.membership().set_node(id, node).await,
-        MembershipStep::Promote(id) => {
-            wait_until_majority_applied(consensus, &[id].into(), timeout).await?;
-            Change::Promote { id, max_lag: LAG_MAX, wait_ms: 0 }
+        MembershipStep::RemoveLearner(id) => {
+            return consensus
+                .membership()
+                .change_as_leader(Change::Remove { id, force: false }, timeout)
+                .await
+                .map(drop);
         }
-        MembershipStep::Remove(id) => {
-            let mut voters = consensus.roster().voters();
-            if voters.remove(&id) {
-                wait_until_majority_applied(consensus, &voters, timeout).await?;
-            }
-            Change::Remove { id, force: false }
-        }
+        MembershipStep::ChangeVoters { leaving, joining } => (leaving, joining),
     };
-    consensus.membership().change_as_leader(change, timeout).await.map(drop)
+    let old = consensus.roster().voters();
+    let new = &(&old - &leaving) | &joining;
+    wait_until_applied(consensus, &new, &joining, timeout).await?;
+    if !new.contains(&consensus.state().id) {
+        // Any other leader would have to hand over again.
+        let states = consensus.roster().local_states().unwrap_or_default();
+        let heir = states.iter().find(|state| state.voter && state.is_caught_up() && new.contains(&state.id));
+        consensus.membership().change_as_leader(Change::Lead { to: heir.map(|heir| heir.id) }, timeout).await?;
+        return Err(Failure::not_proposed(Why::NoLeader));
+    }
+    consensus.membership().set_voters(old, new).await
 }
 
-/// Waits until a majority of `replicas` has applied as much as this one has now. A matching log is not enough: a few
-/// entries can hold much data, and the entry of a move or a restore only names a file, which a replica fetches later.
-async fn wait_until_majority_applied(
+/// Waits until all of `joining`, and a majority of `voters`, have applied as much as this replica has now. A matching
+/// log is not enough: a few entries can hold much data, and the entry of a move or a restore only names a file, which a
+/// replica fetches later.
+async fn wait_until_applied(
     consensus: &Consensus,
-    replicas: &BTreeSet<ReplicaId>,
+    voters: &BTreeSet<ReplicaId>,
+    joining: &BTreeSet<ReplicaId>,
     timeout: Duration,
 ) -> Result<(), Failure> {
     let index = consensus.state().applied;
     let wait = async {
         loop {
             let reports = consensus.roster().describe_all(REPORT_TIMEOUT).await;
-            let done = reports.iter().filter(|(id, report)| replicas.contains(id) && report.applied >= index);
-            if done.count() > replicas.len() / 2 {
+            let is_done = |id: &ReplicaId| reports.get(id).is_some_and(|report| report.applied >= index);
+            if joining.iter().all(is_done) && voters.iter().filter(|id| is_done(id)).count() > voters.len() / 2 {
                 return;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -115,8 +140,9 @@ async fn wait_until_majority_applied(
 #[cfg(test)]
 mod tests {
     use super::super::build_replica_node;
-    use super::MembershipStep::{Promote, Remove, SetNode};
+    use super::MembershipStep::{ChangeVoters, RemoveLearner, SetNode};
     use super::*;
+    use crate::raft::handle::membership::LAG_MAX;
 
     fn node(id: ReplicaId) -> Member {
         build_replica_node(id, format!("n{id}"))
@@ -149,20 +175,40 @@ mod tests {
         plan_membership_step(states, &wanted.iter().map(|id| (*id, node(*id))).collect(), size)
     }
 
-    #[test]
-    fn replacing_all_voters_never_leaves_fewer_than_three() {
-        let (mut states, mut steps) = (vec![voter(1), voter(2), voter(3)], Vec::new());
-        while let Some(step) = plan(&states, &[4, 5, 6], 3) {
-            match &step {
-                SetNode(id, _) => states.push(learner(*id)),
-                Promote(id) => states.iter_mut().for_each(|state| state.voter |= state.id == *id),
-                Remove(id) => states.retain(|state| state.id != *id),
+    fn change(leaving: &[ReplicaId], joining: &[ReplicaId]) -> MembershipStep {
+        ChangeVoters { leaving: leaving.iter().copied().collect(), joining: joining.iter().copied().collect() }
+    }
+
+    /// Takes steps until there is none. Returns each set of voters that the group has.
+    fn settle(mut states: Vec<MemberState>, wanted: &[ReplicaId]) -> Vec<Vec<ReplicaId>> {
+        let list_voters = |states: &[MemberState]| states.iter().filter(|at| at.voter).map(|at| at.id).collect();
+        let mut passed: Vec<Vec<ReplicaId>> = vec![list_voters(&states)];
+        while let Some(step) = plan(&states, wanted, wanted.len()) {
+            match step {
+                SetNode(id, _) => states.push(learner(id)),
+                RemoveLearner(id) => states.retain(|state| state.id != id),
+                ChangeVoters { leaving, joining } => {
+                    states.iter_mut().for_each(|at| at.voter ^= leaving.contains(&at.id) || joining.contains(&at.id));
+                    passed.push(list_voters(&states));
+                }
             }
-            assert!((3..=4).contains(&states.iter().filter(|state| state.voter).count()), "after {step:?}");
-            steps.push(step);
         }
-        assert_eq!(states, [voter(4), voter(5), voter(6)]);
-        assert_eq!(steps.last(), Some(&Remove(1)), "the leader leaves last");
+        assert_eq!(states.iter().map(|state| state.id).collect::<Vec<_>>(), wanted);
+        passed
+    }
+
+    #[test]
+    fn voters_are_replaced_in_place_and_the_leader_last() {
+        let passed = settle(vec![voter(1), voter(2), down(voter(3))], &[4, 5, 6]);
+        assert_eq!(passed, [[1, 2, 3], [1, 2, 4], [1, 4, 5], [4, 5, 6]]);
+        assert_eq!(settle(vec![voter(1)], &[2]), [vec![1], vec![1, 2], vec![2]]);
+    }
+
+    #[test]
+    fn group_grows_and_shrinks_through_odd_sizes() {
+        assert_eq!(settle(vec![voter(1)], &[1, 2, 3, 4, 5]), [vec![1], vec![1, 2, 3], vec![1, 2, 3, 4, 5]]);
+        assert_eq!(settle((1..=5).map(voter).collect(), &[1, 2, 3]), [vec![1, 2, 3, 4, 5], vec![1, 2, 3]]);
+        assert_eq!(settle(vec![voter(1)], &[1, 2]), [vec![1], vec![1, 2]], "unless an operator asks for another");
     }
 
     #[test]
@@ -175,14 +221,14 @@ mod tests {
 
     #[test]
     fn removal_keeps_a_reachable_majority() {
-        assert_eq!(plan(&[voter(1), voter(2), down(voter(3)), voter(4)], &[1, 4, 5], 3), Some(Remove(3)));
+        assert_eq!(plan(&[voter(1), voter(2), down(voter(3)), voter(4)], &[1, 4, 5], 3), Some(change(&[3], &[])));
         assert_eq!(plan(&[voter(1), down(voter(2)), down(voter(3))], &[3], 1), None);
     }
 
     #[test]
     fn learner_that_is_down_holds_up_no_other() {
         assert_eq!(plan(&[voter(1), down(learner(2))], &[1, 2, 3], 3), Some(SetNode(3, node(3))));
-        assert_eq!(plan(&[voter(1), down(learner(2))], &[1], 1), Some(Remove(2)));
+        assert_eq!(plan(&[voter(1), down(learner(2))], &[1], 1), Some(RemoveLearner(2)));
     }
 
     #[test]

@@ -51,6 +51,11 @@ impl Roster {
         self.replica.link.server_metrics.borrow_watched().membership_config.voter_ids().collect()
     }
 
+    /// Returns each set of voters of which a leader needs a majority. There are two during a change.
+    pub(crate) fn list_voter_sets(&self) -> Vec<BTreeSet<MemberId>> {
+        self.replica.link.server_metrics.borrow_watched().membership_config.membership().get_joint_config().clone()
+    }
+
     #[must_use]
     pub fn get(&self, id: MemberId) -> Option<Member> {
         let metrics = self.replica.link.server_metrics.borrow_watched();

@@ -72,6 +72,9 @@ impl Groups<'_> {
                 tracing::debug!(group = self.core.group_id(), %failure, "failed to change a group's membership, will retry");
             }
             let is_settled = self.find_own_group().is_some_and(|group| group.is_settled());
+            if !is_settled && let Err(failure) = self.report_if_lost(STEP_TIMEOUT).await {
+                tracing::debug!(group = self.core.group_id(), %failure, "failed to report a lost group, will retry");
+            }
             let pause = if is_settled { IDLE_INTERVAL } else { BUSY_INTERVAL };
             if let Ok(Err(_)) = tokio::time::timeout(pause, table.changed()).await {
                 return;

@@ -9,7 +9,7 @@ use crate::telemetry::groups::{GroupSample, GroupsSample, ReplicaSample};
 use futures_util::future::join_all;
 use std::time::Duration;
 
-/// How long after its start a member waits for its groups' leaders before it reports that it is ready without them.
+/// How long after a replica has loaded its member waits for a leader there, before it reports that it is ready without.
 const LEADER_PATIENCE: Duration = Duration::from_secs(10);
 
 struct Trouble {
@@ -21,10 +21,10 @@ struct Trouble {
 /// These methods are called on the handle of `default`.
 impl Groups<'_> {
     /// Checks the replicas that vote here, if any. A rolling restart thus waits until they have caught up.
-    pub(in crate::service) async fn check_replicas(self, timeout: Duration, uptime: Duration) -> Option<Check> {
+    pub(in crate::service) async fn check_replicas(self, timeout: Duration) -> Option<Check> {
         let (table, member) = (self.core.group_table(), self.core.member().id);
         let held = table.groups.iter().filter(|(_, group)| group.list_holders().any(|holder| holder == member));
-        let checked = join_all(held.map(|(id, _)| self.find_trouble(*id, timeout, uptime))).await;
+        let checked = join_all(held.map(|(id, _)| self.find_trouble(*id, timeout))).await;
         if checked.is_empty() {
             return None;
         }
@@ -34,10 +34,14 @@ impl Groups<'_> {
         Some(Check { name: "groups", result, vital: troubles.iter().any(|trouble| trouble.is_starting) })
     }
 
-    async fn find_trouble(self, group: GroupId, timeout: Duration, uptime: Duration) -> Option<Trouble> {
-        let running = self.find_running(group);
-        let (why, is_expected) = match running.filter(|running| running.core.header().leader_name.is_some()) {
-            None => ("no leader is known".to_owned(), uptime < LEADER_PATIENCE),
+    async fn find_trouble(self, group: GroupId, timeout: Duration) -> Option<Trouble> {
+        let (why, is_expected) = match self.find_running(group) {
+            None => ("its replica is loading".to_owned(), true),
+            Some(running) if running.core.header().leader_name.is_none() => {
+                let (loaded, now) =
+                    (self.state.loaded_at.read().get(&group).copied(), self.core.parts().clock.monotonic());
+                ("no leader is known".to_owned(), loaded.is_none_or(|loaded| now < loaded + LEADER_PATIENCE))
+            }
             Some(running) => match running.core.read_barrier(&Context::system(timeout)).await {
                 Ok(()) => {
                     self.state.caught_up.write().insert(group);

@@ -10,6 +10,7 @@ mod admin;
 mod duties;
 mod gather;
 mod health;
+mod lost;
 mod move_checks;
 mod mover;
 mod moves;
@@ -41,6 +42,8 @@ const TABLE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct LocalGroups {
     /// The services of this member's running replicas. They are held weakly, because each of them holds this list.
     running: RwLock<BTreeMap<GroupId, Weak<State>>>,
+    /// When each group's first replica since this member started had loaded.
+    loaded_at: RwLock<BTreeMap<GroupId, Duration>>,
     /// The groups whose replica has passed a readiness check since this member started.
     caught_up: RwLock<BTreeSet<GroupId>>,
     /// Set once the supervisor runs.

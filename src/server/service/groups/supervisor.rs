@@ -94,6 +94,8 @@ impl Supervisor {
         let id = running.service.core.raft_id();
         self.backups.iter().for_each(|backups| running.start_backups(&**backups, table.clone()));
         self.service.core.record_other_group();
+        let now = self.service.core.parts().clock.monotonic();
+        self.service.groups().state.loaded_at.write().entry(group).or_insert(now);
         self.groups.insert(group, id, running.consensus().clone());
         self.service.groups().state.running.write().insert(group, Arc::downgrade(&running.service.state));
         let Some(removed) = stopping.run_until_cancelled(run_until_removed(&running, is_new, table)).await else {

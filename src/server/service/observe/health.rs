@@ -118,8 +118,7 @@ impl<'a> Health<'a> {
         let leader = state.leader.map(|_| ()).ok_or_else(|| "no leader is known".to_owned());
         // A probe does not wait for a restarted member to find its leader.
         let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
-        let uptime = self.core.parts().clock.monotonic().saturating_sub(self.state.started);
-        let groups = self.core.is_default().then(|| self.service.groups().check_replicas(timeout, uptime));
+        let groups = self.core.is_default().then(|| self.service.groups().check_replicas(timeout));
         let (barrier, groups) = tokio::join!(self.core.read_barrier(&context), OptionFuture::from(groups));
         let barrier = barrier.map_err(|failure| failure.to_string());
         let disk = match self.core.parts().consensus.storage().stalled_for() {
