@@ -63,6 +63,7 @@ impl Responder<'_> {
                 )
             }
             Call::Heartbeat(beat) => {
+                let is_one_way = *replica.link.one_way.unreached_term.lock() == Some(beat.vote.leader_id.term);
                 let response = replica.link.raft.append_entries(beat).await.map_err(to_transport_error)?;
                 match response {
                     Ok(_) => replica.link.leader_contact.record(),
@@ -72,6 +73,9 @@ impl Responder<'_> {
                 // A heartbeat needs no disk, but the leader must not count on a member that cannot store entries.
                 if response.is_ok() && replica.is_disk_stalled() {
                     return Err(to_transport_error("this member's disk is stalled"));
+                }
+                if response.is_ok() && is_one_way {
+                    return encode_response(&WireHeartbeatResponse::SuccessOneWay);
                 }
                 encode_response(&WireHeartbeatResponse::from(response))
             }

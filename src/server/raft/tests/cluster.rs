@@ -27,6 +27,8 @@ const LOG_BYTES: u64 = 1 << 20;
 pub(crate) struct Net {
     members: Mutex<BTreeMap<MemberId, Consensus>>,
     pub(crate) partitioned: Mutex<BTreeSet<MemberId>>,
+    /// The callers and receivers between which no call gets through. Calls in the other direction still do.
+    blocked_calls: Mutex<BTreeSet<(MemberId, MemberId)>>,
     /// How many of the next leadership transfer requests get lost.
     transfers_to_drop: Mutex<usize>,
     /// If set, members reject `Call::ReadIndexFor`, as older releases do.
@@ -60,9 +62,10 @@ impl Net {
 
     fn connect(&self, from: MemberId, to: MemberId) -> Result<Consensus, TransportError> {
         let cut = self.partitioned.lock();
-        let member = self.members.lock().get(&to).cloned();
+        let (member, is_blocked) =
+            (self.members.lock().get(&to).cloned(), self.blocked_calls.lock().contains(&(from, to)));
         match member {
-            Some(member) if !cut.contains(&from) && !cut.contains(&to) => Ok(member),
+            Some(member) if !cut.contains(&from) && !cut.contains(&to) && !is_blocked => Ok(member),
             _ => Err(TransportError::Unreachable(format!("no way to {to}"))),
         }
     }
@@ -308,6 +311,18 @@ async fn writes_reach_every_member_and_survive_leader_loss() {
     assert!(matches!(write, Err(Failure::Unavailable { .. })), "{write:?}");
     cluster.net.partitioned.lock().clear();
     eventually("the old leader follows", LONG, async || cluster.nodes[&1].get("after").is_some()).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_that_the_others_cannot_call_hands_over() {
+    let cluster = Cluster::start(None).await;
+    cluster.nodes[&1].run(Command::RaiseFeatureLevel { level: machine::FEATURE_LEVEL_0_5 }).await.unwrap();
+    cluster.net.blocked_calls.lock().extend([(2, 1), (3, 1)]);
+    cluster.wait_for_leader_among(&[2, 3]).await;
+    for id in 2..=3 {
+        eventually("writes resume", LONG, async || cluster.nodes[&id].put("k", "v").await.is_ok()).await;
+    }
     cluster.stop().await;
 }
 
