@@ -80,6 +80,8 @@ pub(super) struct GroupFacts {
     pub(super) replicas: BTreeSet<u64>,
     pub(super) voters: BTreeSet<u64>,
     pub(super) leader: Option<u64>,
+    /// The members that should get a replica, and have not heard from the leader for a while although they respond.
+    pub(super) cut_off: BTreeSet<u64>,
 }
 
 impl MemberFacts {

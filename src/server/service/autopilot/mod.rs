@@ -12,6 +12,7 @@ mod facts;
 mod observe;
 mod plan;
 mod rejoin;
+mod setbacks;
 mod status;
 mod steps;
 

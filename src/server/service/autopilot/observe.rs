@@ -11,6 +11,7 @@ use crate::raft::MemberState;
 use crate::service::cluster::capacity::Resource;
 use crate::service::questions::{Question, ReportRequest};
 use crate::service::{Autopilot, Service, to_millis};
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,6 +22,8 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 const HEALTH_GAP_MAX: Duration = Duration::from_secs(3);
 /// If nobody was asked for this long, a silent member may have been running in between.
 const OBSERVATION_GAP_MAX: Duration = Duration::from_secs(30);
+/// A copy has stalled once its receiver has known no leader for this long.
+const CUT_OFF_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct OwnHealth {
@@ -49,6 +52,8 @@ pub(super) struct Observations {
     term: u64,
     collected_at: Option<Duration>,
     members: BTreeMap<u64, Observation>,
+    /// Since when each member that should get a replica of a group has known no leader there.
+    leaderless_since: BTreeMap<(GroupId, u64), Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -105,7 +110,8 @@ impl Observations {
         }
     }
 
-    fn describe_group(&self, id: GroupId, group: &Group, table: &GroupTable) -> GroupFacts {
+    fn describe_group(&self, id: GroupId, group: &Group, table: &GroupTable, now: Duration) -> GroupFacts {
+        let leaderless = self.leaderless_since.range((id, 0)..=(id, u64::MAX));
         GroupFacts {
             is_managed: table.is_managed(id),
             is_formed: group.stage == Stage::Formed,
@@ -117,6 +123,7 @@ impl Observations {
             replicas: group.replicas.keys().copied().collect(),
             voters: group.list_holders().collect(),
             leader: self.find_leader(id),
+            cut_off: leaderless.filter(|(_, since)| now >= **since + CUT_OFF_TIME).map(|(at, _)| at.1).collect(),
         }
     }
 }
@@ -164,6 +171,11 @@ impl Autopilot<'_> {
             *observed = Observations { term, ..Observations::default() };
         }
         let reports = if is_newer(&observed, age_max) { None } else { Some(self.collect_reports().await?) };
+        if let Some(reports) = &reports {
+            let leaderless = self.list_leaderless_receivers(reports).await;
+            let find_since = |copy| (copy, observed.leaderless_since.get(&copy).copied().unwrap_or(self.now()));
+            observed.leaderless_since = leaderless.into_iter().map(find_since).collect();
+        }
         // This proves that a majority still follows this member.
         cluster.read_barrier(BARRIER_TIMEOUT).await?;
         let states = cluster.roster().local_states().ok_or(Failure::not_proposed(Why::NoLeader))?;
@@ -184,11 +196,30 @@ impl Autopilot<'_> {
             groups: groups
                 .groups
                 .iter()
-                .map(|(id, group)| (*id, observed.describe_group(*id, group, &groups)))
+                .map(|(id, group)| (*id, observed.describe_group(*id, group, &groups, now)))
                 .collect(),
             next_group: groups.last_group + 1,
         };
         Ok((facts, table))
+    }
+
+    /// Returns the members that should get a replica of a group that has a leader, but do not know that leader.
+    async fn list_leaderless_receivers(self, reports: &BTreeMap<u64, MemberReport>) -> Vec<(GroupId, u64)> {
+        let (table, mut copies) = (self.core.group_table(), Vec::new());
+        let has_leader = |id| reports.values().any(|report| report.led_terms.contains_key(id));
+        for (id, group) in table.groups.iter().filter(|(id, _)| has_leader(*id)) {
+            let is_receiver = |to: &&u64| reports.contains_key(to) && group.list_holders().all(|holder| holder != **to);
+            let receivers: Vec<u64> = group.members.iter().filter(is_receiver).copied().collect();
+            copies.push((*id, receivers));
+        }
+        let ask = async |(id, receivers): (GroupId, Vec<u64>)| {
+            let mut leaderless = Vec::new();
+            for to in receivers {
+                leaderless.extend((!self.service.groups().knows_leader(to, id).await).then_some((id, to)));
+            }
+            leaderless
+        };
+        join_all(copies.into_iter().map(ask)).await.concat()
     }
 
     async fn collect_reports(self) -> Result<BTreeMap<u64, MemberReport>, Failure> {

@@ -85,7 +85,14 @@ impl Autopilot<'_> {
 
     pub(in crate::service) async fn describe_as_leader(self) -> Result<AutopilotStatus, Failure> {
         let (facts, table) = self.collect_facts(OBSERVATION_AGE_MAX).await?;
-        let plan = plan_next_step(&facts);
+        let mut plan = plan_next_step(&facts);
+        // The rounds know which waits have lasted, and which steps keep failing.
+        for text in self.list_blockers() {
+            match plan.waits.iter_mut().find(|wait| wait.text == text) {
+                Some(wait) => wait.needs_operator = true,
+                None => plan.waits.push(Wait { text, needs_operator: true }),
+            }
+        }
         let mut members: Vec<_> =
             facts.members.iter().map(|(id, member)| describe_member(&facts, *id, member)).collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));

@@ -4,6 +4,7 @@
 
 use super::facts::ClusterFacts;
 use super::plan::{Action, Step, plan_next_step};
+use super::setbacks::Setbacks;
 use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable, StepRecord};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::{Failure, Why, codec};
@@ -18,8 +19,6 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
-/// After this many failures in a row, an operator is told.
-const FAILURES_MAX: u32 = 10;
 
 impl Autopilot<'_> {
     /// Runs until stopped. `zone` is this member's failure domain, or empty.
@@ -36,48 +35,47 @@ impl Autopilot<'_> {
     }
 
     async fn run_rounds(self) {
-        let mut failures = 0;
+        let mut setbacks = Setbacks::default();
         loop {
             let pause = if self.mode() != AutopilotMode::Off && self.core.is_leader() {
-                self.run_round(&mut failures).await
+                self.run_round(&mut setbacks).await
             } else {
-                failures = 0;
-                self.set_blockers(Vec::new());
+                setbacks = Setbacks::default();
                 IDLE_INTERVAL
             };
+            self.set_blockers(setbacks.list_blockers());
             tokio::time::sleep(pause).await;
         }
     }
 
-    /// Returns the pause before the next round. While autopilot is paused, it only observes.
-    async fn run_round(self, failures: &mut u32) -> Duration {
-        let Ok((facts, table)) = self.collect_facts(Duration::ZERO).await else { return IDLE_INTERVAL };
+    /// Returns the pause before the next round.
+    async fn run_round(self, setbacks: &mut Setbacks) -> Duration {
+        let outcome = self.observe_and_act(setbacks).await;
+        setbacks.record_outcome(outcome.as_ref().err());
+        outcome.unwrap_or(IDLE_INTERVAL)
+    }
+
+    /// While autopilot is paused, it only observes. The error says what has failed, and why.
+    async fn observe_and_act(self, setbacks: &mut Setbacks) -> Result<Duration, String> {
+        let collected = self.collect_facts(Duration::ZERO).await;
+        let (facts, table) = collected.map_err(|failure| format!("observe the members: {failure}"))?;
         if table.settings.mode != AutopilotMode::On {
-            self.set_blockers(Vec::new());
-            return IDLE_INTERVAL;
+            *setbacks = Setbacks::default();
+            return Ok(IDLE_INTERVAL);
         }
         let zones: BTreeMap<_, _> = facts.members.iter().map(|(id, member)| (*id, member.zone.clone())).collect();
         if zones != table.zones {
-            // If this fails, the next round tries again.
-            self.propose(AutopilotCommand::RecordMembers { version: table.version, zones }, STEP_TIMEOUT).await.ok();
-            return BUSY_INTERVAL;
+            let record = self.propose(AutopilotCommand::RecordMembers { version: table.version, zones }, STEP_TIMEOUT);
+            return record.await.map(|()| BUSY_INTERVAL).map_err(|failure| format!("record the members: {failure}"));
         }
         let plan = plan_next_step(&facts);
-        let mut blockers: Vec<_> =
-            plan.waits.into_iter().filter(|wait| wait.needs_operator).map(|wait| wait.text).collect();
-        let is_changing = facts.groups.values().any(|group| !group.is_settled && group.leader.is_some());
-        let mut pause = if is_changing || plan.next.is_some() { BUSY_INTERVAL } else { IDLE_INTERVAL };
-        let earlier_failures = std::mem::take(failures);
-        if let Some(step) = plan.next
-            && let Err(failure) = self.take_step(&step, &facts, &table).await
-        {
-            tracing::info!(%failure, "autopilot failed to {}, and will retry", step.text);
-            (*failures, pause) = (earlier_failures.saturating_add(1), IDLE_INTERVAL);
-            blockers
-                .extend((*failures >= FAILURES_MAX).then(|| format!("it keeps failing to {}: {failure}", step.text)));
-        }
-        self.set_blockers(blockers);
-        pause
+        setbacks.record_waits(plan.waits, table.settings, self.now());
+        let Some(step) = plan.next else {
+            let is_changing = facts.groups.values().any(|group| !group.is_settled && group.leader.is_some());
+            return Ok(if is_changing { BUSY_INTERVAL } else { IDLE_INTERVAL });
+        };
+        self.take_step(&step, &facts, &table).await.map_err(|failure| format!("{}: {failure}", step.text))?;
+        Ok(BUSY_INTERVAL)
     }
 
     fn set_blockers(self, blockers: Vec<String>) {

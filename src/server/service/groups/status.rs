@@ -208,6 +208,12 @@ impl Groups<'_> {
         reports.max_by_key(|report| report.applied_index).map(|report| report.namespaces).unwrap_or_default()
     }
 
+    /// Whether a member's replica of a group says that it hears from a leader.
+    pub(in crate::service) async fn knows_leader(self, member: u64, group: GroupId) -> bool {
+        let question = Question::Replica { group, namespaces: Vec::new() };
+        self.ask_member::<ReplicaReport>(member, &question).await.is_some_and(|report| report.leader.is_some())
+    }
+
     async fn fetch_reports(
         self,
         id: GroupId,

@@ -100,6 +100,7 @@ pub(super) fn plan_next_step(facts: &ClusterFacts) -> Plan {
     voters::replace_and_promote(facts, &mut plan);
     remove_departed_members(facts, &mut plan);
     replicas::remove_unwanted_groups(facts, &mut plan);
+    let has_stalled_copy = replicas::note_stalled_copies(facts, &mut plan);
     if let Some(text) = replicas::describe_running_copy(facts) {
         plan.wait(text);
         return plan;
@@ -107,7 +108,8 @@ pub(super) fn plan_next_step(facts: &ClusterFacts) -> Plan {
     replicas::replace_departing_members(facts, &mut plan);
     replicas::add_groups(facts, &mut plan);
     // Waiting for all members keeps a replica from moving twice when several join, or while they restart in turn.
-    if unstable.is_empty() {
+    // After a copy has stalled, more moves that nothing forces would likely stall too.
+    if unstable.is_empty() && !has_stalled_copy {
         voters::spread_over_zones(facts, &mut plan);
         replicas::resize_groups(facts, &mut plan);
         replicas::rebalance(facts, &mut plan);

@@ -8,7 +8,7 @@
 use super::{Action, Plan, fit_odd_size, omit_member, replace_member, suggest_more_members};
 use crate::model::group::autopilot::GroupChange;
 use crate::model::group::{GROUPS_MAX, GROUPS_PER_MEMBER_MAX, GroupId};
-use crate::service::autopilot::facts::{ClusterFacts, GroupFacts, MemberHealth};
+use crate::service::autopilot::facts::{ClusterFacts, GroupFacts, MemberFacts, MemberHealth};
 use crate::service::groups::weigh_for_rendezvous;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -30,7 +30,9 @@ fn count_replicas_on(facts: &ClusterFacts, member: u64) -> usize {
 
 /// Returns the number of replicas that a group should have.
 fn choose_size(facts: &ClusterFacts) -> usize {
-    let is_counted = |member: &&u64| facts.is_staying(**member) || facts.holds_anything(**member);
+    // A drain without force was allowed because three members remain, dead or not. It must not shrink the groups.
+    let has_drain = facts.members.values().any(MemberFacts::is_drained);
+    let is_counted = |member: &&u64| has_drain || facts.is_staying(**member) || facts.holds_anything(**member);
     fit_odd_size(
         facts.settings.replicas,
         facts.select_members(|member| !member.is_drained()).iter().filter(is_counted).count(),
@@ -77,13 +79,40 @@ fn offer_resize(facts: &ClusterFacts, id: GroupId, members: BTreeSet<u64>, reaso
     plan.offer(Action::ChangeGroup(GroupChange::Place { group: id, members }), text, reason);
 }
 
-/// Says which replica is being copied. A copy to a member that is down holds up no other.
+/// Returns each copy's group, the member that sends it, and the one that receives it, unless that one is down.
+fn list_copies(facts: &ClusterFacts) -> impl Iterator<Item = (GroupId, u64, u64)> {
+    let led = facts.groups.iter().filter_map(|(id, group)| Some((*id, group, group.leader?)));
+    let copies =
+        led.flat_map(|(id, group, from)| group.members.difference(&group.voters).map(move |to| (id, from, *to)));
+    copies.filter(|(_, _, to)| can_receive(facts, *to))
+}
+
+fn can_receive(facts: &ClusterFacts, member: u64) -> bool {
+    facts.is_staying(member) && facts.health_of(member).is_responding()
+}
+
+/// Says which replica is being copied. A copy that has stalled holds up no other.
 pub(super) fn describe_running_copy(facts: &ClusterFacts) -> Option<String> {
-    facts.groups.iter().filter(|(_, group)| group.is_formed && group.leader.is_some()).find_map(|(id, group)| {
-        let is_receiving = |member: &&u64| facts.is_staying(**member) && facts.health_of(**member).is_responding();
-        let receiver = group.members.difference(&group.voters).find(is_receiving)?;
-        Some(format!("group {id} is being copied to {}", facts.name_of(*receiver)))
-    })
+    // A group grows by two voters at once, so one that is down holds up the other.
+    let is_running = |group: &GroupFacts| {
+        let mut receivers = group.members.difference(&group.voters);
+        group.is_formed && receivers.all(|to| can_receive(facts, *to) && !group.cut_off.contains(to))
+    };
+    let (id, _, to) = list_copies(facts).find(|(id, ..)| is_running(&facts.groups[id]))?;
+    Some(format!("group {id} is being copied to {}", facts.name_of(to)))
+}
+
+/// Returns whether there are any.
+pub(super) fn note_stalled_copies(facts: &ClusterFacts, plan: &mut Plan) -> bool {
+    let stalled: Vec<_> = list_copies(facts).filter(|(id, _, to)| facts.groups[id].cut_off.contains(to)).collect();
+    for &(id, from, to) in &stalled {
+        let (from, to) = (facts.name_of(from), facts.name_of(to));
+        plan.wait_for_operator(format!(
+            "group {id} cannot be copied to {to}, which does not hear from its leader {from}: check the network between \
+             them, or choose another leader with `tenure group leader`"
+        ));
+    }
+    !stalled.is_empty()
 }
 
 /// Keeps the plan from saying that there is nothing to wait for.

@@ -211,6 +211,39 @@ fn running_copy_holds_up_the_next_one() {
 }
 
 #[test]
+fn group_that_grows_gets_another_member_if_one_of_its_newcomers_dies() {
+    let mut facts = build_settled_cluster(5, 1);
+    member(&mut facts, 3).health = MemberHealth::Dead;
+    let group = facts.groups.get_mut(&1).unwrap();
+    (group.members, group.voters, group.is_settled) = ([1, 2, 3].into(), [1].into(), false);
+    settle(&mut facts);
+    assert!(!facts.groups[&1].is_on(3));
+}
+
+#[test]
+fn stalled_copy_raises_the_alarm_and_holds_up_no_repair() {
+    let mut facts = build_settled_cluster(3, 2);
+    add_member(&mut facts, "");
+    add_member(&mut facts, "");
+    let group = facts.groups.get_mut(&1).unwrap();
+    (group.members, group.is_settled, group.cut_off) = ([1, 3, 4].into(), false, [4].into());
+    assert_eq!((count_moves(&settle(&mut facts)), needs_operator(&facts)), (0, true));
+    member(&mut facts, 3).health = MemberHealth::Dead;
+    settle(&mut facts);
+    assert!(!facts.groups[&2].is_on(3));
+}
+
+#[test]
+fn drain_does_not_shrink_groups_because_the_new_member_is_dead() {
+    let mut facts = build_settled_cluster(3, 2);
+    let new = add_member(&mut facts, "");
+    member(&mut facts, new).health = MemberHealth::Dead;
+    (member(&mut facts, 3).departure, facts.settings.groups) = (Some(Departure::Draining), 3);
+    settle(&mut facts);
+    assert!(facts.groups.values().all(|group| group.members.len() == 3) && needs_operator(&facts));
+}
+
+#[test]
 fn replicas_and_votes_leave_a_crowded_zone() {
     let mut facts = build_settled_cluster(3, 6);
     facts.settings.voters = 3;
