@@ -11703,7 +11703,7 @@ components:
           type: [integer, 'null']
           minimum: 0
         lag_entries:
-          description: The number of log entries that the member is behind. Null if no leader reported it.
+          description: The number of log entries that the member is behind. Null if no leader knows it.
           type: [integer, 'null']
           minimum: 0
         last_contact_ms:
@@ -11748,7 +11748,7 @@ components:
           type: [integer, 'null']
           minimum: 0
         lag_entries:
-          description: The number of log entries that the member is behind. Null if no leader reported it.
+          description: The number of log entries that the member is behind. Null if no leader knows it.
           type: [integer, 'null']
           minimum: 0
         last_contact_ms:

@@ -179,6 +179,47 @@ async fn empty_store_at_a_members_address_raises_alarm_and_stops_serving() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn first_members_that_all_lose_their_disks_do_not_serve_as_a_second_cluster() {
+    let mut cluster = Cluster::start_with_bootstrap_expect(3).await;
+    cluster.join_new_member().await;
+    for member in 0..3 {
+        cluster.kill(member);
+        cluster.delete_data_dir(member);
+    }
+    (0..3).for_each(|member| cluster.launch(member));
+    // Either the founder is told in time and waits, or each is told afterwards and stops.
+    let has_stopped = |member| cluster.log(member).contains("it has stopped serving");
+    let is_known = async || cluster.log(0).contains("not creating a cluster") || (0..3).all(has_stopped);
+    eventually("they learn of the first cluster", TIMEOUT, is_known).await;
+    for member in (0..3).filter(|member| has_stopped(*member)) {
+        wait_for_alarms(&cluster, member, json!(["wrong-cluster"])).await;
+        assert_eq!(cluster.client(member).request("PUT", "/v1/kv/a", "").await.status(), 503);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn member_rejoins_from_a_new_address_and_its_lease_holder_goes_on() {
+    let mut cluster = Cluster::start_with_bootstrap_expect(3).await;
+    let endpoints = [2, 0].map(|member| cluster.client_address(member)).join(",");
+    run_tenure(&endpoints, &["lease", "grant", "30s", "--id", "a1"]).assert_exit_code(0);
+    let mut hold = tokio::process::Command::new(binary_path());
+    hold.args(["--endpoints", &endpoints, "lease", "hold", "a1"]).stdout(Stdio::piped()).kill_on_drop(true);
+    let mut hold = hold.spawn().unwrap();
+    let mut lines = BufReader::new(hold.stdout.take().unwrap()).lines();
+    assert!(lines.next_line().await.unwrap().is_some());
+    cluster.terminate(2).await;
+    cluster.assign_new_ports(2);
+    cluster.launch(2);
+    cluster.wait_until_ready(&[2]).await;
+    assert!(hold.try_wait().unwrap().is_none(), "it has given up the lease");
+    run_tenure(&cluster.client_address(2), &["lease", "revoke", "a1"]).assert_exit_code(0);
+    assert_eq!(tokio::time::timeout(TIMEOUT, hold.wait()).await.unwrap().unwrap().code(), Some(3));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restarted_member_holds_writes_until_there_is_a_leader() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.terminate(2).await;

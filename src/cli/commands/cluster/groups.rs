@@ -104,6 +104,10 @@ async fn move_leader(session: &mut Session, group: u64, to: Option<&str>) -> Res
 
 fn group_table_row(group: &Value) -> Vec<String> {
     let mut row = ["id", "state", "leader", "namespaces"].map(|name| format_cell(&group[name])).to_vec();
+    // The API's state is about the voters alone.
+    if group["state"] == "ready" && group["leader"].is_null() {
+        "no-leader".clone_into(&mut row[1]);
+    }
     row.extend([join_cells(&group["members"]), format_replicas(group)]);
     row
 }

@@ -9,6 +9,7 @@
 use super::client::{DiscoveredMember, FormingClient, PeerResponse};
 use super::progress::WaitLogger;
 use super::server::{Answer, Asked, Card, JoinHandler, Question, Told};
+use super::wrong_cluster::wait_while_expected_elsewhere;
 use crate::node::config::Forming;
 use crate::node::data_dir::identity::Identity;
 use crate::node::data_dir::member_key::Met;
@@ -256,6 +257,9 @@ async fn found_new_cluster(
 ) -> Result<FormedCluster, NodeError> {
     let mut identity = reception.identity();
     if identity.cluster_id == 0 {
+        if !others.is_empty() {
+            wait_while_expected_elsewhere(reception, asker).await;
+        }
         identity = identity.into_founder(&*asker.entropy);
         reception.save_identity(identity.clone())?;
     }

@@ -1,14 +1,15 @@
-//! Keeps a member that lost its disk from coming back as an empty store of its own.
+//! Keeps members that lost their disks from coming back as an empty store of their own.
 //!
 //! Such a member has a new TLS key, which its old cluster refuses, so no Raft message reaches it. The cluster therefore
 //! "visits" each unreachable member: it calls the peer port and says which member it expects there.
 //!
-//! Invariants: only a store that was founded alone at this start, and still has no users
-//! or other members, stops serving; it stays stopped over restarts; no start waits for any of this.
+//! Invariants: only a store that was founded at this start and has no users stops serving, and only while it is alone or
+//! very new; it stays stopped over restarts; no start waits for a visit that has not come.
 
 use super::client::FormingClient;
+use super::progress::WaitLogger;
 use super::server::{Expectation, JoinHandler, Question};
-use crate::env::TaskSet;
+use crate::env::{Clock, TaskSet};
 use crate::node::config::Forming;
 use crate::node::error::{NodeError, setting_error};
 use crate::raft::{Consensus, Member};
@@ -16,6 +17,7 @@ use crate::service::Service;
 use futures_util::future::join_all;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -25,6 +27,8 @@ const NOTIFY_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The alarm of a store that goes on serving ends after this long without a visit.
 const ALARM_DURATION: Duration = Duration::from_secs(15);
+/// For this long after several members have formed a cluster, a visit stops them. A living cluster visits much sooner.
+const NEW_CLUSTER_TIME: Duration = Duration::from_secs(30);
 
 /// Tells whatever listens at each unreachable member's address which member we expect there. Runs until stopped.
 pub(in crate::node) async fn notify_unreachable_members(consensus: Consensus, asker: FormingClient, cluster_id: u64) {
@@ -51,6 +55,21 @@ async fn list_unreachable_members(consensus: &Consensus) -> Vec<Member> {
     }
     let answers = consensus.roster().describe_all(REQUEST_TIMEOUT).await;
     consensus.roster().other_members().filter(|peer| !answers.contains_key(&peer.id)).map(|peer| peer.member).collect()
+}
+
+/// Waits for as long as a cluster keeps visiting this member, if one has.
+pub(super) async fn wait_while_expected_elsewhere(reception: &JoinHandler, asker: &FormingClient) {
+    let (mut visits, mut progress) = (reception.watch_expectations(), WaitLogger::new(asker));
+    loop {
+        let Some(Expectation { cluster_id, name }) = visits.borrow_and_update().clone() else { return };
+        progress.log_reason(format!(
+            "not creating a cluster, because cluster {cluster_id:016x} expects its member {name:?} at this address: \
+             restart with a --join that names one of its running members"
+        ));
+        if tokio::time::timeout(ALARM_DURATION, visits.changed()).await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Returns why this store stopped serving in an earlier run, if it did.
@@ -81,6 +100,8 @@ pub(in crate::node) struct Guard {
     pub(in crate::node) tasks: TaskSet,
     pub(in crate::node) data_dir: PathBuf,
     pub(in crate::node) was_founded_alone_now: bool,
+    pub(in crate::node) was_formed_with_others_now: bool,
+    pub(in crate::node) clock: Arc<dyn Clock>,
     /// Cancelled to make connected clients go elsewhere.
     pub(in crate::node) disconnect: CancellationToken,
 }
@@ -88,6 +109,7 @@ pub(in crate::node) struct Guard {
 impl Guard {
     pub(in crate::node) async fn run(self) {
         let (mut visits, mut is_alarmed) = (self.reception.watch_expectations(), false);
+        let started = self.clock.monotonic();
         while self.service.health().out_of_service_reason().is_none() {
             let was_alarmed = std::mem::replace(
                 &mut is_alarmed,
@@ -100,7 +122,7 @@ impl Guard {
                 "cluster {cluster_id:016x} expects its member {name:?} at this address, but this is a separate store"
             );
             let remedy = "If that member lost its disk, stop this process, empty its data directory, and run `tenure member replace` for it";
-            if self.should_keep_serving() {
+            if self.should_keep_serving(self.clock.monotonic().saturating_sub(started)) {
                 tracing::warn!("{problem}. {remedy}");
             } else {
                 self.stop_serving(format!("{problem}, so it has stopped serving. {remedy}. To keep this store, delete {FILE} in its data directory and restart it")).await;
@@ -108,8 +130,10 @@ impl Guard {
         }
     }
 
-    fn should_keep_serving(&self) -> bool {
-        !self.was_founded_alone_now || self.consensus.roster().list().len() > 1 || self.service.accounts().has_users()
+    fn should_keep_serving(&self, uptime: Duration) -> bool {
+        let is_still_alone = self.was_founded_alone_now && self.consensus.roster().list().len() <= 1;
+        let is_very_new = self.was_formed_with_others_now && uptime < NEW_CLUSTER_TIME;
+        !(is_still_alone || is_very_new) || self.service.accounts().has_users()
     }
 
     async fn stop_serving(&self, reason: String) {

@@ -235,6 +235,8 @@ pub(super) struct RunningRaft {
     pub(super) identity: Identity,
     /// Whether this start founded a cluster of one.
     pub(super) founds_alone: bool,
+    /// Whether this start formed a cluster with other new members.
+    pub(super) forms_with_others: bool,
 }
 
 /// Starts Raft and accepts traffic from other members. A single member also waits until it has applied its log.
@@ -284,6 +286,7 @@ pub(super) async fn start_raft(
     history.set(consensus.reader());
     tasks.spawn("watch hub", hubs.default_hub().clone().run());
     let founds_alone = members.as_ref().is_some_and(|members| members.len() == 1);
+    let forms_with_others = members.is_some() && !founds_alone || reception.was_adopted();
     if let Some(members) = members.filter(|_| !has_log) {
         if config.starts_autopilot {
             let action = format!("write to {}", config.data_dir.display());
@@ -307,7 +310,7 @@ pub(super) async fn start_raft(
     if (founds_alone || consensus.roster().list().len() == 1) && !consensus.wait_recovered(RECOVERY_TIMEOUT).await {
         return Err(NodeError::NotRecovered);
     }
-    Ok(RunningRaft { consensus, groups, transport, snapshots, lessor, hubs, identity, founds_alone })
+    Ok(RunningRaft { consensus, groups, transport, snapshots, lessor, hubs, identity, founds_alone, forms_with_others })
 }
 
 pub(super) fn build_machine_options(config: &Settings) -> machine::Options {

@@ -113,6 +113,8 @@ pub(in crate::node) fn start_background_tasks(
         tasks: tasks.clone(),
         data_dir: config.data_dir.clone(),
         was_founded_alone_now: raft.founds_alone,
+        was_formed_with_others_now: raft.forms_with_others,
+        clock: node.clock.clone(),
         disconnect: disconnect.clone(),
     };
     tasks.spawn_until_stop("wrong cluster", guard.run());

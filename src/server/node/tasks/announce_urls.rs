@@ -1,22 +1,24 @@
 //! Announces a restarted member's new URLs until the membership records them.
 //!
 //! Peers find a member through the membership, so after its peer URL changes nobody reaches it and it sees no leader.
-//! It then asks the other members one by one, as a joining member would. Invariant: only URLs set with
-//! `--advertise-peer` and `--advertise-client` are announced. If they are not set, an operator's changes to the
-//! membership stay in place. A recovered member has no URLs in the membership, so it announces the ones derived from
-//! its ports.
+//! It then asks the other members one by one, as a joining member would. Invariant: an operator's changes to the membership
+//! stay in place, unless `--advertise-peer` or `--advertise-client` is set, or the leader does not reach this member at
+//! its old URL. A recovered member has no URLs in the membership, so it announces the ones derived from its ports.
 
 use crate::node::config::Settings;
 use crate::node::data_dir::identity::Identity;
 use crate::node::join::client::{FormingClient, PeerResponse};
 use crate::node::join::server::{Answer, Card, Question, Told};
 use crate::raft::{Consensus, Member};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 /// Timeout for the membership change.
 const CHANGE_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// Pause between retries.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// For this many retries, the cluster must have had a leader that has not reached this member.
+const UNREACHED_ROUNDS: u32 = 4;
 
 /// The URLs to announce. An empty URL means that the setting was not given.
 #[derive(Debug, Clone)]
@@ -47,7 +49,7 @@ impl AdvertisedUrls {
 pub(in crate::node) async fn announce_urls(
     consensus: Consensus,
     identity: Identity,
-    advertised: AdvertisedUrls,
+    mut advertised: AdvertisedUrls,
     asker: FormingClient,
 ) {
     let (id, mut leader_term) = (identity.node_id, consensus.leader().watch_term());
@@ -56,7 +58,9 @@ pub(in crate::node) async fn announce_urls(
         if let Some(known) = consensus.roster().get(id) {
             let wanted = advertised.apply_to_member(&known);
             if wanted == known {
-                return;
+                let Some(url) = find_new_peer_url(&consensus, &advertised, &known, &asker).await else { return };
+                advertised.peer_url = url;
+                continue;
             }
             let accepted_by = tokio::select! {
                 by = submit_urls(&consensus, &identity, &wanted, &asker) => by,
@@ -71,6 +75,38 @@ pub(in crate::node) async fn announce_urls(
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
+}
+
+/// Returns the URL that this member listens on, if it has moved there from the one in the membership. The two also
+/// differ behind a proxy, so this waits until the old one has proved useless.
+async fn find_new_peer_url(
+    consensus: &Consensus,
+    advertised: &AdvertisedUrls,
+    known: &Member,
+    asker: &FormingClient,
+) -> Option<String> {
+    let (old, new) = (&known.peer_url, &advertised.derived.peer_url);
+    let mut unreached_rounds = 0;
+    while unreached_rounds < UNREACHED_ROUNDS {
+        if !advertised.peer_url.is_empty() || new == old || consensus.state().leader.is_some() {
+            return None;
+        }
+        let has_leader = consensus.roster().describe_all(RETRY_PAUSE).await.values().any(|about| about.leads);
+        unreached_rounds = if has_leader { unreached_rounds + 1 } else { 0 };
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    let there = asker.send_question(old, Question::Session).await;
+    if consensus.state().leader.is_some() || there.is_ok_and(|there| there.key == Some(asker.settings.tls.key().hash()))
+    {
+        return None;
+    }
+    let parse_ip = |url: &str| Some(url.split_once("://")?.1.parse::<SocketAddr>().ok()?.ip());
+    let was_local = parse_ip(old).is_some_and(|ip| ip.is_loopback());
+    if parse_ip(new).is_some_and(|ip| !ip.is_unspecified() && (was_local || !ip.is_loopback())) {
+        return Some(new.clone());
+    }
+    tracing::warn!("the leader does not reach this member at {old}. If it has moved, restart it with --advertise-peer");
+    None
 }
 
 /// Submits the new URLs, locally or through another member. Returns the name of the member that accepted them.

@@ -51,7 +51,8 @@ impl Roster<'_> {
         );
         let states: BTreeMap<u64, MemberState> =
             states.unwrap_or_default().into_iter().map(|state| (state.id, state)).collect();
-        let leader = consensus.state().leader;
+        // This member may be the only one that does not hear from the leader.
+        let leader = consensus.state().leader.or(about.iter().find(|(_, about)| about.leads).map(|(id, _)| *id));
         let voters = consensus.roster().voters();
         let one = |(id, member): (u64, Member)| {
             let (state, about) = (states.get(&id), about.get(&id));
@@ -80,6 +81,10 @@ fn build_cluster_member(
         Some(_) if leader.is_some() => MemberStanding::Follower,
         Some(_) => MemberStanding::Candidate,
     };
+    // A leader knows nothing about the log of a member that has not answered it, unless that member has never run.
+    let is_lag_known = |state: &&MemberState| state.last_contact_ms.or(state.matched).is_some();
+    let lag_entries =
+        state.filter(|state| is_lag_known(state) || member.incarnation.is_awaiting_join()).map(|at| at.lag);
     ClusterMember {
         id,
         name: member.name,
@@ -90,7 +95,7 @@ fn build_cluster_member(
         version: about.map(|about| about.version.clone()),
         applied_index: about.and_then(|about| about.applied),
         match_index: state.and_then(|state| state.matched),
-        lag_entries: state.map(|state| state.lag),
+        lag_entries,
         last_contact_ms: state.and_then(|state| state.last_contact_ms),
         db_bytes: about.map(|about| about.db_bytes),
     }

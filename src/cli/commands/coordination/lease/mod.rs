@@ -3,7 +3,7 @@
 mod run;
 
 use crate::args::{LeaseCommand, LeaseGet, LeaseGrant, LeaseHold, LeaseId, LeaseLs, LeaseRevoke, Ttl};
-use crate::client::{Method, Request, format_api_duration};
+use crate::client::{Client, Kind, Method, Request, format_api_duration};
 use crate::commands::keys::write::{Summary, format_key_count, print_dry_run, print_response};
 use crate::exit::{self, CliError};
 use crate::output::units::format_duration_ms;
@@ -12,7 +12,10 @@ use crate::session::{Session, with_idempotency_key};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tenure_client::internal::lease::{HoldPlan, LEASES, Lease, Line, grant_request};
+use tenure_client::internal::lease::{HeldLease, HoldPlan, LEASES, Lease, Line, grant_request};
+
+const RESUME_PAUSE: Duration = Duration::from_millis(100);
+const NO_MEMBER: &str = "no member could be reached within its TTL";
 
 #[derive(Debug, Deserialize)]
 struct KeyTtl {
@@ -197,8 +200,8 @@ async fn revoke(session: &mut Session, args: &LeaseRevoke) -> Result<(), CliErro
     })
 }
 
-/// Holds the lease until the stream ends. If this process exits first, its connection closes and the server revokes the
-/// lease.
+/// Holds the lease until it ends, through one member after another. If this process exits first, its connection closes
+/// and the server revokes the lease.
 async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(&[Mode::Human, Mode::Ndjson])?;
     let id = args.id.as_deref().unwrap_or_default();
@@ -207,10 +210,20 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
     if session.print_if_curl(&plan.to_request())? {
         return Ok(());
     }
-    let mut lease = plan.start(&session.client).await?;
     let ended = |why: &str, code| Err(CliError::new(code, format!("lease {id} is no longer held: {why}")));
-    while let Some(line) = lease.next_line().await? {
-        let held: Line = serde_json::from_slice(&line).map_err(|error| CliError::other(format!("hold: {error}")))?;
+    let (mut lease, mut ttl) = (plan.start(&session.client).await?, Duration::ZERO);
+    loop {
+        let line = lease.next_line().await.ok().flatten();
+        let held = line.as_deref().map(serde_json::from_slice::<Line>).transpose();
+        let held = held.map_err(|error| CliError::other(format!("hold: {error}")))?;
+        if held.as_ref().is_none_or(|held| held.code.as_deref() == Some("shutting-down"))
+            && let Ok(resumed) = tokio::time::timeout(ttl, resume_hold(&session.client, plan)).await
+        {
+            lease = resumed?;
+            continue;
+        }
+        let (Some(line), Some(held)) = (line, held) else { return ended(NO_MEMBER, exit::UNAVAILABLE) };
+        ttl = held.ttl_ms.map_or(ttl, Duration::from_millis);
         match (mode, held.ttl_ms) {
             (Mode::Ndjson, _) => session.out.print_raw_json_line(&line)?,
             (_, Some(ttl_ms)) if session.out.is_terminal() => {
@@ -223,13 +236,21 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
         }
         session.out.flush()?;
         match held.code.as_deref() {
-            Some("shutting-down") => {
-                return ended("the member is shutting down; hold the lease through another member", exit::UNAVAILABLE);
-            }
+            Some("shutting-down") => return ended(NO_MEMBER, exit::UNAVAILABLE),
             Some("lease-not-found") => return ended("it expired or was revoked", exit::NOT_FOUND),
             Some(code) => return ended(code, exit::OTHER),
             None => {}
         }
     }
-    ended("the stream ended", exit::UNAVAILABLE)
+}
+
+/// Keeps trying for as long as the members are unavailable.
+async fn resume_hold<'a>(client: &'a Client, plan: HoldPlan<'a>) -> Result<HeldLease<'a>, CliError> {
+    loop {
+        tokio::time::sleep(RESUME_PAUSE).await;
+        match plan.start(client).await {
+            Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::OutcomeUnknown) => {}
+            started => return Ok(started?),
+        }
+    }
 }

@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -165,6 +166,7 @@ struct Inner {
     restore: Mutex<RestoreState>,
     /// The latest `Expect` message from another cluster.
     expectation: watch::Sender<Option<Expectation>>,
+    was_adopted: AtomicBool,
     consensus: OnceLock<Consensus>,
     service: OnceLock<Service>,
 }
@@ -226,6 +228,7 @@ impl JoinHandler {
             discovered: met,
             restore,
             expectation: watch::Sender::new(None),
+            was_adopted: AtomicBool::new(false),
             consensus,
             service: OnceLock::new(),
         }))
@@ -263,6 +266,11 @@ impl JoinHandler {
 
     pub(super) fn watch_expectations(&self) -> watch::Receiver<Option<Expectation>> {
         self.0.expectation.subscribe()
+    }
+
+    /// Whether a founder has taken this member into a new cluster since it started.
+    pub(in crate::node) fn was_adopted(&self) -> bool {
+        self.0.was_adopted.load(Ordering::Relaxed)
     }
 
     pub(super) fn discovered_members(&self) -> Vec<Card> {
@@ -421,6 +429,7 @@ impl JoinHandler {
         }
         let identity = Identity { cluster_id, ..own };
         let by_key = !met.members.is_empty();
+        self.0.was_adopted.store(true, Ordering::Relaxed);
         self.save_identity_and_peers(identity, met).await.map_err(|error| error.to_string())?;
         let cluster = format!("{cluster_id:x}");
         tracing::info!(cluster, founder, by_key, "joined a newly created cluster");
