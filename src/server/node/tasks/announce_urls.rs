@@ -86,18 +86,20 @@ async fn find_new_peer_url(
     asker: &FormingClient,
 ) -> Option<String> {
     let (old, new) = (&known.peer_url, &advertised.derived.peer_url);
+    // Being elected proves nothing, because a candidate makes all the calls.
+    let is_reached = || consensus.state().leader.is_some_and(|leader| leader != consensus.state().id);
     let mut unreached_rounds = 0;
     while unreached_rounds < UNREACHED_ROUNDS {
-        if !advertised.peer_url.is_empty() || new == old || consensus.state().leader.is_some() {
+        if !advertised.peer_url.is_empty() || new == old || consensus.roster().list().len() == 1 || is_reached() {
             return None;
         }
-        let has_leader = consensus.roster().describe_all(RETRY_PAUSE).await.values().any(|about| about.leads);
+        let has_leader = !consensus.state().is_leader
+            && consensus.roster().describe_all(RETRY_PAUSE).await.values().any(|about| about.leads);
         unreached_rounds = if has_leader { unreached_rounds + 1 } else { 0 };
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     let there = asker.send_question(old, Question::Session).await;
-    if consensus.state().leader.is_some() || there.is_ok_and(|there| there.key == Some(asker.settings.tls.key().hash()))
-    {
+    if is_reached() || there.is_ok_and(|there| there.key == Some(asker.settings.tls.key().hash())) {
         return None;
     }
     let parse_ip = |url: &str| Some(url.split_once("://")?.1.parse::<SocketAddr>().ok()?.ip());
