@@ -98,7 +98,7 @@ simulated BackupHidesStalledGroup restorable backups_restore
 simulated BackupUploadsPlainText 'plain text' backups_restore
 simulated BackupMissesLeaderWithoutLocation alarm backups_restore
 simulated BackupForgetsMove 'restorable|alarm|healing' backups_restore
-simulated RepairTrustsDamagedBlock 'wrong byte' damage_is_repaired
+simulated RepairTrustsDamagedBlock 'wrong byte|a member does not start' damage_is_repaired
 simulated RepairGivesUpEarly 'lost value' damage_is_repaired
 simulated LocalReads "$stale"
 simulated LeaseReadsOnWallClock "$stale"

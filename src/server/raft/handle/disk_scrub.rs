@@ -79,7 +79,29 @@ async fn check_files(repairs: &Repairs) -> Result<u64, Fault> {
             damaged += 1;
         }
     }
+    if let Err(fault) = read_newest_snapshot_with_values(repairs).await {
+        tracing::debug!(%fault, "the newest snapshot needs damaged values");
+        snapshots.mark_outdated();
+    }
     Ok(damaged)
+}
+
+/// A start needs the blocks that the snapshot refers to, also those that the store has moved or dropped since.
+async fn read_newest_snapshot_with_values(repairs: &Repairs) -> Result<(), Fault> {
+    let snapshots = Arc::clone(&repairs.replica.snapshots);
+    let Some(id) = snapshots.newest_id() else { return Ok(()) };
+    let store = snapshots.store().clone();
+    let open = move || (store.referenced_bytes(id) > 0).then(|| store.read(id)).transpose();
+    let Some(reader) = snapshots.run_blocking(open).await? else { return Ok(()) };
+    run_steps(repairs, (snapshots, id, reader.skip_digest()), |(snapshots, id, reader)| {
+        let mut bytes = 0;
+        while bytes < STEP_BYTES && snapshots.newest_id() == Some(*id) {
+            let Some(block) = reader.next().transpose()? else { break };
+            bytes += block.len() as u64;
+        }
+        Ok((bytes > 0).then_some(bytes))
+    })
+    .await
 }
 
 /// Sees to it that a start would find two good snapshots, or one and the whole log.

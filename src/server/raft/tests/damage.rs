@@ -176,6 +176,22 @@ async fn lone_member_gets_values_back_from_its_log_and_from_a_file_that_was_remo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scrub_replaces_a_snapshot_that_needs_a_damaged_block_which_the_store_has_dropped() {
+    let disk = prepare_disk(async |_| {}).await;
+    let node = try_start(&disk).await.unwrap();
+    let snapshots = node.consensus.snapshots();
+    node.put("k000", "newer").await.unwrap();
+    node.run(Command::Compact { revision: node.consensus.reader().view().revision() }).await.unwrap();
+    let store = node.consensus.link().applier.block_store();
+    eventually("the value is trimmed", LONG, async || store.get(2, 0).unwrap().is_none()).await;
+    damage_value(&disk, 0);
+    let is_whole = || snapshots.store().read(snapshots.newest_id().unwrap()).unwrap().all(|block| block.is_ok());
+    node.consensus.repairs().request_scrub();
+    eventually("the snapshot is replaced", LONG, async || is_whole()).await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_is_not_purged_behind_a_value_that_is_already_damaged() {
     let disk = prepare_disk(async |node| _ = node.put_values_and_snapshot(20..25).await).await;
     let node = try_start(&disk).await.unwrap();
@@ -345,8 +361,9 @@ async fn member_is_rebuilt_if_the_others_have_let_go_of_the_value_that_it_needs(
 async fn member_without_a_good_snapshot_fetches_one_at_its_start_even_from_members_that_wait_for_it() {
     let mut cluster = prepare_cluster().await;
     cluster.stop_member(3).await;
-    for (id, node) in &cluster.nodes {
-        damage_value(&cluster.disks[id], 0);
+    // Both before the first read, or else one would get it from the other.
+    (1..=2).for_each(|id| damage_value(&cluster.disks[&id], 0));
+    for node in cluster.nodes.values() {
         assert!(node.read(0, 0).unwrap_err().is_repair_pending());
     }
     let disk = cluster.disks[&3].clone();
