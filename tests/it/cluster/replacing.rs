@@ -199,7 +199,7 @@ async fn first_members_that_all_lose_their_disks_do_not_serve_as_a_second_cluste
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
-async fn member_rejoins_from_a_new_address_and_its_lease_holder_goes_on() {
+async fn member_rejoins_from_a_new_address_and_its_clients_go_on() {
     let mut cluster = Cluster::start_with_bootstrap_expect(3).await;
     let endpoints = [2, 0].map(|member| cluster.client_address(member)).join(",");
     run_tenure(&endpoints, &["lease", "grant", "30s", "--id", "a1"]).assert_exit_code(0);
@@ -208,11 +208,20 @@ async fn member_rejoins_from_a_new_address_and_its_lease_holder_goes_on() {
     let mut hold = hold.spawn().unwrap();
     let mut lines = BufReader::new(hold.stdout.take().unwrap()).lines();
     assert!(lines.next_line().await.unwrap().is_some());
+    let mut observe = tokio::process::Command::new(binary_path());
+    observe.args(["--endpoints", &endpoints, "elect", "e", "--observe"]).stdout(Stdio::piped()).kill_on_drop(true);
+    let mut observe = observe.spawn().unwrap();
+    let mut changes = BufReader::new(observe.stdout.take().unwrap()).lines();
+    assert_eq!(changes.next_line().await.unwrap().unwrap(), "vacant");
     cluster.terminate(2).await;
     cluster.assign_new_ports(2);
     cluster.launch(2);
     cluster.wait_until_ready(&[2]).await;
     assert!(hold.try_wait().unwrap().is_none(), "it has given up the lease");
+    assert!(cluster.client(2).request("POST", "/v1/elections/e?ttl=30s&value=x", "").await.status().is_success());
+    assert!(changes.next_line().await.unwrap().unwrap().starts_with("leader x"));
+    let listed = cluster.client(2).request("GET", "/v1/cluster", "").await.text().await.unwrap();
+    assert!(listed.contains(&cluster.client_address(2)), "{listed}");
     run_tenure(&cluster.client_address(2), &["lease", "revoke", "a1"]).assert_exit_code(0);
     assert_eq!(tokio::time::timeout(TIMEOUT, hold.wait()).await.unwrap().unwrap().code(), Some(3));
     cluster.stop().await;

@@ -60,6 +60,10 @@ pub(in crate::node) async fn announce_urls(
             if wanted == known {
                 let Some(url) = find_new_peer_url(&consensus, &advertised, &known, &asker).await else { return };
                 advertised.peer_url = url;
+                // The member has moved, so its old client URL is outdated too.
+                if advertised.client_url.is_empty() {
+                    advertised.client_url.clone_from(&advertised.derived.client_url);
+                }
                 continue;
             }
             let accepted_by = tokio::select! {

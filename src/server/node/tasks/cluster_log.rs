@@ -52,7 +52,8 @@ pub(in crate::node) async fn log_cluster_events(consensus: Consensus, service: S
             missing.sort_unstable();
             // A leader may have been elected while we were calling the members.
             if consensus.state().leader.is_none() {
-                told.log_quorum_loss(&missing);
+                let is_left_out = answered.values().any(|about| about.leads);
+                told.log_quorum_loss(&missing, is_left_out);
                 service.health().set_missing_voters(missing);
             }
         }
@@ -112,12 +113,16 @@ impl LoggedState {
         }
     }
 
-    fn log_quorum_loss(&mut self, missing: &[String]) {
+    fn log_quorum_loss(&mut self, missing: &[String], is_left_out: bool) {
         if self.missing.as_deref() == Some(missing) {
             return;
         }
         let names = missing.join(", ");
         match missing {
+            _ if is_left_out => tracing::warn!(
+                "the cluster has a leader, but it does not call this member. Check the network to the peer URL in `tenure \
+                 member ls`. If that URL is not this member's, a copy of its data directory has taken its place"
+            ),
             [] => tracing::warn!("no leader, but all voters are reachable: waiting for an election"),
             _ => tracing::warn!(missing = names, "no leader: writes are blocked because these voters are unreachable"),
         }

@@ -3,6 +3,7 @@
 mod holder;
 mod mistaken_name;
 
+use super::lease::RESUME_PAUSE;
 use crate::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
 use crate::client::{Body, Lines, Method, Request};
 use crate::commands::keys::write::{Summary, print_response};
@@ -248,32 +249,45 @@ async fn print_election_leader(session: &mut Session, name: &str) -> Result<(), 
     }
 }
 
-/// Prints leader changes until the stream ends. That is an error, because the observer must learn that it gets no more
-/// updates.
+/// Prints leader changes, through one member after another. It fails once none responds, because the observer must learn
+/// that it gets no more updates.
 async fn observe_election(session: &mut Session, name: &str) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = ClaimKind::Election.request(Method::Get, name, "/observe").streaming();
     if session.print_if_curl(&request)? {
         return Ok(());
     }
-    let mut lines = Lines::new(session.open_stream(&request).await?);
-    while let Some(line) = lines.next().await? {
-        let said: Value = serde_json::from_slice(&line).map_err(|error| CliError::other(error.to_string()))?;
-        let kind = said["type"].as_str().unwrap_or_default();
-        match mode {
-            _ if kind == "bookmark" => continue,
-            Mode::Json | Mode::Ndjson => session.out.print_json_line(&said)?,
-            Mode::Value => session.out.print_value_line(said["value"].as_str().unwrap_or_default())?,
-            _ if kind == "vacant" && session.out.is_terminal() => {
-                session.out.print_line(format!("election '{name}' has no leader"))?;
+    let (mut lines, mut printed) = (Lines::new(session.open_stream(&request).await?), None);
+    loop {
+        let ended = match lines.next().await {
+            Ok(Some(line)) => {
+                let said: Value = serde_json::from_slice(&line).map_err(|error| CliError::other(error.to_string()))?;
+                let state = Some(["type", "token", "value"].map(|field| said[field].clone()));
+                // Each stream starts with the current state.
+                if said["type"] != "bookmark" && std::mem::replace(&mut printed, state.clone()) != state {
+                    print_election_change(session, mode, name, &said)?;
+                }
+                continue;
             }
-            _ if kind == "vacant" => session.out.print_line("vacant")?,
-            _ => {
-                let value = said["value"].as_str().unwrap_or_default();
-                session.out.print_line(format!("leader {value} (token {})", said["token"]))?;
-            }
-        }
-        session.out.flush()?;
+            Ok(None) => CliError::other("the member closed the stream"),
+            Err(error) if error.is_transient() => error.into(),
+            Err(error) => return Err(error.into()),
+        };
+        tokio::time::sleep(RESUME_PAUSE).await;
+        lines = Lines::new(session.open_stream(&request).await.map_err(|_| ended)?);
     }
-    Err(CliError::other("the member closed the stream"))
+}
+
+fn print_election_change(session: &mut Session, mode: Mode, name: &str, said: &Value) -> Result<(), CliError> {
+    let (is_vacant, value) = (said["type"] == "vacant", said["value"].as_str().unwrap_or_default());
+    match mode {
+        Mode::Json | Mode::Ndjson => session.out.print_json_line(said)?,
+        Mode::Value => session.out.print_value_line(value)?,
+        _ if is_vacant && session.out.is_terminal() => {
+            session.out.print_line(format!("election '{name}' has no leader"))?
+        }
+        _ if is_vacant => session.out.print_line("vacant")?,
+        _ => session.out.print_line(format!("leader {value} (token {})", said["token"]))?,
+    }
+    session.out.flush()
 }

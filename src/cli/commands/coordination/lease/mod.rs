@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_client::internal::lease::{HeldLease, HoldPlan, LEASES, Lease, Line, grant_request};
 
-const RESUME_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const RESUME_PAUSE: Duration = Duration::from_millis(100);
 const NO_MEMBER: &str = "no member could be reached within its TTL";
 
 #[derive(Debug, Deserialize)]

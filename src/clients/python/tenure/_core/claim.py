@@ -131,9 +131,15 @@ class Claim:
             try:
                 await self._wait(step, self._patience_until(now() + min(plan.ttl, left + WAIT_GRACE)))
             except Failure as failure:
-                if failure.is_transient and until <= now():
+                if not failure.is_transient:
+                    raise
+                if until <= now():
                     return False
-                raise
+                # In a rolling restart, every member may cut the wait short although the cluster serves all along.
+                try:
+                    await self._enqueue(0, ONE_ROUND)
+                except Failure:
+                    raise failure from None
         # A late answer leaves too little time to use the claim.
         if now() >= self._next_renewal:
             await self._renew(self._patience_until(now() + plan.ttl))

@@ -198,6 +198,11 @@ impl Claim {
                 Err(error) if error.is_transient() && until.is_some_and(|until| until <= Instant::now()) => {
                     return Err(AcquireError::TimedOut);
                 }
+                // In a rolling restart, every member may cut the wait short although the cluster serves all along.
+                Err(error) if error.is_transient() => {
+                    let renewed = self.put(self.wait_request(Duration::ZERO), Patience::ONE_ROUND).await;
+                    renewed.map_err(|_| error)?;
+                }
                 waited => waited?,
             }
         }

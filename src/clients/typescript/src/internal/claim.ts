@@ -165,8 +165,13 @@ export class Claim {
           this.#recordStatus({ ...(await this.cluster.sendRepeatedly(request, signal, patience)), sent });
         });
       } catch (error) {
-        if (isTransient(error) && now() >= until) return false;
-        throw error;
+        if (!isTransient(error)) throw error;
+        if (now() >= until) return false;
+        // In a rolling restart, every member may cut the wait short although the cluster serves all along.
+        await this.#put(this.#waitRequest(0), signal, ONE_ROUND).catch(() => {
+          signal.throwIfAborted();
+          throw error;
+        });
       }
     }
     // A late answer leaves too little time to use the claim.
