@@ -12701,6 +12701,12 @@ components:
           description: The voters that cannot be reached, while there is no quorum.
           type: array
           items: { type: string }
+        broken_links:
+          description: |
+            The members that this one cannot call, or be called by, although other members could. A member notices that
+            while it leads a group.
+          type: array
+          items: { type: string }
         lost_keys:
           description: |
             Up to 100 keys whose current value is lost to disk damage. They are in the status of `default`, and need the

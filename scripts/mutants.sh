@@ -87,6 +87,8 @@ simulated CopyOpensEarly 'two places' moves_keep_every_invariant
 export TENURE_LONG=0
 simulated WipedMemberKeepsId 'old id' autopilot_keeps_every_invariant
 simulated ReplicaRemovedEarly tolerance autopilot_keeps_every_invariant
+simulated NewcomerVotesFirst 'newcomer|healing' autopilot_keeps_every_invariant
+simulated LeaderIgnoresBrokenLinks liveness autopilot_keeps_every_invariant
 simulated LeaderSentToStartingMember 'early leader' autopilot_keeps_every_invariant
 export TENURE_LONG=1
 # A run stops at the first violation, so a wide range costs time only if a bug is hard to find.

@@ -22,6 +22,7 @@ mod etcd_issues;
 mod failover;
 mod fleet;
 mod go_client;
+mod links;
 mod load;
 mod lost_disk;
 mod moves;

@@ -150,6 +150,12 @@ fn groups_keep_every_invariant() {
 }
 
 #[test]
+fn group_that_is_lost_during_a_change_is_reported() {
+    let seeds = select_seed_range(tenure_test_support::settings::short_or_long(1, 12));
+    run_seeds("lost_during", seeds, groups::lost::run_seed);
+}
+
+#[test]
 fn moves_keep_every_invariant() {
     let reports = run_seeds(
         "moves",

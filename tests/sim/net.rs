@@ -38,6 +38,13 @@ pub(crate) struct MemberHandles {
 
 type Action = Box<dyn FnOnce() + Send>;
 
+/// Which of a caller's connections fail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Firewall {
+    All,
+    New,
+}
+
 struct NetState {
     now_us: u64,
     rng: Rng,
@@ -46,6 +53,8 @@ struct NetState {
     in_flight: BTreeMap<(u64, u64), Message>,
     last_sequence: u64,
     cut: BTreeSet<(MemberId, MemberId)>,
+    /// By caller and receiver. The receiver's own connections to the caller still work.
+    firewalls: BTreeMap<(MemberId, MemberId), Firewall>,
     /// Extra latency between a member and the other members.
     slow_us: BTreeMap<MemberId, u64>,
     /// For each link, the start and end of the period in which its parcels are held.
@@ -81,6 +90,7 @@ impl Net {
             in_flight: BTreeMap::new(),
             last_sequence: 0,
             cut: BTreeSet::new(),
+            firewalls: BTreeMap::new(),
             slow_us: BTreeMap::new(),
             held_us: BTreeMap::new(),
             members: BTreeMap::new(),
@@ -122,6 +132,14 @@ impl Net {
         self.0.lock().cut.remove(&(from, to));
     }
 
+    pub(crate) fn set_firewall(&self, caller: MemberId, receiver: MemberId, firewall: Option<Firewall>) {
+        let firewalls = &mut self.0.lock().firewalls;
+        match firewall {
+            Some(firewall) => firewalls.insert((caller, receiver), firewall),
+            None => firewalls.remove(&(caller, receiver)),
+        };
+    }
+
     pub(crate) fn set_extra_latency(&self, to: MemberId, by_us: u64) {
         self.0.lock().slow_us.insert(to, by_us);
     }
@@ -151,6 +169,7 @@ impl Net {
         let mut wires = self.0.lock();
         wires.is_healed = true;
         wires.cut.clear();
+        wires.firewalls.clear();
         wires.slow_us.clear();
         wires.held_us.clear();
     }
@@ -197,19 +216,6 @@ impl Net {
         at
     }
 
-    /// Checks whether a connection can be made. The error is how long the failure takes to notice.
-    fn try_connect(&self, from: MemberId, to: MemberId) -> Result<(), Duration> {
-        let mut wires = self.0.lock();
-        if !wires.members.contains_key(&to) {
-            return Err(Duration::from_millis(1));
-        }
-        // On a cut link, half of the calls use an existing connection that is not yet known to be dead.
-        if (wires.is_cut(from, to) || wires.is_cut(to, from)) && wires.rng.percent_chance(50) {
-            return Err(Duration::from_millis(wires.rng.between(5, 150)));
-        }
-        Ok(())
-    }
-
     fn should_duplicate(&self, lane: Lane) -> bool {
         let mut wires = self.0.lock();
         let often = wires.swarm.duplication_rate;
@@ -218,7 +224,7 @@ impl Net {
 
     /// Returns the transport for member `from`.
     pub(crate) fn transport_for(&self, from: MemberId) -> SimTransport {
-        SimTransport { net: self.clone(), from }
+        SimTransport { net: self.clone(), from, connections: Arc::default() }
     }
 
     /// Runs `ask` on a member and returns the result to the client. Call it on the clients' runtime.
@@ -304,6 +310,15 @@ impl NetState {
 pub(crate) struct SimTransport {
     net: Net,
     from: MemberId,
+    connections: Arc<Mutex<Vec<Connection>>>,
+}
+
+/// A connection to one process of a member.
+#[derive(Debug, PartialEq, Eq)]
+struct Connection {
+    to: MemberId,
+    generation: u64,
+    lane: Lane,
 }
 
 fn connection_lost_error() -> TransportError {
@@ -311,6 +326,25 @@ fn connection_lost_error() -> TransportError {
 }
 
 impl SimTransport {
+    /// Checks whether a connection is open, or can be made. The error is how long the failure takes to notice.
+    fn try_connect(&self, to: MemberId, lane: Lane) -> Result<(), Duration> {
+        let (mut wires, mut open, from) = (self.net.0.lock(), self.connections.lock(), self.from);
+        let generation = wires.members.get(&to).ok_or(Duration::from_millis(1))?.generation;
+        let connection = Connection { to, generation, lane };
+        let is_open = open.contains(&connection);
+        if wires.firewalls.get(&(from, to)).is_some_and(|firewall| *firewall == Firewall::All || !is_open) {
+            open.retain(|other| *other != connection);
+            // A firewall may refuse the connection, or drop its packets.
+            return Err(Duration::from_millis(if wires.rng.percent_chance(50) { 1 } else { 1_200 }));
+        }
+        // On a cut link, half of the calls use an existing connection that is not yet known to be dead.
+        if (wires.is_cut(from, to) || wires.is_cut(to, from)) && wires.rng.percent_chance(50) {
+            return Err(Duration::from_millis(wires.rng.between(5, 150)));
+        }
+        open.extend((!is_open).then_some(connection));
+        Ok(())
+    }
+
     fn send_call(&self, to: MemberId, request: Bytes, answer: Option<oneshot::Sender<Result<Bytes, TransportError>>>) {
         let (net, from) = (self.net.clone(), self.from);
         self.net.send(from, to, 0, move || {
@@ -336,7 +370,7 @@ impl Transport for SimTransport {
     ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let wire = self.clone();
         Box::pin(async move {
-            if let Err(after) = wire.net.try_connect(wire.from, peer.id) {
+            if let Err(after) = wire.try_connect(peer.id, lane) {
                 tokio::time::sleep(after.min(timeout)).await;
                 return Err(TransportError::Unreachable(format!("no way to {}", peer.id)));
             }
@@ -362,7 +396,7 @@ impl Transport for SimTransport {
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError>> {
         let wire = self.clone();
         Box::pin(async move {
-            if let Err(after) = wire.net.try_connect(wire.from, peer.id) {
+            if let Err(after) = wire.try_connect(peer.id, lane) {
                 tokio::time::sleep(after.min(timeout)).await;
                 return Err(TransportError::Unreachable(format!("no way to {}", peer.id)));
             }
@@ -405,6 +439,9 @@ impl SimTransport {
         tokio::spawn(async move {
             let mut requests = requests;
             while let Some(Some(request)) = way.broken.run_until_cancelled(requests.next()).await {
+                if way.net.0.lock().firewalls.get(&(way.from, way.to)) == Some(&Firewall::All) {
+                    return way.broken.cancel();
+                }
                 let up = up.clone();
                 way.send(move || drop(up.send(request)));
             }

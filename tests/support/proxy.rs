@@ -35,8 +35,17 @@ pub enum LinkRule {
     Delay(Duration),
 }
 
+/// Which of a caller's connections pass nothing. The receiver's own connections to the caller still work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Firewall {
+    All,
+    New,
+}
+
 #[derive(Debug, Default)]
 struct State {
+    /// By caller and receiver.
+    firewalls: Mutex<BTreeMap<(usize, usize), Firewall>>,
     /// The rules by sender and receiver. Other links pass.
     rules: Mutex<BTreeMap<(usize, usize), LinkRule>>,
     changed: watch::Sender<u64>,
@@ -119,6 +128,11 @@ impl Net {
         self.state.changed.send_modify(|turn| *turn += 1);
     }
 
+    pub fn set_firewall(&self, calls: &[(usize, usize)], firewall: Firewall) {
+        self.state.firewalls.lock().unwrap().extend(calls.iter().map(|call| (*call, firewall)));
+        self.state.changed.send_modify(|turn| *turn += 1);
+    }
+
     /// Holds back all bytes between `member` and the other members below `count`.
     pub fn isolate(&self, member: usize, count: usize) {
         let others = (0..count).filter(|other| *other != member);
@@ -130,6 +144,7 @@ impl Net {
 
     pub fn heal(&self) {
         self.state.rules.lock().unwrap().clear();
+        self.state.firewalls.lock().unwrap().clear();
         self.state.changed.send_modify(|turn| *turn += 1);
     }
 
@@ -156,12 +171,19 @@ impl State {
 
 async fn relay_connection(state: &Arc<State>, caller: usize, member: usize, stream: TcpStream, onward: TcpStream) {
     let _best_effort = (stream.set_nodelay(true), onward.set_nodelay(true));
-    let (near_in, near_out) = stream.into_split();
-    let (far_in, far_out) = onward.into_split();
-    tokio::select! {
-        () = forward_bytes(state, caller, member, near_in, far_out) => {}
-        () = forward_bytes(state, member, caller, far_in, near_out) => {}
+    let (mut changed, firewall) =
+        (state.changed.subscribe(), || state.firewalls.lock().unwrap().get(&(caller, member)).copied());
+    let (mut near_in, mut near_out) = stream.into_split();
+    let (mut far_in, mut far_out) = onward.into_split();
+    if firewall().is_none() {
+        tokio::select! {
+            () = forward_bytes(state, caller, member, &mut near_in, &mut far_out) => return,
+            () = forward_bytes(state, member, caller, &mut far_in, &mut near_out) => return,
+            () = async { drop(changed.wait_for(|_| firewall() == Some(Firewall::All)).await) } => {}
+        }
     }
+    // The connection hangs for as long as the firewall is there, and then breaks.
+    drop(changed.wait_for(|_| firewall().is_none()).await);
 }
 
 /// Forwards bytes in one direction until that direction closes, which ends the other one too.
@@ -169,8 +191,8 @@ async fn forward_bytes(
     state: &Arc<State>,
     from: usize,
     to: usize,
-    mut source: OwnedReadHalf,
-    mut sink: OwnedWriteHalf,
+    source: &mut OwnedReadHalf,
+    sink: &mut OwnedWriteHalf,
 ) {
     let (delayed, mut due) = mpsc::channel::<(Instant, Vec<u8>)>(DELAYED_CHUNKS_MAX);
     let writing = async move {

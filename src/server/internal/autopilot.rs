@@ -7,6 +7,7 @@ use crate::model::Failure;
 use crate::raft::{Consensus, Member};
 use crate::service::autopilot::DrainOptions;
 use crate::service::{Context, Service};
+use std::collections::BTreeSet;
 
 /// Runs a member's autopilot task until it is stopped.
 pub async fn run(service: Service, zone: String) {
@@ -41,6 +42,12 @@ pub fn list_steps(consensus: &Consensus) -> Vec<(u64, String)> {
     let view = consensus.reader().view();
     let steps = view.group_table().autopilot.iter().flat_map(|autopilot| &autopilot.recent_steps);
     steps.map(|step| (step.wall_ms, format!("{}, because {}", step.text, step.reason))).collect()
+}
+
+/// Returns the voters in a replica's newest membership, committed or not. There are two sets during a change.
+#[must_use]
+pub fn list_voter_sets(consensus: &Consensus) -> Vec<BTreeSet<u64>> {
+    consensus.roster().list_voter_sets()
 }
 
 /// Whether a member that an operator drains has neither a vote nor a replica left, or has been removed.

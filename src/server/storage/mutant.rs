@@ -137,6 +137,10 @@ pub(crate) enum LaterMutant {
     RepairTrustsDamagedBlock,
     /// A value counts as lost although a member that may have it has not answered.
     RepairGivesUpEarly,
+    /// A new replica gets its vote before the one that it replaces has lost its own.
+    NewcomerVotesFirst,
+    /// A leader stays although another voter could serve more members.
+    LeaderIgnoresBrokenLinks,
 }
 
 #[cfg(feature = "planted-bugs")]
@@ -161,6 +165,8 @@ impl LaterMutant {
         Self::RevokeDamagesNamespace,
         Self::RepairTrustsDamagedBlock,
         Self::RepairGivesUpEarly,
+        Self::NewcomerVotesFirst,
+        Self::LeaderIgnoresBrokenLinks,
     ];
 
     fn from_name(name: &str) -> Option<Self> {

@@ -1,18 +1,37 @@
 //! Judges autopilot's steps by what the simulation knows: each group's own log, and when each host really ran.
 
-use super::{STABLE_AFTER_MS, ZONES};
+use super::{DAY_MS, STABLE_AFTER_MS, ZONES};
 use crate::groups::find_replica;
 use crate::host::{EPOCH_MS, slot_of};
 use crate::world::World;
 use std::collections::{BTreeMap, BTreeSet};
+use tenure::internal::autopilot::list_voter_sets;
 use tenure::model::group::GroupId;
-use tenure::raft::MemberId;
+use tenure::raft::{Consensus, MemberId};
 
 const OBSERVE_EVERY_US: u64 = 50_000;
 /// How old the facts behind a step can be.
 const FACTS_AGE_US: u64 = 4_500_000;
 /// Higher than any group's id in a run.
 const GROUP_IDS: GroupId = 40;
+
+/// A member is listed for each of its replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Membership {
+    /// There are two during a change, the older first.
+    voter_sets: Vec<Vec<MemberId>>,
+    members: Vec<MemberId>,
+}
+
+impl Membership {
+    /// Returns a replica's newest membership.
+    fn read(replica: &Consensus, group: GroupId) -> Self {
+        let nodes = replica.roster().list();
+        let to_member = |id: &u64| if group == 0 { *id } else { u64::try_from(nodes[id].incarnation.0).unwrap() };
+        let voter_sets = list_voter_sets(replica).iter().map(|set| set.iter().map(to_member).collect()).collect();
+        Self { voter_sets, members: nodes.keys().map(to_member).collect() }
+    }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Checks {
@@ -21,6 +40,12 @@ pub(super) struct Checks {
     uptimes: BTreeMap<MemberId, Vec<(u64, u64)>>,
     /// Each group's newest committed voters, with the index of that membership. A member is listed for each replica.
     voters: BTreeMap<GroupId, (u64, Vec<MemberId>)>,
+    /// Every membership that a replica has had in its log, committed or not, by group and index.
+    memberships: BTreeMap<(GroupId, u64), Membership>,
+    /// The members that are joining a group or its voters in the memberships that were seen since the last `take`.
+    newcomers: Vec<MemberId>,
+    /// Until then, autopilot may take a member that runs for dead.
+    network_fault_until_us: u64,
     drained: BTreeSet<MemberId>,
     steps: BTreeSet<(u64, String)>,
 }
@@ -31,11 +56,28 @@ impl Checks {
         self.drained.insert(member);
     }
 
+    pub(super) fn excuse_network_fault(&mut self, until_us: u64) {
+        self.network_fault_until_us = until_us + FACTS_AGE_US + STABLE_AFTER_MS * 1000;
+    }
+
+    pub(super) fn take_newcomers(&mut self) -> Vec<MemberId> {
+        std::mem::take(&mut self.newcomers)
+    }
+
+    pub(super) fn list_voters(&self) -> impl Iterator<Item = (GroupId, &[MemberId])> {
+        self.voters.iter().map(|(group, (_, voters))| (*group, &voters[..]))
+    }
+
     pub(super) fn count_steps(&self) -> u64 {
         self.steps.len() as u64
     }
 
+    /// Call it at each tick. A sync takes at least one, so no membership passes unseen.
     pub(super) fn observe(&mut self, world: &World) {
+        for member in world.running_members().into_iter().filter_map(|id| world.net().member_handles(id)) {
+            let replicas = (0..GROUP_IDS).filter_map(|group| Some((group, find_replica(&member, group)?)));
+            replicas.for_each(|(group, replica)| self.check_membership(world, group, &replica));
+        }
         let (before_us, now_us) = (self.observed_us, world.now_us());
         if now_us < before_us + OBSERVE_EVERY_US {
             return;
@@ -52,29 +94,59 @@ impl Checks {
                 None => times.push((before_us, now_us)),
             }
         }
-        (0..GROUP_IDS).for_each(|group| self.check_voters(world, group));
         self.check_steps(world);
     }
 
-    fn check_voters(&mut self, world: &World, group: GroupId) {
-        for member in world.running_members().into_iter().filter_map(|id| world.net().member_handles(id)) {
-            let Some(replica) = find_replica(&member, group) else { continue };
-            let (roster, (known_index, old)) = (replica.roster(), self.voters.entry(group).or_default().clone());
-            let Some(index) =
-                roster.committed_index().filter(|index| *index > known_index && *index == roster.latest_index())
-            else {
-                continue;
-            };
-            let to_member =
-                |id| if group == 0 { id } else { u64::try_from(roster.get(id).unwrap().incarnation.0).unwrap() };
-            let new: Vec<MemberId> = roster.voters().into_iter().map(to_member).collect();
-            let is_excused =
-                group == 0 && new.len() >= 3 && old.iter().any(|id| self.drained.contains(id) && !new.contains(id));
-            if old.len() >= 3 && !is_excused && (new.len() < 3 || self.lowers_tolerance(&old, &new)) {
-                world.record_violation(format!("tolerance: the voters of group {group} went from {old:?} to {new:?}"));
-            }
-            self.voters.insert(group, (index, new));
+    fn check_membership(&mut self, world: &World, group: GroupId, replica: &Consensus) {
+        let (index, known_index) = (replica.roster().latest_index(), self.voters.get(&group).map(|(index, _)| *index));
+        if Some(index) <= known_index {
+            return;
         }
+        let new = Membership::read(replica, group);
+        if let [voters] = &new.voter_sets[..]
+            && replica.roster().committed_index() == Some(index)
+        {
+            self.voters.insert(group, (index, voters.clone()));
+        }
+        if self.memberships.insert((group, index), new.clone()).as_ref() == Some(&new) {
+            return;
+        }
+        let Some((_, old)) = self.memberships.range((group, 0)..(group, index)).next_back() else { return };
+        let (Some(from), Some(to)) = (old.voter_sets.first(), new.voter_sets.last()) else { return };
+        // One voter more or less needs no joint membership.
+        let previous = if new.voter_sets.len() == 2 { new.voter_sets.first() } else { old.voter_sets.last() };
+        if let Some(previous) = previous.filter(|previous| *previous != to) {
+            self.check_change(world, group, previous, to);
+        }
+        let learners = new.members.iter().filter(|id| !old.members.contains(id));
+        self.newcomers.extend(learners.chain(to.iter().filter(|id| !from.contains(id))));
+    }
+
+    fn check_change(&self, world: &World, group: GroupId, old: &[MemberId], new: &[MemberId]) {
+        let is_drain = group == 0 && old.iter().any(|id| self.drained.contains(id) && !new.contains(id));
+        let is_health_known = self.observed_us > self.network_fault_until_us;
+        if old.len() < 3 {
+            return;
+        }
+        if new.len() < 3 || (is_health_known && !is_drain && self.lowers_tolerance(old, new)) {
+            world.record_violation(format!("tolerance: the voters of group {group} go from {old:?} to {new:?}"));
+        }
+        if is_health_known && self.depends_on_newcomer(old, new) {
+            world.record_violation(format!("newcomer: group {group} needs one when it goes from {old:?} to {new:?}"));
+        }
+    }
+
+    /// Whether the group would be lost with one of its new voters, although it keeps every old one that runs.
+    fn depends_on_newcomer(&self, old: &[MemberId], new: &[MemberId]) -> bool {
+        let is_up = |id: &&MemberId| {
+            let last = self.uptimes.get(id).and_then(|times| times.last());
+            last.is_some_and(|(_, end)| end + FACTS_AGE_US >= self.observed_us)
+        };
+        let is_quorum = |voters: &[MemberId], failed| {
+            voters.iter().filter(|id| Some(**id) != failed).filter(is_up).count() > voters.len() / 2
+        };
+        let keeps_all = is_quorum(old, None) && old.iter().filter(is_up).all(|id| new.contains(id));
+        keeps_all && new.iter().any(|id| !old.contains(id) && !is_quorum(new, Some(*id)))
     }
 
     /// Whether the group survives fewer further failures. A host that has just failed or returned gets the benefit of
@@ -97,7 +169,8 @@ impl Checks {
                 continue;
             }
             let (wall_ms, text) = step;
-            let at_us = (wall_ms - EPOCH_MS) * 1000;
+            // The leader's clock may be wrong by a day.
+            let at_us = (wall_ms + DAY_MS.unsigned_abs() - EPOCH_MS) % DAY_MS.unsigned_abs() * 1000;
             world.trace().record(format!("{} ms: {text}", at_us / 1000));
             let slot = text.strip_prefix("make m").and_then(|rest| rest.split_once(" the leader")?.0.parse().ok());
             if slot.is_some_and(|slot| !self.was_stable(slot, at_us)) {

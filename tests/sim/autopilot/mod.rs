@@ -1,14 +1,18 @@
-//! A run in which autopilot looks after members in three zones. They join, leave, die, lose their disks and return at
-//! random, while clients count in several namespaces. The long form has 12 members and 24 groups.
+//! A run in which autopilot looks after members in three zones, while clients count in several namespaces. First only the
+//! network fails, and clients must make progress. Then members also join, leave, die, lose their disks and return at
+//! random, and newcomers fail in the middle of a change. The long form has 12 members and 24 groups.
 
 mod checks;
 mod clients;
+mod links;
 
+use super::groups::find_replica;
 use super::host::{LIFE_STEP, slot_of};
 use super::rng::Rng;
 use super::swarm::RunParameters;
 use super::world::{Report, World};
 use checks::Checks;
+use links::{NetworkFault, Progress, STALL_MAX_US};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,6 +26,7 @@ pub(crate) const ZONES: u64 = 3;
 const STABLE_AFTER_MS: u64 = 4_000;
 const DEAD_AFTER_MS: u64 = 5_000;
 const NAMESPACES: [&str; 4] = ["a", "b", "c", "d"];
+const DAY_MS: i64 = 86_400_000;
 const SETTLE_TIMEOUT_US: u64 = 180_000_000;
 
 /// The members that have been admitted, and whose hosts have not been started yet.
@@ -34,24 +39,29 @@ struct Run {
     groups: u64,
     admitted: Admitted,
     last_slot: u64,
-    /// The member that is being drained, and the last one that has lost its disk.
+    /// The member that is being drained.
     leaving: Option<MemberId>,
-    wiped: Option<MemberId>,
+    wiped: Vec<MemberId>,
+    network_fault: Option<NetworkFault>,
     faults: u64,
 }
 
 pub(crate) fn run_seed(seed: u64) -> Report {
     let (members, groups) = short_or_long((6, 4), (12, 24));
     let mut run = Run::start(seed, members, groups);
+    run.check_liveness();
+    run.checks.take_newcomers();
     let end_us = run.world.now_us() + short_or_long(20, 60) * 1_000_000;
     let mut next_fault_us = 0;
     while run.world.now_us() < end_us && !run.world.has_violations() {
         if run.world.now_us() >= next_fault_us {
             next_fault_us = run.world.now_us() + run.rng.between(1_000, 6_000) * 1000;
-            run.inject_fault();
+            run.inject_random_fault();
         }
         run.tick();
+        run.strike_newcomers();
     }
+    run.network_fault = None;
     run.world.heal();
     run.settle("the placement settles after the faults");
     run.checks.check_placement(&run.world, groups);
@@ -84,8 +94,18 @@ impl Run {
             ..AutopilotPatch::default()
         };
         let (checks, admitted) = (Checks::default(), Arc::default());
-        let mut run =
-            Self { world, rng, checks, groups, admitted, last_slot: members, leaving: None, wiped: None, faults: 0 };
+        let mut run = Self {
+            world,
+            rng,
+            checks,
+            groups,
+            admitted,
+            last_slot: members,
+            leaving: None,
+            wiped: Vec::new(),
+            network_fault: None,
+            faults: 0,
+        };
         (ZONES + 1..=members).for_each(|id| run.join(id));
         run.wait_for_clients("the members join");
         let operator = run.world.new_client("operator");
@@ -111,7 +131,32 @@ impl Run {
             self.world.retire_host(id);
             self.leaving = None;
         }
+        self.network_fault.take_if(|fault| !fault.advance(&self.world, &mut self.rng));
         self.checks.observe(&self.world);
+    }
+
+    /// Breaks links of a group's leader for longer than a client may wait.
+    fn check_liveness(&mut self) {
+        let groups: Vec<_> = self.checks.list_voters().collect();
+        let Some(&(group, voters)) = self.rng.pick(&groups) else { return };
+        let leads = |id: &MemberId| {
+            let replica = self.world.net().member_handles(*id).and_then(|home| find_replica(&home, group));
+            replica.is_some_and(|replica| replica.state().is_confirmed_leader())
+        };
+        let victim = voters.iter().copied().find(leads).unwrap_or(voters[0]);
+        let peers: Vec<MemberId> = voters.iter().copied().filter(|id| *id != victim).collect();
+        let until_us = self.world.now_us() + STALL_MAX_US + short_or_long(1, 12) * 1_000_000;
+        let progress = Progress::start_clients(&mut self.world, &self.checks, until_us);
+        self.break_network(victim, &peers, until_us);
+        while let Some(fault) = self.network_fault.as_ref().filter(|_| !self.world.has_violations()) {
+            progress.check(&self.world, &self.checks, fault);
+            self.tick();
+        }
+    }
+
+    fn break_network(&mut self, victim: MemberId, peers: &[MemberId], until_us: u64) {
+        self.network_fault = Some(NetworkFault::start(&self.world, &mut self.rng, (victim, peers), until_us));
+        self.checks.excuse_network_fault(until_us);
     }
 
     fn run_until(&mut self, what: &str, is_done: impl Fn(&mut Self) -> bool) {
@@ -129,14 +174,18 @@ impl Run {
     }
 
     fn settle(&mut self, what: &str) {
-        let status = Arc::new(Mutex::new(Err(String::new())));
-        let observer = self.world.new_client("observer");
+        // The first status only explains a failure. The second is taken once no member is missing.
+        let status = self.watch_status();
         self.run_until("all members are back", |run| run.is_membership_current());
-        self.world.spawn_client(Box::pin(observer.wait_until_settled(Arc::clone(&status))));
+        let status = if self.world.has_violations() { status } else { self.watch_status() };
         self.run_until(what, |_| status.lock().is_ok());
-        if let Err(last) = &*status.lock() {
-            self.world.trace().record(format!("the last status: {last}"));
-        }
+        self.world.trace().record(format!("the last status: {:?}", status.lock()));
+    }
+
+    fn watch_status(&mut self) -> Arc<Mutex<Result<(), String>>> {
+        let (status, observer) = (Arc::new(Mutex::new(Err(String::new()))), self.world.new_client("observer"));
+        self.world.spawn_client(Box::pin(observer.wait_until_settled(Arc::clone(&status))));
+        status
     }
 
     fn list_members(&self) -> Option<BTreeSet<MemberId>> {
@@ -159,19 +208,39 @@ impl Run {
         self.world.spawn_client(Box::pin(client.join_cluster(id, Arc::clone(&self.admitted))));
     }
 
-    fn inject_fault(&mut self) {
-        let running = self.world.running_members();
-        let (Some(&victim), now_us) = (self.rng.pick(&running), self.world.now_us()) else { return };
-        let kind =
-            *self.rng.pick(&["restart", "power cut", "pause", "die", "die", "wipe", "wipe", "join", "leave"]).unwrap();
+    fn inject_random_fault(&mut self) {
+        let kinds =
+            ["restart", "power cut", "pause", "die", "die", "wipe", "wipe", "join", "leave", "network", "clock"];
+        let Some(&victim) = self.rng.pick(&self.world.running_members()) else { return };
+        let kind = *self.rng.pick(&kinds).unwrap();
+        self.inject_fault(kind, victim);
+    }
+
+    /// Fails some of the members that have just been added to a group, or are getting a vote, or have just got one.
+    fn strike_newcomers(&mut self) {
+        for victim in self.checks.take_newcomers() {
+            if self.world.running_members().contains(&victim) && self.rng.percent_chance(15) {
+                let kind = *self.rng.pick(&["restart", "die", "wipe"]).unwrap();
+                self.inject_fault(kind, victim);
+            }
+        }
+    }
+
+    fn inject_fault(&mut self, kind: &str, victim: MemberId) {
+        let now_us = self.world.now_us();
         match kind {
+            "network" if self.network_fault.is_none() => {
+                let until_us = now_us + self.rng.between(2_000, 15_000) * 1000;
+                self.break_network(victim, &[], until_us);
+            }
+            "clock" => self.world.set_wall_clock_offset(victim, *self.rng.pick(&[-DAY_MS, 0, DAY_MS]).unwrap()),
             "restart" => self.world.kill(victim, None, now_us + self.rng.between(100, 3_000) * 1000),
             "power cut" => self.world.kill(victim, Some(Survivors::Seeded(self.rng.next())), now_us + 1_000_000),
             "pause" => self.world.pause(victim, now_us + self.rng.between(500, 8_000) * 1000),
             "die" => self.world.kill(victim, None, now_us + self.rng.between(8_000, 20_000) * 1000),
             "wipe" if self.may_wipe(victim) => {
                 self.world.retire_host(victim);
-                self.wiped = Some(victim);
+                self.wiped.push(victim);
                 self.join(victim + LIFE_STEP);
             }
             "join" => {
@@ -190,10 +259,11 @@ impl Run {
         self.world.trace().record(format!("{} ms: {kind}, member {victim}", now_us / 1000));
     }
 
-    /// Two lost disks at a time could cost a group its majority for good.
+    /// Lost disks of two members at a time could cost a group its majority for good. One member may lose its disk again.
     fn may_wipe(&self, victim: MemberId) -> bool {
-        let is_replaced = |wiped| self.list_members().is_some_and(|members| !members.contains(&wiped));
-        self.leaving != Some(victim) && self.wiped.is_none_or(is_replaced)
+        let is_replaced = |wiped| self.list_members().is_some_and(|members| !members.contains(wiped));
+        self.leaving != Some(victim)
+            && self.wiped.iter().all(|wiped| slot_of(*wiped) == slot_of(victim) || is_replaced(wiped))
     }
 
     /// Each zone must keep enough members for one replica of every group.

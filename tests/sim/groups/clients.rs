@@ -43,7 +43,7 @@ impl LostReplicas {
     }
 }
 
-fn to_names(members: &[MemberId]) -> Vec<String> {
+pub(super) fn to_names(members: &[MemberId]) -> Vec<String> {
     members.iter().map(|id| format!("m{id}")).collect()
 }
 
@@ -148,7 +148,7 @@ impl Client {
         Some(matches!(outcome.await?, RequestOutcome::Answer(_)))
     }
 
-    async fn describe_group(&mut self, group: GroupId) -> Option<GroupInfo> {
+    pub(super) async fn describe_group(&mut self, group: GroupId) -> Option<GroupInfo> {
         let to = self.pick_running_member()?;
         match self
             .send_request(to, move |home| Box::pin(async move { home.service.groups().describe(group).await }))

@@ -2,6 +2,7 @@
 //! may cost group 0 its majority. Group 2 is on the other three, and must not notice.
 
 mod clients;
+pub(crate) mod lost;
 mod movers;
 pub(crate) mod moves;
 

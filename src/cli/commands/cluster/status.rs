@@ -18,6 +18,7 @@ use std::time::Duration;
 #[serde(default)]
 struct Facts {
     name: String,
+    cluster_id: String,
     version: String,
     leader: Option<String>,
     is_leader: bool,
@@ -32,6 +33,7 @@ struct Facts {
     uptime_ms: u64,
     alarms: Vec<String>,
     missing: Vec<String>,
+    broken_links: Vec<String>,
     snapshot_failure: Option<String>,
     certificates: Vec<Certificate>,
     certificate_failure: Option<String>,
@@ -138,13 +140,32 @@ async fn note_other_namespaces(session: &Session) {
     }
 }
 
+/// Says which view is the newest, if the members do not all follow the same leader.
+fn describe_disagreement(all: &[Facts]) -> Option<String> {
+    if all.iter().any(|facts| facts.cluster_id != all[0].cluster_id) {
+        return Some("these endpoints belong to different clusters; run `tenure doctor`".to_owned());
+    }
+    let newest = all.iter().filter(|facts| facts.leader.is_some()).max_by_key(|facts| facts.term)?;
+    let others: Vec<&str> =
+        all.iter().filter(|facts| facts.leader != newest.leader).map(|facts| &*facts.name).collect();
+    let (leader, term) = (newest.leader.as_ref()?, newest.term);
+    (!others.is_empty()).then(|| {
+        format!("the members disagree: {leader} leads in term {term}, but is not followed by {}", others.join(", "))
+    })
+}
+
 fn print_status_table(session: &mut Session, answers: &[Reply], is_watching: bool) -> Result<(), CliError> {
     let (mut rows, mut certificates, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    let all: Vec<Facts> = answers.iter().flat_map(|reply| &reply.answer).flat_map(Answer::json).collect();
+    failures.extend(describe_disagreement(&all));
     for Reply { endpoint, answer } in answers {
         let Ok(answer) = answer else { continue };
         let facts: Facts = answer.json()?;
         if !facts.missing.is_empty() {
             failures.push(format!("{} has no quorum: it cannot reach {}", facts.name, facts.missing.join(", ")));
+        }
+        if !facts.broken_links.is_empty() {
+            failures.push(format!("the network fails between {} and {}", facts.name, facts.broken_links.join(", ")));
         }
         let snapshot = "cannot write a snapshot, so its log keeps growing";
         failures.extend(facts.snapshot_failure.map(|why| format!("{} {snapshot}: {why}", facts.name)));
@@ -322,4 +343,24 @@ pub(crate) async fn show_hashes(session: &mut Session, args: &Hash) -> Result<()
         print_replies_as_json(session, mode, &answers)?;
     }
     fail_on_first_error(answers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn newest_view_is_believed_where_members_disagree() {
+        let facts = |name: &str, leader: Option<&str>, term| Facts {
+            name: name.to_owned(),
+            leader: leader.map(str::to_owned),
+            term,
+            ..Facts::default()
+        };
+        let all =
+            [facts("n1", Some("n1"), 3), facts("n2", Some("n3"), 4), facts("n3", Some("n3"), 4), facts("n4", None, 5)];
+        let expected = "the members disagree: n3 leads in term 4, but is not followed by n1, n4";
+        assert_eq!(describe_disagreement(&all).unwrap(), expected);
+        assert_eq!((describe_disagreement(&all[1..3]), describe_disagreement(&all[3..])), (None, None));
+    }
 }

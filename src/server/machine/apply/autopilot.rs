@@ -24,7 +24,11 @@ pub(super) fn apply_autopilot_command(
             autopilot.settings = autopilot.settings.with_patch(patch)?;
             autopilot.has_chosen_mode |= patch.mode.is_some() && feature_level >= FEATURE_LEVEL_0_5;
         }
-        AutopilotCommand::TurnOnUnlessChosen if feature_level < FEATURE_LEVEL_0_5 => {
+        AutopilotCommand::TurnOnUnlessChosen
+        | AutopilotCommand::StartGuardedDrain { .. }
+        | AutopilotCommand::AnnounceVoterChange(_)
+            if feature_level < FEATURE_LEVEL_0_5 =>
+        {
             return Err(Rejection::upgrade_needed());
         }
         AutopilotCommand::TurnOnUnlessChosen => {
@@ -35,7 +39,15 @@ pub(super) fn apply_autopilot_command(
         }
         AutopilotCommand::SetDeparture { member, departure: Some(departure) } => {
             autopilot.departures.insert(member, departure);
+            autopilot.guarded_drains.remove(&member);
         }
+        AutopilotCommand::StartGuardedDrain { member, departure } => {
+            // Repeating a forced drain without force, as to wait for it again, changes nothing.
+            if autopilot.departures.insert(member, departure).is_none() {
+                autopilot.guarded_drains.insert(member);
+            }
+        }
+        AutopilotCommand::AnnounceVoterChange(former_voters) => autopilot.former_voters = Some(former_voters),
         AutopilotCommand::SetDeparture { member, departure: None } => drop(autopilot.departures.remove(&member)),
         AutopilotCommand::RecordMembers { zones, .. } => {
             autopilot.departures.retain(|member, _| zones.contains_key(member));
@@ -48,6 +60,7 @@ pub(super) fn apply_autopilot_command(
         AutopilotCommand::RecordStep(record) => autopilot.recent_steps.push_front(record),
         AutopilotCommand::HandOver { group, members } => drop(set_members(table, group, members)?),
     }
+    autopilot.guarded_drains.retain(|member| autopilot.departures.contains_key(member));
     autopilot.recent_steps.truncate(RECENT_STEPS_MAX);
     autopilot.version += 1;
     table.autopilot = Some(autopilot);
@@ -74,7 +87,7 @@ mod tests {
     use super::*;
     use crate::machine::state::scalars::FEATURE_LEVEL_0_4;
     use crate::model::codec;
-    use crate::model::group::autopilot::AutopilotPatch;
+    use crate::model::group::autopilot::{AutopilotPatch, Departure};
     use AutopilotCommand::TurnOnUnlessChosen;
     use AutopilotMode::{Off, On, Paused};
 
@@ -97,6 +110,18 @@ mod tests {
                 table = codec::decode("the table", &codec::encode(&table).unwrap()).unwrap();
             }
             assert_eq!(table.autopilot_mode(), expected, "{commands:?}");
+        }
+    }
+
+    #[test]
+    fn drain_is_guarded_until_it_is_forced_or_over() {
+        let guarded = AutopilotCommand::StartGuardedDrain { member: 7, departure: Departure::Draining };
+        let set = |departure| AutopilotCommand::SetDeparture { member: 7, departure };
+        let (forced, mut table) = (set(Some(Departure::Leaving)), GroupTable::default());
+        let steps = [(&guarded, true), (&guarded, true), (&forced, false), (&guarded, false), (&set(None), false)];
+        for (command, is_guarded) in steps.into_iter().chain([(&guarded, true), (&set(None), false)]) {
+            apply_autopilot_command(&mut table, command.clone(), FEATURE_LEVEL_0_5).unwrap();
+            assert_eq!(table.autopilot.as_ref().unwrap().guarded_drains.contains(&7), is_guarded, "{command:?}");
         }
     }
 

@@ -30,6 +30,12 @@ pub(crate) struct AutopilotTable {
     /// Whether autopilot has been turned on or off since feature level 6. Changing other settings does not count.
     #[serde(with = "Since::<6>")]
     pub(crate) has_chosen_mode: bool,
+    /// The departing members that are drained without force.
+    #[serde(with = "Since::<6>")]
+    pub(crate) guarded_drains: BTreeSet<u64>,
+    /// What the latest change of group 0's voters does with those that lose their vote.
+    #[serde(with = "Since::<6>")]
+    pub(crate) former_voters: Option<FormerVoters>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,6 +141,13 @@ pub(crate) enum Departure {
     Replaced { name: String },
 }
 
+/// What happens to the members that lose their vote in a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum FormerVoters {
+    Leave,
+    BecomeLearners,
+}
+
 /// A step that autopilot has taken. Its texts are for people, and apply does not read them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StepRecord {
@@ -179,6 +192,13 @@ pub(crate) enum AutopilotCommand {
     },
     /// Turns autopilot on, unless its mode has been chosen already. It needs feature level 6.
     TurnOnUnlessChosen,
+    /// Like `SetDeparture`, for a drain without force. It needs feature level 6.
+    StartGuardedDrain {
+        member: u64,
+        departure: Departure,
+    },
+    /// Precedes a change of group 0's voters, so that any leader can finish it. It needs feature level 6.
+    AnnounceVoterChange(FormerVoters),
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use super::backup_policy::{BackupPolicy, FIRST_TIMELINE};
 use super::codec::Since;
 use super::log::NamespaceLimits;
 use super::{NamespaceId, Rejection, RejectionKind, Revision};
-use autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable};
+use autopilot::{AutopilotCommand, AutopilotMode, AutopilotTable, FormerVoters};
 use moves::{Move, MoveId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -98,6 +98,24 @@ impl GroupTable {
 
     pub(crate) fn autopilot_mode(&self) -> AutopilotMode {
         self.autopilot.as_ref().map(|autopilot| autopilot.settings.mode).unwrap_or_default()
+    }
+
+    /// Returns the command that must precede a change of the voters, if any. Only autopilot keeps former voters, so a
+    /// cluster that has never had it needs none.
+    pub(crate) fn announce_voter_change(&self, former_voters: FormerVoters) -> Option<GroupCommand> {
+        self.autopilot
+            .is_some()
+            .then_some(GroupCommand::Autopilot(AutopilotCommand::AnnounceVoterChange(former_voters)))
+    }
+
+    /// Returns what the latest change of the voters has announced. Before feature level 6 none does, and the safe guess
+    /// is that autopilot has only demoted a member.
+    pub(crate) fn former_voters(&self) -> FormerVoters {
+        match self.autopilot.as_ref().and_then(|autopilot| autopilot.former_voters) {
+            Some(announced) => announced,
+            None if self.autopilot_mode() == AutopilotMode::Off => FormerVoters::Leave,
+            None => FormerVoters::BecomeLearners,
+        }
     }
 
     /// Whether autopilot places a group.

@@ -80,6 +80,8 @@ pub struct Status {
     pub(crate) autopilot: Option<String>,
     pub(crate) autopilot_blockers: Vec<String>,
     pub(crate) lost_keys: Vec<LostKey>,
+    pub(crate) broken_links: Vec<String>,
+    pub(crate) term: u64,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -169,8 +171,9 @@ impl ClusterFacts {
         self.members.iter().filter_map(|member| Some((member.info.name.as_str(), member.report.as_ref()?)))
     }
 
+    /// Returns the leader of the newest term. A deposed one may not have noticed yet.
     pub fn leader(&self) -> Option<(&str, &MemberReport)> {
-        self.member_reports().find(|(_, own)| own.status.is_leader)
+        self.member_reports().filter(|(_, own)| own.status.is_leader).max_by_key(|(_, own)| own.status.term)
     }
 
     /// Whether the members' metrics show groups that could not be listed.

@@ -70,7 +70,8 @@ pub(crate) fn plan_membership_step(
     let surplus = (voters.len() + usize::from(LaterMutant::ReplicaRemovedEarly.is_active())).saturating_sub(size);
     let shrink = (surplus.min(unwanted.len()), 0);
     // The only voter needs a second one to which it can pass the leadership.
-    let replace = if voters.len() == 1 && !unwanted.is_empty() { (0, 1) } else { (1, 1) };
+    let adds_first = voters.len() == 1 || LaterMutant::NewcomerVotesFirst.is_active();
+    let replace = if adds_first && !unwanted.is_empty() { (0, 1) } else { (1, 1) };
     // One more voter alone would add a member that the group depends on, but no tolerance.
     let grow = (0, size.saturating_sub(voters.len()).min(1 + voters.len() % 2));
     if let Some(step) = [shrink, replace, grow].into_iter().find_map(change) {
@@ -105,7 +106,7 @@ pub(crate) async fn take_membership_step(
     let new = &(&old - &leaving) | &joining;
     wait_until_applied(consensus, &new, &joining, timeout).await?;
     if !new.contains(&consensus.state().id) {
-        // Any other leader would have to hand over again.
+        // Choose a voter that stays, or the next leader would have to hand over too.
         let states = consensus.roster().local_states().unwrap_or_default();
         let heir = states.iter().find(|state| state.voter && state.is_caught_up() && new.contains(&state.id));
         consensus.membership().change_as_leader(Change::Lead { to: heir.map(|heir| heir.id) }, timeout).await?;

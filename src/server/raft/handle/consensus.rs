@@ -15,7 +15,7 @@ use crate::raft::handle::integrity::Integrity;
 use crate::raft::handle::leadership::{self, Leadership};
 use crate::raft::handle::membership::Membership;
 use crate::raft::handle::questions::Questions;
-use crate::raft::handle::reachability;
+use crate::raft::handle::reachability::Reachability;
 use crate::raft::handle::reads::Reads;
 use crate::raft::handle::repair::Repairs;
 use crate::raft::handle::replica::{Replica, State};
@@ -110,6 +110,7 @@ struct Inner {
     reads: Reads,
     roster: Arc<Roster>,
     leadership: Arc<Leadership>,
+    reachability: Arc<Reachability>,
     membership: Arc<Membership>,
     questions: Questions,
     integrity: Arc<Integrity>,
@@ -206,7 +207,6 @@ impl Consensus {
             has_lost_quorum: AtomicBool::new(false),
             agreement,
             commit_notices: network.commit_notices.clone(),
-            one_way: network.one_way.clone(),
             confirmed_by: Mutex::default(),
             #[cfg(feature = "planted-bugs")]
             acceptances: network.acceptances.clone(),
@@ -256,7 +256,8 @@ impl Consensus {
         tasks.spawn_until_stop("raft watch", leadership::monitor_raft_state(replica.clone(), lead, fatal));
         let roster = Arc::new(Roster::new(replica.clone()));
         let leadership = Arc::new(Leadership::new(replica.clone(), roster.clone(), leading));
-        tasks.spawn_until_stop("reachability", reachability::run(replica.clone(), roster.clone(), leadership.clone()));
+        let reachability = Arc::new(Reachability::new(replica.clone(), roster.clone(), leadership.clone()));
+        tasks.spawn_until_stop("reachability", reachability.clone().run());
         let membership = Arc::new(Membership::new(replica.clone(), roster.clone(), leadership.clone()));
         let integrity = Integrity { replica: replica.clone(), roster: roster.clone(), leadership: leadership.clone() };
         let restores = Restores { replica: replica.clone(), roster: roster.clone(), leadership: leadership.clone() };
@@ -278,6 +279,7 @@ impl Consensus {
             reads,
             roster,
             leadership,
+            reachability,
             membership,
             questions,
             integrity,
@@ -455,6 +457,10 @@ impl Consensus {
     #[must_use]
     pub fn storage(&self) -> &Storage {
         &self.0.storage
+    }
+
+    pub(crate) fn reachability(&self) -> &Reachability {
+        &self.0.reachability
     }
 
     pub(crate) fn repairs(&self) -> &Repairs {

@@ -168,7 +168,7 @@ impl Leadership {
         }
     }
 
-    fn display_name(&self, id: MemberId) -> String {
+    pub(super) fn display_name(&self, id: MemberId) -> String {
         self.roster.get(id).map_or_else(|| format!("{id:x}"), |member| member.name)
     }
 }

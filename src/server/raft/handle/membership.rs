@@ -3,8 +3,10 @@
 //! Invariants: new members start as learners; a name stands for one member and an id is never used twice; no change
 //! leaves fewer than a majority of the voters reachable, unless it is forced.
 
-use crate::model::group::autopilot::AutopilotMode;
-use crate::model::{Failure, Fault, Outcome, Rejection, Why};
+use crate::machine::FEATURE_LEVEL_0_5;
+use crate::model::group::autopilot::FormerVoters;
+use crate::model::log::{Command, Proposal};
+use crate::model::{Caller, Failure, Fault, Outcome, Rejection, Why};
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::{Replica, retry_until_leader};
 use crate::raft::handle::roster::{REACHABLE_WINDOW_FACTOR, Roster};
@@ -26,6 +28,7 @@ use std::time::Duration;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How often a change polls the state of the members that it is waiting for.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(5);
 const RECONCILE_EVERY: Duration = Duration::from_secs(1);
 /// How many entries a learner may lag behind and still be promoted automatically.
 pub(in crate::raft) const LAG_MAX: u64 = 1_000;
@@ -55,13 +58,6 @@ fn learner_behind_error(lag_entries: u64, reachable: bool) -> Failure {
 
 fn member_not_found_error(id: MemberId) -> Failure {
     Rejection::MemberNotFound(format!("{id:x}")).into()
-}
-
-/// What happens to the members that lose their vote in a change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum FormerVoters {
-    Leave,
-    BecomeLearners,
 }
 
 /// Changes the set of members.
@@ -143,7 +139,7 @@ impl Membership {
             flagged.values_mut().for_each(|member| member.incarnation = member.incarnation.without_auto_promote());
             self.submit_change(ChangeMembers::SetNodes(flagged)).await?;
         }
-        self.submit_change_with(ChangeMembers::ReplaceAllVoters(new), FormerVoters::BecomeLearners).await
+        self.change_voters(new, FormerVoters::BecomeLearners).await
     }
 
     pub(in crate::raft) async fn change_as_leader(
@@ -268,6 +264,7 @@ impl Membership {
             self.leadership.transfer().await;
             return Err(Failure::not_proposed(Why::NoLeader));
         }
+        // One voter less takes a single entry, so no later leader has to finish this.
         self.submit_change(ChangeMembers::RemoveVoters([id].into())).await?;
         Ok(id)
     }
@@ -283,7 +280,7 @@ impl Membership {
             self.leadership.transfer().await;
             return Err(Failure::not_proposed(Why::NoLeader));
         }
-        self.submit_change(ChangeMembers::ReplaceAllVoters(rest)).await?;
+        self.change_voters(rest, FormerVoters::Leave).await?;
         Ok(new)
     }
 
@@ -366,6 +363,26 @@ impl Membership {
         }
     }
 
+    /// Makes a change that may be joint. Its entry has no room for `former_voters`, so an entry before it tells a later leader.
+    pub(in crate::raft) async fn change_voters(
+        &self,
+        voters: BTreeSet<MemberId>,
+        former_voters: FormerVoters,
+    ) -> Result<(), Failure> {
+        let (link, level) = (&self.replica.link, self.replica.link.applier.feature_level());
+        let term = link.term();
+        let announcement = link.applier.default_reader().view().group_table().announce_voter_change(former_voters);
+        if let Some(command) = announcement.filter(|_| level >= FEATURE_LEVEL_0_5) {
+            let proposal = Proposal { caller: Caller::System, idempotency: None, command: Command::Group(command) };
+            // An announcement alone changes nothing, so the caller may try again whatever has happened to it.
+            let announced = self.replica.batcher.propose(&proposal, level, ANNOUNCE_TIMEOUT).await;
+            if !announced.is_ok_and(|outcome| outcome.result.is_ok()) || link.term() != term {
+                return Err(Failure::not_proposed(Why::NoLeader));
+            }
+        }
+        self.submit_change_with(ChangeMembers::ReplaceAllVoters(voters), former_voters).await
+    }
+
     async fn submit_change(&self, change: ChangeMembers<MemberId, Member>) -> Result<(), Failure> {
         self.submit_change_with(change, FormerVoters::Leave).await
     }
@@ -417,11 +434,13 @@ impl Membership {
 
     async fn finish_joint_change(&self, voters: BTreeSet<MemberId>) {
         let Ok(_one_at_a_time) = self.change_lock.try_lock() else { return };
+        let link = &self.replica.link;
+        // The table must show the announcement that precedes the change.
+        if !link.applier.progress().covers(self.roster.latest_index()) {
+            return;
+        }
         tracing::info!("finishing a membership change that an earlier leader began");
-        // The log does not say what the change was for. Autopilot must not lose a member that it only demotes.
-        let table = self.replica.link.applier.default_reader().view().group_table().clone();
-        let is_on_autopilot = table.autopilot_mode() != AutopilotMode::Off;
-        let former_voters = if is_on_autopilot { FormerVoters::BecomeLearners } else { FormerVoters::Leave };
+        let former_voters = link.applier.default_reader().view().group_table().former_voters();
         if let Err(failure) = self.submit_change_with(ChangeMembers::ReplaceAllVoters(voters), former_voters).await {
             tracing::warn!(%failure, "failed to finish the membership change, retrying");
         }

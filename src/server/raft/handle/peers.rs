@@ -63,7 +63,6 @@ impl Responder<'_> {
                 )
             }
             Call::Heartbeat(beat) => {
-                let is_one_way = *replica.link.one_way.unreached_term.lock() == Some(beat.vote.leader_id.term);
                 let response = replica.link.raft.append_entries(beat).await.map_err(to_transport_error)?;
                 match response {
                     Ok(_) => replica.link.leader_contact.record(),
@@ -73,9 +72,6 @@ impl Responder<'_> {
                 // A heartbeat needs no disk, but the leader must not count on a member that cannot store entries.
                 if response.is_ok() && replica.is_disk_stalled() {
                     return Err(to_transport_error("this member's disk is stalled"));
-                }
-                if response.is_ok() && is_one_way {
-                    return encode_response(&WireHeartbeatResponse::SuccessOneWay);
                 }
                 encode_response(&WireHeartbeatResponse::from(response))
             }
@@ -119,6 +115,12 @@ impl Responder<'_> {
                 encode_response(&consensus.repairs().find_copies(namespace, places).await)
             }
             Call::FindFate { index, position } => encode_response(&find_fate(replica, (index, position))),
+            Call::ProbeLink { id, member } => {
+                encode_response(&Box::pin(consensus.reachability().call_back(id, member)).await)
+            }
+            Call::ListLinks { missed } => {
+                encode_response(&Box::pin(consensus.reachability().list_links(&missed)).await)
+            }
             Call::WallClock => encode_response(&replica.clock().wall_ms()),
         }
     }

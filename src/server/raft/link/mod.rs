@@ -4,7 +4,6 @@ pub(super) mod agreement;
 pub(super) mod barrier;
 pub(super) mod commit_notices;
 pub(super) mod network;
-pub(super) mod one_way;
 pub(super) mod read_index;
 pub(super) mod send_snapshot;
 pub(super) mod stall;
@@ -15,7 +14,6 @@ use crate::model::log::Command;
 use crate::model::{Failure, Outcome, Why, codec};
 use crate::raft::link::agreement::Agreement;
 use crate::raft::link::commit_notices::CommitNotices;
-use crate::raft::link::one_way::OneWayLinks;
 use crate::raft::link::stall::TransferLeadership;
 use crate::raft::log::store::LogStore;
 use crate::raft::proposals::answer::ProposalResult;
@@ -58,7 +56,6 @@ pub(crate) struct Link {
     pub(crate) has_lost_quorum: AtomicBool,
     pub(crate) agreement: Agreement,
     pub(crate) commit_notices: CommitNotices,
-    pub(crate) one_way: Arc<OneWayLinks>,
     /// The members that most recently confirmed this member's leadership.
     pub(crate) confirmed_by: Mutex<BTreeSet<MemberId>>,
     #[cfg(feature = "planted-bugs")]

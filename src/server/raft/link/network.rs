@@ -7,7 +7,6 @@
 
 use crate::model::{Fault, codec};
 use crate::raft::link::commit_notices::CommitNotices;
-use crate::raft::link::one_way::OneWayLinks;
 use crate::raft::link::send_snapshot;
 use crate::raft::log::store::LogStore;
 use crate::raft::protocol::message::{Call, Purpose};
@@ -49,7 +48,6 @@ pub(crate) struct Network {
     /// Records the round-trip times of heartbeats.
     metrics: PeerMetrics,
     pub(crate) commit_notices: CommitNotices,
-    pub(crate) one_way: Arc<OneWayLinks>,
     /// By term and member. It outlives a client, because openraft replaces that when the member's details change.
     acknowledged: BTreeMap<(u64, MemberId), Acknowledged>,
     /// For a planted bug: changes whenever a member accepts an append or a heartbeat.
@@ -64,7 +62,6 @@ impl Network {
             log,
             metrics,
             commit_notices: CommitNotices::default(),
-            one_way: Arc::default(),
             acknowledged: BTreeMap::new(),
             #[cfg(feature = "planted-bugs")]
             acceptances: tokio::sync::watch::Sender::default(),
@@ -82,7 +79,6 @@ impl Network {
             has_refreshed_snapshot: false,
             call_metrics: self.metrics.calls_to(id),
             commit_notices: self.commit_notices.clone(),
-            one_way: self.one_way.clone(),
             #[cfg(feature = "planted-bugs")]
             acceptances: self.acceptances.clone(),
         }
@@ -114,7 +110,6 @@ pub(crate) struct Client {
     has_refreshed_snapshot: bool,
     call_metrics: PeerCalls,
     commit_notices: CommitNotices,
-    one_way: Arc<OneWayLinks>,
     #[cfg(feature = "planted-bugs")]
     acceptances: tokio::sync::watch::Sender<()>,
 }
@@ -141,10 +136,6 @@ impl Client {
         self.call_metrics.round_trip.observe(begun.elapsed().as_secs_f64());
         match answer {
             WireHeartbeatResponse::Success | WireHeartbeatResponse::PartialSuccess(_) => Ok(Ok(prev_log_id)),
-            WireHeartbeatResponse::SuccessOneWay => {
-                self.one_way.reported_by.lock().insert(self.peer.id);
-                Ok(Ok(prev_log_id))
-            }
             WireHeartbeatResponse::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.into()))),
             // A heartbeat names the last entry that the member has acknowledged.
             WireHeartbeatResponse::Conflict => Err(lost_entries_error()),

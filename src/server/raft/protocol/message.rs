@@ -14,6 +14,7 @@ use crate::storage::record::Place;
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// A request sent with `Transport::call`. `remaining_ms` is the time left until the caller's deadline.
 #[derive(Serialize, Deserialize)]
@@ -93,6 +94,16 @@ pub(crate) enum Call {
     FindFate {
         index: u64,
         position: usize,
+    },
+    /// Asks the receiver to call the sender. Response: `bool`, whether that worked.
+    ProbeLink {
+        id: MemberId,
+        member: Member,
+    },
+    /// Asks which members the receiver can call, and be called by. Response: `BTreeSet<MemberId>`, which is empty unless
+    /// it has one of those that the sender has `missed`.
+    ListLinks {
+        missed: BTreeSet<MemberId>,
     },
 }
 

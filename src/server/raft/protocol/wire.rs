@@ -322,8 +322,6 @@ pub(crate) enum WireHeartbeatResponse {
     PartialSuccess(Option<LogPosition>),
     Conflict,
     HigherVote(WireVote),
-    /// Like `Success`, from a member whose own calls do not reach the leader. It needs feature level 6.
-    SuccessOneWay,
 }
 
 impl From<AppendResult<Types>> for WireHeartbeatResponse {

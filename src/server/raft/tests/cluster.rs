@@ -2,6 +2,8 @@
 
 use super::*;
 use crate::env::Clock as _;
+use crate::model::group::GroupCommand;
+use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotPatch, FormerVoters};
 use crate::model::{Outcome as Known, Why, codec};
 use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Head, Purpose};
@@ -324,6 +326,47 @@ async fn leader_that_the_others_cannot_call_hands_over() {
         eventually("writes resume", LONG, async || cluster.nodes[&id].put("k", "v").await.is_ok()).await;
     }
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn voter_that_all_can_call_takes_over() {
+    let cluster = Cluster::start(None).await;
+    cluster.nodes[&1].run(Command::RaiseFeatureLevel { level: machine::FEATURE_LEVEL_0_5 }).await.unwrap();
+    cluster.net.blocked_calls.lock().insert((2, 1));
+    cluster.wait_for_leader_among(&[3]).await;
+    let list_broken = || cluster.nodes[&1].consensus.reachability().list_broken_links();
+    assert_eq!(list_broken()[0].id, 2);
+    cluster.net.blocked_calls.lock().clear();
+    eventually("the link counts as mended", LONG, async || list_broken().is_empty()).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn interrupted_change_ends_as_it_was_meant_to_while_autopilot_is_on() {
+    let interrupt = async |former_voters| {
+        let cluster = Cluster::start(None).await;
+        let (first, mode) = (&cluster.nodes[&1], Some(AutopilotMode::On));
+        first.run(Command::RaiseFeatureLevel { level: machine::FEATURE_LEVEL_0_5 }).await.unwrap();
+        let turn_on = AutopilotCommand::Configure(AutopilotPatch { mode, ..AutopilotPatch::default() });
+        first.run(Command::Group(GroupCommand::Autopilot(turn_on))).await.unwrap();
+        let (membership, roster) = (first.consensus.membership(), first.consensus.roster());
+        let change = membership.change_voters([1].into(), former_voters);
+        let become_joint = async {
+            while roster.list_voter_sets().len() == 1 {
+                tokio::task::yield_now().await;
+            }
+        };
+        // The second step is taken only if `change` is polled again.
+        tokio::select! {
+            biased;
+            () = become_joint => {}
+            outcome = change => panic!("the change has ended: {outcome:?}"),
+        }
+        eventually("a leader finishes it", LONG, async || roster.voters() == [1].into()).await;
+        assert_eq!(roster.get(2).is_none(), former_voters == FormerVoters::Leave);
+        cluster.stop().await;
+    };
+    tokio::join!(interrupt(FormerVoters::Leave), interrupt(FormerVoters::BecomeLearners));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,6 +3,7 @@
 //! Invariant: a request is one entry in group 0's log, and does not wait for its effect. The API layer has checked the
 //! caller's rights. It must not know which steps follow.
 
+use super::plan::MEMBERS_MIN;
 use super::steps::STEP_TIMEOUT;
 use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
 use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, AutopilotPatch, Departure};
@@ -10,8 +11,6 @@ use crate::model::{Failure, Rejection, RejectionKind};
 use crate::service::{Autopilot, Context};
 use std::time::Duration;
 
-/// With fewer members, no group survives a failure.
-const MEMBERS_MIN: usize = 3;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, Copy)]
@@ -82,8 +81,13 @@ impl Autopilot<'_> {
                 "without {name}, the cluster would not survive a failure: add another member first, or force the drain"
             )));
         }
-        let departure = Some(if options.removes { Departure::Leaving } else { Departure::Draining });
-        self.propose(AutopilotCommand::SetDeparture { member, departure }, context.timeout).await
+        let departure = if options.removes { Departure::Leaving } else { Departure::Draining };
+        let command = if options.is_forced || self.core.cluster_view().feature_level() < FEATURE_LEVEL_0_5 {
+            AutopilotCommand::SetDeparture { member, departure: Some(departure) }
+        } else {
+            AutopilotCommand::StartGuardedDrain { member, departure }
+        };
+        self.propose(command, context.timeout).await
     }
 
     /// # Errors

@@ -61,8 +61,12 @@ pub(super) struct MemberFacts {
     pub(super) is_voter: bool,
     pub(super) health: MemberHealth,
     pub(super) departure: Option<Departure>,
+    /// Whether it is drained without force, so that no group may shrink below three for it.
+    pub(super) is_drain_guarded: bool,
     /// Whether it has the disk space and the memory for more data.
     pub(super) has_room: bool,
+    /// The members that it cannot exchange calls with, although others could.
+    pub(super) broken_links: BTreeSet<u64>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -139,6 +143,12 @@ impl ClusterFacts {
     /// Whether a member has a vote or a replica.
     pub(super) fn holds_anything(&self, member: u64) -> bool {
         self.members.get(&member).is_some_and(|known| known.is_voter) || self.list_groups_on(member).next().is_some()
+    }
+
+    /// Returns the pairs of responding members between which the network fails.
+    pub(super) fn list_broken_links(&self) -> impl Iterator<Item = [u64; 2]> {
+        let links = self.members.iter().flat_map(|(id, known)| known.broken_links.iter().map(|other| [*id, *other]));
+        links.filter(|ends| ends.iter().all(|end| self.health_of(*end).is_responding()))
     }
 
     /// Returns the member that has joined in the place of one that lost its disk.

@@ -4,6 +4,7 @@
 //! clocks are used. It must not judge the facts.
 
 use super::facts::{ClusterFacts, GroupFacts, MemberFacts, MemberHealth};
+use crate::model::codec::Since;
 use crate::model::group::autopilot::{AutopilotSettings, AutopilotTable};
 use crate::model::group::{Group, GroupId, GroupTable, Stage};
 use crate::model::{Failure, Why, codec};
@@ -13,7 +14,7 @@ use crate::service::questions::{Question, ReportRequest};
 use crate::service::{Autopilot, Service, to_millis};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,6 +45,8 @@ pub(in crate::service) struct MemberReport {
     has_room: bool,
     /// The term of each group that it leads, other than group 0.
     led_terms: BTreeMap<GroupId, u64>,
+    #[serde(with = "Since::<6>")]
+    broken_links: BTreeSet<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -106,7 +109,9 @@ impl Observations {
             is_voter: state.voter,
             health: seen.map_or(MemberHealth::Down, |seen| seen.judge_health(table.settings, now)),
             departure: table.departures.get(&state.id).cloned(),
+            is_drain_guarded: table.guarded_drains.contains(&state.id),
             has_room: report.is_some_and(|report| report.has_room),
+            broken_links: report.map(|report| report.broken_links.clone()).unwrap_or_default(),
         }
     }
 
@@ -148,6 +153,7 @@ impl Autopilot<'_> {
         };
         let led_terms = self.service.groups().list_running().into_iter().filter_map(find_led_term).collect();
         let has_room = !self.service.disk().is_low_on(Resource::Disk) && !self.service.memory().is_near_limit();
+        let broken_links = self.service.groups().list_broken_links();
         let (now, own) = (self.now(), self.state.own.lock());
         let run = own.healthy_between.filter(|(_, last)| now.saturating_sub(*last) <= HEALTH_GAP_MAX);
         MemberReport {
@@ -157,6 +163,7 @@ impl Autopilot<'_> {
             healthy_for_ms: run.map(|(first, last)| to_millis(last.saturating_sub(first))),
             has_room,
             led_terms,
+            broken_links,
         }
     }
 

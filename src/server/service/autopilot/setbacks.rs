@@ -15,7 +15,7 @@ const WAIT_MAX: Duration = Duration::from_secs(3600);
 pub(super) struct Setbacks {
     failures: u32,
     last_failure: String,
-    /// When each current wait began, by its text.
+    /// The text of each current wait, and when that wait began.
     waiting_since: BTreeMap<String, Duration>,
     lasting_waits: Vec<String>,
 }

@@ -65,6 +65,7 @@ impl Groups<'_> {
 
     /// Runs until the table's sender is gone.
     pub(super) async fn reconcile_membership(self, mut table: TableWatch) {
+        let mut next_loss_check = Duration::ZERO;
         loop {
             if self.plan_membership_work().is_some()
                 && let Err(failure) = self.do_membership_work().await
@@ -72,8 +73,12 @@ impl Groups<'_> {
                 tracing::debug!(group = self.core.group_id(), %failure, "failed to change a group's membership, will retry");
             }
             let is_settled = self.find_own_group().is_some_and(|group| group.is_settled());
-            if !is_settled && let Err(failure) = self.report_if_lost(STEP_TIMEOUT).await {
-                tracing::debug!(group = self.core.group_id(), %failure, "failed to report a lost group, will retry");
+            let now = self.core.parts().clock.monotonic();
+            if !is_settled && now >= next_loss_check {
+                next_loss_check = now + IDLE_INTERVAL;
+                if let Err(failure) = self.report_if_lost(STEP_TIMEOUT).await {
+                    tracing::debug!(group = self.core.group_id(), %failure, "failed to report a lost group, will retry");
+                }
             }
             let pause = if is_settled { IDLE_INTERVAL } else { BUSY_INTERVAL };
             if let Ok(Err(_)) = tokio::time::timeout(pause, table.changed()).await {

@@ -27,14 +27,9 @@ impl Groups<'_> {
         roster.list_voter_sets().into_iter().map(add_members).collect()
     }
 
-    fn is_member(self, member: u64) -> bool {
-        self.core.cluster().roster().get(member).is_some()
-    }
-
     /// Returns a set of which half or more have been removed from the cluster.
     fn find_lost_set(self, sets: Vec<VoterSet>) -> Option<VoterSet> {
-        let count_left = |set: &VoterSet| set.values().filter(|member| self.is_member(**member)).count();
-        sets.into_iter().find(|set| !set.is_empty() && count_left(set) <= set.len() / 2)
+        sets.into_iter().find(|set| !set.is_empty() && self.has_lost_majority(set.values().copied(), set.len()))
     }
 
     /// Call it on the handle of a group other than 0. It asks no other member unless the group seems lost.

@@ -76,6 +76,17 @@ impl Groups<'_> {
         self.state.running.read().values().filter_map(Weak::upgrade).map(Service::from_state).collect()
     }
 
+    /// Returns the members that this one cannot exchange calls with although others could, in any of its groups.
+    pub(crate) fn list_broken_links(self) -> BTreeSet<u64> {
+        let mut broken =
+            BTreeSet::from_iter(self.core.cluster().reachability().list_broken_links().iter().map(|peer| peer.id));
+        for replica in self.list_running() {
+            let peers = replica.core.parts().consensus.reachability().list_broken_links();
+            broken.extend(peers.iter().map(|peer| raft::member_of_replica(&peer.member)));
+        }
+        broken
+    }
+
     /// Returns a namespace's group, or `None` if this member does not know the namespace.
     pub(crate) async fn find_group_of(self, name: &str) -> Option<GroupId> {
         let look_up = || {
@@ -130,8 +141,16 @@ impl Groups<'_> {
 
     /// Whether a majority of the group's voters have lost their files or left the cluster, so that it cannot serve again.
     fn is_lost(self, group: &Group) -> bool {
-        let left = group.list_holders().filter(|member| self.core.cluster().roster().get(*member).is_some());
-        left.count() <= group.voters.len() / 2
+        self.has_lost_majority(group.list_holders(), group.voters.len())
+    }
+
+    /// Whether too few of `holders` are still members to form a majority of this many voters.
+    fn has_lost_majority(self, holders: impl Iterator<Item = u64>, voters: usize) -> bool {
+        holders.filter(|member| self.is_member(*member)).count() <= voters / 2
+    }
+
+    fn is_member(self, member: u64) -> bool {
+        self.core.cluster().roster().get(member).is_some()
     }
 
     /// Returns a namespace's id and its group, which must be lost.

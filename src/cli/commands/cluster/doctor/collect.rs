@@ -28,8 +28,13 @@ pub(super) async fn collect_facts(session: &Session, found: DiscoveredCluster) -
     } = found;
     let members = join_all(places.iter().map(|place| examine_member(session, place, &first.id))).await;
     let mut members = members.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let examined = places.iter().zip(&members).filter(|(_, member)| member.report.is_some());
-    let answering: Vec<&Endpoint> = examined.filter_map(|(place, _)| place.endpoint.as_ref().ok()).collect();
+    let examined = places.iter().zip(&members);
+    let mut examined: Vec<_> = examined
+        .filter_map(|(place, member)| Some((place.endpoint.as_ref().ok()?, &member.report.as_ref()?.status)))
+        .collect();
+    // A member that is cut off would describe the groups as it last saw them.
+    examined.sort_by_key(|(_, status)| (!status.is_leader, status.leader.is_none()));
+    let answering: Vec<&Endpoint> = examined.into_iter().map(|(endpoint, _)| endpoint).collect();
     let (later, groups) =
         join(fetch_cluster_view(session, answering.iter().copied()), fetch_groups(session, answering.first().copied()))
             .await;

@@ -8,6 +8,7 @@ use crate::node::doctor::facts::{ForeignStore, Known, SilentEndpoint, View};
 use crate::session::Session;
 use futures_util::future::join_all;
 use serde::Deserialize;
+use std::cmp::Reverse;
 
 /// A member and its endpoint, or the reason why it cannot be queried.
 #[derive(Debug, Clone)]
@@ -31,6 +32,9 @@ struct Who {
     leader: Option<String>,
     is_leader: bool,
     cluster_id: String,
+    name: String,
+    term: u64,
+    applied_index: u64,
     #[serde(default)]
     alarms: Vec<String>,
 }
@@ -42,6 +46,11 @@ struct Responder<'a> {
 }
 
 impl Who {
+    /// Orders the members of one cluster by how far their view can be trusted. One that is cut off knows no leader.
+    fn rank_view(&self) -> impl Ord + use<> {
+        (self.leader.is_some(), self.term, self.is_leader, self.applied_index)
+    }
+
     fn has_wrong_cluster_alarm(&self) -> bool {
         self.alarms.iter().any(|alarm| alarm == "wrong-cluster")
     }
@@ -77,10 +86,13 @@ pub(in crate::commands) async fn discover_members(session: &Session) -> Result<D
                 .push(SilentEndpoint { url: endpoint.base_url().to_owned(), reason: describe_unless_denied(error)? }),
         }
     }
-    // Prefer the leader's view: a partitioned member considers the others unreachable.
-    here.sort_by_key(|Responder { identity: who, .. }| (!who.is_leader, who.leader.is_none()));
+    here.sort_by_key(|responder| Reverse(responder.identity.rank_view()));
     let mut view = choose_largest_cluster(session, &here).await?;
     view.normalize();
+    if let Some(newer) = fetch_newer_view(session, &view, &here, &silent).await {
+        view = newer;
+        view.normalize();
+    }
     // Another cluster at an unreachable member's address has different users. Any other denial comes from our cluster.
     let is_lost =
         |url: &str| view.members.iter().any(|member| member.client_url == url && member.state == "unreachable");
@@ -105,7 +117,37 @@ pub(in crate::commands) async fn discover_members(session: &Session) -> Result<D
     };
     let places = view.members.iter().map(place).collect();
     silent.retain(|silent| !view.members.iter().any(|member| member.client_url == silent.url));
+    for Responder { identity: who, endpoint } in &here {
+        if !view.members.is_empty() && view.members.iter().all(|member| member.id != who.id) {
+            let reason = format!("{} answers there, but the other members have removed it from the cluster", who.name);
+            silent.push(SilentEndpoint { url: endpoint.base_url().to_owned(), reason });
+        }
+    }
     Ok(DiscoveredCluster { view, member_endpoints: places, silent_endpoints: silent, foreign_stores: strangers })
+}
+
+/// Asks the members that were not named, if none of those named follows a leader that it can reach. Returns the view of
+/// one that knows more.
+async fn fetch_newer_view(
+    session: &Session,
+    view: &View,
+    named: &[Responder<'_>],
+    silent: &[SilentEndpoint],
+) -> Option<View> {
+    let best = &named.iter().find(|one| one.identity.cluster_id == view.id)?.identity;
+    if best.leader.is_some() && view.members.iter().any(|member| member.state == "leader") {
+        return None;
+    }
+    let ask = async |member: &Known| {
+        let endpoint = advertised_endpoint(session, member, silent).ok()?;
+        let answer = session.client.send_to(&endpoint, &Request::new(Method::Get, "/v1/status")).await.ok()?;
+        let who =
+            answer.json::<Who>().ok().filter(|who| who.cluster_id == view.id && who.rank_view() > best.rank_view());
+        Some((who?, endpoint))
+    };
+    let unnamed = view.members.iter().filter(|member| named.iter().all(|one| one.identity.id != member.id));
+    let (_, newest) = join_all(unnamed.map(ask)).await.into_iter().flatten().max_by_key(|(who, _)| who.rank_view())?;
+    fetch_cluster_view(session, std::iter::once(&newest)).await.ok()?
 }
 
 /// Returns the view of the largest cluster among those that answered, or an empty view. A member that lost its disk

@@ -130,10 +130,12 @@ pub(super) fn render_status(service: &Service, caller: Option<&Caller>, now_ms: 
         write_string_array(&mut json, "autopilot_blockers", &autopilot.list_blockers());
     }
     if !status.missing.is_empty() {
-        json.write_field_name("missing");
-        json.begin_array();
-        status.missing.iter().for_each(|name| json.write_string_item(name));
-        json.end_array();
+        write_string_array(&mut json, "missing", &status.missing);
+    }
+    let broken_links = service.groups().list_broken_links();
+    if !broken_links.is_empty() {
+        let members = service.membership().list().into_iter().filter(|member| broken_links.contains(&member.id));
+        write_string_array(&mut json, "broken_links", &Vec::from_iter(members.map(|member| member.name)));
     }
     if let Some(caller) = caller {
         write_lost_keys(&mut json, service, caller);

@@ -175,6 +175,40 @@ pub(super) fn check_reachability(examined: &ClusterFacts) -> Vec<Finding> {
     findings
 }
 
+/// Reports running members between which the network fails.
+pub(super) fn check_links(examined: &ClusterFacts) -> Vec<Finding> {
+    let is_running = |name: &&str| examined.member_reports().any(|(known, _)| known == *name);
+    let mut reported = BTreeSet::new();
+    let report = |(name, own): (_, &MemberReport)| {
+        // Both ends may have noticed.
+        let is_new = |other: &&str| reported.insert(BTreeSet::from([name, *other].map(str::to_owned)));
+        let others: Vec<&str> =
+            own.status.broken_links.iter().map(String::as_str).filter(is_running).filter(is_new).collect();
+        let problem = format!(
+            "the network fails between {name} and {}, in one direction or both. If another member fails, writes may stop",
+            join_with_and(&others)
+        );
+        let advice = "check the firewalls and routes between their peer ports. Until then, the voter with the most \
+                      working links leads";
+        let finding = Finding::new(Level::Soon, "broken-link", problem).with_advice(advice);
+        (!others.is_empty()).then(|| finding.with_members([name].into_iter().chain(others)))
+    };
+    examined.member_reports().filter_map(report).collect()
+}
+
+/// Reports members that follow another leader than the newest.
+pub(super) fn check_leader_agreement(examined: &ClusterFacts) -> Vec<Finding> {
+    let Some((leader, newest)) = examined.leader() else { return Vec::new() };
+    let report = |(name, own): (&str, &MemberReport)| {
+        let former =
+            own.status.leader.as_ref().filter(|former| *former != leader && own.status.term < newest.status.term)?;
+        let problem = format!("the members disagree: {leader} leads, but {name} still takes {former} for the leader");
+        let advice = "this is normal just after an election. Run doctor again";
+        Some(Finding::new(Level::Note, "disagreement", problem).with_members([name]).with_advice(advice))
+    };
+    examined.member_reports().filter_map(report).collect()
+}
+
 fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_leader: bool) -> Option<Finding> {
     let name = &member.info.name;
     let is_lost = member.info.state == "unreachable";
@@ -188,9 +222,9 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
              be out of date"
         );
         let advice = if own.has_alarm("slow-disk") {
-            "fix its stalled disk. The member reconnects to the leader once the disk responds"
+            "fix its stalled disk. The member reconnects to the leader once the disk responds".to_owned()
         } else {
-            "check its log and the network between the members' peer ports"
+            format!("check its log, and that the other members can reach it at {}", member.info.peer_url)
         };
         return Some(Finding::new(Level::Now, "cut-off", problem).with_members([name]).with_advice(advice));
     }

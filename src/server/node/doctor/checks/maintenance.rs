@@ -1,5 +1,6 @@
 //! Checks on what an operator must maintain: certificates, backups, settings and access control.
 
+use super::connectivity::check_clock_skew;
 use crate::env::parse_timestamp;
 use crate::model::quote;
 use crate::node::config::{KEYS, parse};
@@ -214,7 +215,10 @@ pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
     let lead =
         |own: &MemberReport| Duration::try_from_secs_f64(own.metrics_after.value("tenure_log_time_ahead_seconds"));
     let leads = examined.member_reports().filter_map(|(name, own)| Some((lead(own).ok()?, name)));
-    let leads: Vec<_> = leads.filter(|(lead, _)| *lead > LOG_TIME_LEAD_MAX).collect();
+    // To a member whose own clock is behind, the right time seems to be ahead.
+    let skews = check_clock_skew(examined);
+    let is_skewed = |name: &str| skews.iter().any(|skew| skew.members == [name]);
+    let leads: Vec<_> = leads.filter(|(lead, name)| *lead > LOG_TIME_LEAD_MAX && !is_skewed(name)).collect();
     let Some((lead_ms, _)) = leads.iter().max().map(|(lead, name)| (to_millis(*lead), name)) else { return Vec::new() };
     let members: Vec<&str> = leads.iter().map(|(_, name)| *name).collect();
     let lead = format_rough_duration(lead_ms);

@@ -32,6 +32,8 @@ const CHECKS: &[Check] = &[
     connectivity::check_quorum,
     groups::check_groups,
     connectivity::check_reachability,
+    connectivity::check_links,
+    connectivity::check_leader_agreement,
     autopilot::check_autopilot,
     connectivity::check_corrupt_members,
     connectivity::check_stopped_namespaces,

@@ -132,6 +132,21 @@ fn unreachable_or_diverging_members_are_reported() {
         (|all| make_unreachable(all, 2), Level::Now, "unreachable", "If another voter fails, writes will stop"),
         (|all| all.members[1].report = None, Level::Soon, "not-examined", "n2 could not be checked"),
         (|all| report_mut(all, 3).status.leader = None, Level::Now, "cut-off", "n3 responds to clients"),
+        (
+            |all| {
+                report_mut(all, 2).status.broken_links = vec!["n3".to_owned(), "gone".to_owned()];
+                report_mut(all, 3).status.broken_links = vec!["n2".to_owned()];
+            },
+            Level::Soon,
+            "broken-link",
+            "between n2 and n3,",
+        ),
+        (
+            |all| (report_mut(all, 1).status.term, report_mut(all, 3).status.leader) = (2, Some("n2".to_owned())),
+            Level::Note,
+            "disagreement",
+            "n1 leads, but n3 still takes n2",
+        ),
         (|all| report_mut(all, 2).status.alarms = vec!["corrupt".to_owned()], Level::Now, "corrupt", "n2"),
         (
             |all| report_mut(all, 2).status.alarms = vec!["namespace-stopped".to_owned()],
@@ -586,4 +601,10 @@ fn log_time_far_ahead_of_the_clocks_is_reported() {
     assert_eq!(examine(60), "[]");
     let found = examine(5 * 3_600);
     assert!(found.contains("5 hours ahead") && found.contains("n2") && !found.contains("n1"), "{found}");
+
+    let mut cluster = healthy_cluster(3);
+    let behind = report_mut(&mut cluster, 2);
+    behind.metrics_after = Metrics::parse("tenure_log_time_ahead_seconds 86400\n");
+    behind.clock.ahead_ms -= 86_400_000;
+    assert_eq!(super::maintenance::check_log_time(&cluster), []);
 }

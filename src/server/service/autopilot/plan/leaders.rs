@@ -17,7 +17,11 @@ fn choose_leader(facts: &ClusterFacts, voters: &BTreeSet<u64>) -> Option<u64> {
     let health_min =
         if LaterMutant::LeaderSentToStartingMember.is_active() { MemberHealth::Starting } else { MemberHealth::Stable };
     let able = voters.iter().copied().filter(|voter| facts.is_staying(*voter) && facts.health_of(*voter) >= health_min);
-    able.min_by_key(|voter| count_leads(facts, *voter))
+    // A leader at the end of a broken link would hand over again at once.
+    let has_broken_link = |voter: &u64| {
+        facts.list_broken_links().any(|ends| ends.contains(voter) && ends.iter().all(|end| voters.contains(end)))
+    };
+    able.filter(|voter| !has_broken_link(voter)).min_by_key(|voter| count_leads(facts, *voter))
 }
 
 fn offer_transfer(facts: &ClusterFacts, group: GroupId, to: u64, reason: String, plan: &mut Plan) {

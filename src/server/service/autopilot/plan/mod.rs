@@ -16,6 +16,9 @@ use crate::model::group::autopilot::{Departure, GroupChange};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
+/// With fewer members, no group survives a failure. Only a forced drain takes a group below this number.
+pub(super) const MEMBERS_MIN: usize = 3;
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Action {
     /// Changes the voters of group 0. Those that lose their vote become learners.
@@ -95,6 +98,9 @@ pub(super) fn plan_next_step(facts: &ClusterFacts) -> Plan {
     let matters = |member: &u64| facts.health_of(*member).is_responding() || facts.holds_anything(*member);
     let unstable: Vec<u64> = unstable.into_iter().filter(matters).collect();
     unstable.iter().for_each(|member| plan.wait(describe_unstable_member(facts, *member)));
+    for ends in facts.list_broken_links() {
+        plan.wait(format!("the network fails between these members: {}", facts.join_names(ends)));
+    }
 
     leaders::move_off_departing_members(facts, &mut plan);
     voters::replace_and_promote(facts, &mut plan);

@@ -5,7 +5,7 @@
 //! more moves than its share. Invariants: a step replaces at most one member of a group; a group on named members moves
 //! only to the successor of a member that lost its disk. It must not know how much data or load a group has.
 
-use super::{Action, Plan, fit_odd_size, omit_member, replace_member, suggest_more_members};
+use super::{Action, MEMBERS_MIN, Plan, fit_odd_size, omit_member, replace_member, suggest_more_members};
 use crate::model::group::autopilot::GroupChange;
 use crate::model::group::{GROUPS_MAX, GROUPS_PER_MEMBER_MAX, GroupId};
 use crate::service::autopilot::facts::{ClusterFacts, GroupFacts, MemberFacts, MemberHealth};
@@ -30,13 +30,13 @@ fn count_replicas_on(facts: &ClusterFacts, member: u64) -> usize {
 
 /// Returns the number of replicas that a group should have.
 fn choose_size(facts: &ClusterFacts) -> usize {
-    // A drain without force was allowed because three members remain, dead or not. It must not shrink the groups.
+    // The guard of a drain counts dead members too, and a drain from before feature level 6 does not say if it was forced.
     let has_drain = facts.members.values().any(MemberFacts::is_drained);
     let is_counted = |member: &&u64| has_drain || facts.is_staying(**member) || facts.holds_anything(**member);
-    fit_odd_size(
-        facts.settings.replicas,
-        facts.select_members(|member| !member.is_drained()).iter().filter(is_counted).count(),
-    )
+    let count = facts.select_members(|member| !member.is_drained()).iter().filter(is_counted).count();
+    // Members may have been removed since the guard counted them.
+    let is_guarded = facts.members.values().any(|member| member.is_drain_guarded);
+    fit_odd_size(facts.settings.replicas, if is_guarded { count.max(MEMBERS_MIN) } else { count })
 }
 
 /// Chooses the member for one more replica of a group that is on `members`.

@@ -244,6 +244,25 @@ fn drain_does_not_shrink_groups_because_the_new_member_is_dead() {
 }
 
 #[test]
+fn drain_without_force_shrinks_nothing_after_another_member_is_removed() {
+    let mut facts = build_settled_cluster(3, 2);
+    let drained = member(&mut facts, 3);
+    (drained.departure, drained.is_drain_guarded) = (Some(Departure::Draining), true);
+    settle(&mut facts);
+    assert_eq!((list_shares(&facts), count_voters(&facts), needs_operator(&facts)), (vec![2; 3], 3, true));
+}
+
+#[test]
+fn leaders_are_not_spread_to_the_ends_of_a_broken_link() {
+    let mut facts = build_settled_cluster(3, 6);
+    facts.groups.values_mut().for_each(|group| group.leader = Some(2));
+    member(&mut facts, 1).broken_links = [3].into();
+    assert!(settle(&mut facts).is_empty() && plan_next_step(&facts).waits[0].text.contains("n1, n3"));
+    member(&mut facts, 3).health = MemberHealth::Down;
+    assert!(!settle(&mut facts).is_empty());
+}
+
+#[test]
 fn replicas_and_votes_leave_a_crowded_zone() {
     let mut facts = build_settled_cluster(3, 6);
     facts.settings.voters = 3;

@@ -3,12 +3,9 @@
 //! Invariant: a healthy voter that stays loses its vote only to a member in a better zone. It must not know the other
 //! groups.
 
-use super::{Action, Plan, fit_odd_size, omit_member, replace_member, suggest_more_members};
+use super::{Action, MEMBERS_MIN, Plan, fit_odd_size, omit_member, replace_member, suggest_more_members};
 use crate::service::autopilot::facts::{ClusterFacts, MemberHealth};
 use std::collections::BTreeSet;
-
-/// Only an operator's drain takes the voters below this number.
-const VOTERS_MIN: usize = 3;
 
 pub(super) fn replace_and_promote(facts: &ClusterFacts, plan: &mut Plan) {
     let voters = facts.select_members(|member| member.is_voter);
@@ -54,7 +51,8 @@ fn hand_over_vote(facts: &ClusterFacts, voters: &BTreeSet<u64>, old: u64, plan: 
         return;
     }
     let remaining = facts.select_members(|member| !member.is_drained());
-    let may_shrink = voters.len() > VOTERS_MIN || (!remaining.contains(&old) && remaining.len() < voters.len());
+    let is_forced_out = facts.members.get(&old).is_some_and(|old| old.is_drained() && !old.is_drain_guarded);
+    let may_shrink = voters.len() > MEMBERS_MIN || (is_forced_out && remaining.len() < voters.len());
     if !may_shrink {
         plan.wait_for_operator(format!(
             "{reason}, and no member can replace it as a voter: {}",
