@@ -165,7 +165,7 @@ fn print_status_table(session: &mut Session, answers: &[Reply], is_watching: boo
             failures.push(format!("{} has no quorum: it cannot reach {}", facts.name, facts.missing.join(", ")));
         }
         if !facts.broken_links.is_empty() {
-            failures.push(format!("the network fails between {} and {}", facts.name, facts.broken_links.join(", ")));
+            failures.push(format!("{} has a broken link to {}", facts.name, facts.broken_links.join(", ")));
         }
         let snapshot = "cannot write a snapshot, so its log keeps growing";
         failures.extend(facts.snapshot_failure.map(|why| format!("{} {snapshot}: {why}", facts.name)));

@@ -83,7 +83,11 @@ impl Reachability {
     async fn hand_over_to(&self, heir: MemberId) {
         let missed = Vec::from_iter(self.list_broken_links().into_iter().map(|peer| peer.member.name)).join(", ");
         let to = self.leadership.display_name(heir);
-        tracing::warn!(to, "handing over the leadership, because the network between this member and {missed} fails");
+        tracing::warn!(
+            broken_links = missed,
+            new_leader = to,
+            "handing over the leadership to a voter with more working links"
+        );
         if let Err(failure) = self.leadership.transfer_to(heir, LOOK_INTERVAL).await {
             tracing::info!(to, %failure, "failed to hand over the leadership, will retry");
         }

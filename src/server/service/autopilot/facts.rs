@@ -65,7 +65,7 @@ pub(super) struct MemberFacts {
     pub(super) is_drain_guarded: bool,
     /// Whether it has the disk space and the memory for more data.
     pub(super) has_room: bool,
-    /// The members that it cannot exchange calls with, although others could.
+    /// The members that it has recently failed to exchange calls with, although others could.
     pub(super) broken_links: BTreeSet<u64>,
 }
 

@@ -66,6 +66,8 @@ struct Observation {
     silent_since: Option<Duration>,
     is_healthy: bool,
     last_unhealthy_at: Option<Duration>,
+    /// When it last reported a broken link to each other member.
+    link_broken_at: BTreeMap<u64, Duration>,
 }
 
 impl Observation {
@@ -74,7 +76,14 @@ impl Observation {
         // A member that answers Raft but gives no report is still starting.
         self.silent_since = self.silent_since.or(Some(now)).filter(|_| report.is_none() && !state.in_reach);
         self.last_unhealthy_at = if self.is_healthy { self.last_unhealthy_at } else { Some(now) };
+        self.link_broken_at.extend(report.iter().flat_map(|report| &report.broken_links).map(|other| (*other, now)));
         self.report = report.or(self.report.take());
+    }
+
+    /// Like a member, a link must work for a while before it is trusted. Leaders would otherwise follow one that flaps.
+    fn list_unstable_links(&self, settings: AutopilotSettings, now: Duration) -> BTreeSet<u64> {
+        let is_recent = |at: &Duration| to_millis(now.saturating_sub(*at)) <= settings.stable_after_ms;
+        self.link_broken_at.iter().filter(|(_, at)| is_recent(at)).map(|(other, _)| *other).collect()
     }
 
     fn judge_health(&self, settings: AutopilotSettings, now: Duration) -> MemberHealth {
@@ -111,7 +120,7 @@ impl Observations {
             departure: table.departures.get(&state.id).cloned(),
             is_drain_guarded: table.guarded_drains.contains(&state.id),
             has_room: report.is_some_and(|report| report.has_room),
-            broken_links: report.map(|report| report.broken_links.clone()).unwrap_or_default(),
+            broken_links: seen.map(|seen| seen.list_unstable_links(table.settings, now)).unwrap_or_default(),
         }
     }
 

@@ -185,12 +185,16 @@ pub(super) fn check_links(examined: &ClusterFacts) -> Vec<Finding> {
         let others: Vec<&str> =
             own.status.broken_links.iter().map(String::as_str).filter(is_running).filter(is_new).collect();
         let problem = format!(
-            "the network fails between {name} and {}, in one direction or both. If another member fails, writes may stop",
+            "the network fails between {name} and {}{}, in one direction or both. If another member fails, writes may stop",
+            if others.len() > 1 { "each of " } else { "" },
             join_with_and(&others)
         );
         let advice = "check the firewalls and routes between their peer ports. Until then, the voter with the most \
                       working links leads";
-        let finding = Finding::new(Level::Soon, "broken-link", problem).with_advice(advice);
+        let is_end = |known: &str| known == name || others.contains(&known);
+        let is_cut_off = examined.member_reports().any(|(known, its)| is_end(known) && its.status.leader.is_none());
+        let finding =
+            Finding::new(if is_cut_off { Level::Now } else { Level::Soon }, "broken-link", problem).with_advice(advice);
         (!others.is_empty()).then(|| finding.with_members([name].into_iter().chain(others)))
     };
     examined.member_reports().filter_map(report).collect()

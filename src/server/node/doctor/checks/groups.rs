@@ -64,7 +64,11 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
         let risk = if is_at_risk { ". If another replica fails, the group will be unavailable" } else { "" };
         let (replicas, are) = if down.len() == 1 { ("replica", "is") } else { ("replicas", "are") };
         let problem = format!("the {replicas} of Raft group {id} on {} {are} down{risk}", join_with_and(&down));
+        let is_running = |name: &&String| examined.member_reports().any(|(known, _)| known == *name);
         let advice = match (join_startable_members(&down), is_autopilot(examined, "on")) {
+            (Some(names), _) if down.iter().all(is_running) => {
+                format!("clients can reach {names}, so check the log there, and the network between the peer ports")
+            }
             (Some(names), true) => {
                 format!("start {names}, or run `tenure autopilot plan` to see when autopilot will move the replicas")
             }

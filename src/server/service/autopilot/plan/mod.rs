@@ -99,7 +99,7 @@ pub(super) fn plan_next_step(facts: &ClusterFacts) -> Plan {
     let unstable: Vec<u64> = unstable.into_iter().filter(matters).collect();
     unstable.iter().for_each(|member| plan.wait(describe_unstable_member(facts, *member)));
     for ends in facts.list_broken_links() {
-        plan.wait(format!("the network fails between these members: {}", facts.join_names(ends)));
+        plan.wait(format!("the network has recently failed between these members: {}", facts.join_names(ends)));
     }
 
     leaders::move_off_departing_members(facts, &mut plan);

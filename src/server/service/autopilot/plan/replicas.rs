@@ -39,6 +39,10 @@ fn choose_size(facts: &ClusterFacts) -> usize {
     fit_odd_size(facts.settings.replicas, if is_guarded { count.max(MEMBERS_MIN) } else { count })
 }
 
+fn can_hold(facts: &ClusterFacts, member: u64, id: GroupId) -> bool {
+    facts.list_groups_on(member).filter(|other| *other != id).count() < GROUPS_PER_MEMBER_MAX
+}
+
 /// Chooses the member for one more replica of a group that is on `members`.
 fn choose_member(facts: &ClusterFacts, id: GroupId, members: &BTreeSet<u64>, health_min: MemberHealth) -> Option<u64> {
     // A single replica stays with a voter, so that the cluster does not depend on two members instead of one.
@@ -46,9 +50,7 @@ fn choose_member(facts: &ClusterFacts, id: GroupId, members: &BTreeSet<u64>, hea
     let able = facts.select_members(|member| {
         member.is_staying() && member.health >= health_min && member.has_room && (member.is_voter || !needs_voter)
     });
-    let is_below_limit =
-        |member: &u64| facts.list_groups_on(*member).filter(|other| *other != id).count() < GROUPS_PER_MEMBER_MAX;
-    able.difference(members).copied().filter(is_below_limit).min_by_key(|member| {
+    able.difference(members).copied().filter(|member| can_hold(facts, *member, id)).min_by_key(|member| {
         let weight = weigh_for_rendezvous(id, &facts.name_of(*member));
         (facts.count_zone_mates(*member, members), count_replicas_on(facts, *member), Reverse(weight))
     })
@@ -140,7 +142,7 @@ pub(super) fn replace_departing_members(facts: &ClusterFacts, plan: &mut Plan) {
 
 fn replace_departing_member(facts: &ClusterFacts, id: GroupId, old: u64, plan: &mut Plan) {
     let (group, reason) = (&facts.groups[&id], facts.explain_departure(old));
-    let successor = facts.find_successor(old).filter(|successor| !group.members.contains(successor));
+    let successor = facts.find_successor(old).filter(|new| !group.members.contains(new) && can_hold(facts, *new, id));
     if group.leader.is_none() {
         let may_return = |voter: &&u64| facts.health_of(**voter).is_responding() || facts.is_staying(**voter);
         return match group.voters.iter().filter(may_return).count() > group.voters.len() / 2 {

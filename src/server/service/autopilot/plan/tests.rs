@@ -156,6 +156,22 @@ fn wiped_member_gets_its_old_place_even_in_a_group_on_named_members() {
 }
 
 #[test]
+fn wiped_member_that_is_full_leaves_its_old_replicas_to_others() {
+    let mut facts = build_settled_cluster(6, 2);
+    let old = *facts.groups.values().next().unwrap().members.last().unwrap();
+    let (name, new) = (facts.name_of(old), add_member(&mut facts, ""));
+    member(&mut facts, new).name.clone_from(&name);
+    for id in 100..108 {
+        place_group(&mut facts, id, [new].into());
+        facts.groups.get_mut(&id).unwrap().is_managed = false;
+    }
+    let lost = member(&mut facts, old);
+    (lost.name, lost.health, lost.departure) = ("lost".into(), MemberHealth::Down, Some(Departure::Replaced { name }));
+    settle(&mut facts);
+    assert_eq!((facts.list_groups_on(new).count(), facts.members.contains_key(&old)), (8, false));
+}
+
+#[test]
 fn group_on_named_members_stays_where_it_is() {
     let mut facts = build_settled_cluster(4, 0);
     place_group(&mut facts, 9, [2, 3, 4].into());
