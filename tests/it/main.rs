@@ -15,6 +15,8 @@ mod coordination;
 mod etcd;
 mod extremes;
 mod groups;
+#[cfg(target_os = "linux")]
+mod memory;
 mod namespaces;
 mod node;
 mod openapi;

@@ -10,6 +10,7 @@ use super::operation::{Effect, OperationDef};
 use super::relay::Continuation;
 use super::rest::codec::query::{AllowedParams, Query};
 use super::rest::codec::{fence, keys};
+use crate::model::Failure;
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
 use crate::model::{Caller, Fence};
@@ -173,7 +174,11 @@ impl Call {
 
     /// Reserves part of the member's byte budget for a response of this size.
     pub(crate) fn reserve_response_budget(&self, bytes: usize) -> Result<Admission, Problem> {
-        reserve_byte_budget(&self.service, bytes.saturating_add(RESPONSE_OVERHEAD_BYTES))
+        let bytes = bytes.saturating_add(RESPONSE_OVERHEAD_BYTES);
+        self.service
+            .admission()
+            .admit(bytes)
+            .map_err(|failure| explain_exhausted_budget(&self.service, &failure, bytes))
     }
 
     /// Charges a response to the byte budget even if the budget is exhausted. Reuses the request body's share, and
@@ -242,13 +247,15 @@ impl Call {
     }
 }
 
-/// Reserves part of the member's budget for bytes in flight.
+/// Reserves part of the member's byte budget for a request's body.
 pub(super) fn reserve_byte_budget(service: &Service, bytes: usize) -> Result<Admission, Problem> {
-    service.admission().admit(bytes).map_err(|failure| {
-        let (taken, limit) = (service.admission().used_bytes(), service.admission().limit());
-        let detail = format!("{failure}: {taken} of {limit} are in use, and this request needs {bytes}");
-        Problem::new(Code::Throttled, detail).with_hint("retry, or raise `admission-bytes`, which all namespaces share")
-    })
+    service.admission().admit_request(bytes).map_err(|failure| explain_exhausted_budget(service, &failure, bytes))
+}
+
+fn explain_exhausted_budget(service: &Service, failure: &Failure, bytes: usize) -> Problem {
+    let (taken, limit) = (service.admission().used_bytes(), service.admission().limit());
+    let detail = format!("{failure}: {taken} of {limit} are in use, and this request needs {bytes}");
+    Problem::new(Code::Throttled, detail).with_hint("retry, or raise `admission-bytes`, which all namespaces share")
 }
 
 /// Parses a read's consistency parameters.

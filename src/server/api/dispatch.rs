@@ -11,6 +11,7 @@ use super::errors::status::{Applied, Code};
 use super::errors::{limits, refusal};
 use super::etcd::gateway::{self, Gateway};
 use super::etcd::{self, Etcd};
+use super::long_request::LongRequest;
 use super::operation::{Effect, OperationDef};
 use super::relay::{self, Continuation, Destination, Relay, Relayed, RepeatableRequest, Reroute, Route};
 use super::request_id::{self, X_REQUEST_ID};
@@ -18,7 +19,6 @@ use super::rest::codec::message;
 use super::routes::{Operation, ROUTES, RouteMatch};
 use super::{State, console, rest};
 use crate::model::group::GroupId;
-use crate::model::limits::CONNECTIONS_MAX;
 use crate::model::{AuthRefusal, Failure};
 use crate::net::relay::{RelayHandler, RelayTransport};
 use crate::net::{OverCapacity, Unprotected};
@@ -251,17 +251,39 @@ fn report_handler_panic(state: &State, operation: &str, answer: Response) -> Res
     answer
 }
 
-/// Handles one request, and follows its namespace if that moves.
 async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, mut request: Request) -> Response {
-    let (RouteMatch::Operation { operation, rest }, None) = (&found, request.extensions().get::<Relayed>()) else {
+    let RouteMatch::Operation { operation, rest } = found else {
         return answer_rest_request(api, found, request).await;
     };
-    let (operation, rest) = (*operation, *rest);
-    Continuation::remove_from(request.headers_mut());
-    // A long request may outlast the time in which the cluster has only one group.
-    if !may_last_long(operation, request.uri()) && !api.state.service.groups().has_others() {
-        return answer_rest_request(api, found, request).await;
+    let is_relayed = request.extensions().get::<Relayed>().is_some();
+    if !is_relayed {
+        Continuation::remove_from(request.headers_mut());
     }
+    let admit = || LongRequest::admit(&api.state.service);
+    let long = match may_last_long(operation, request.uri()).then(admit).transpose() {
+        Ok(long) => long,
+        Err(failure) => {
+            api.state.http.observe(operation.index(), StatusCode::TOO_MANY_REQUESTS.as_u16(), None);
+            let problem = limits::explain_long_requests_limit(failure.into());
+            let mut response = reject_before_routing(&api.state, &request, problem);
+            browser::add_cors_headers(request.headers(), &api.state.options, response.headers_mut());
+            return response;
+        }
+    };
+    // A long request may outlast the time in which the cluster has only one group.
+    let response = if is_relayed || long.is_none() && !api.state.service.groups().has_others() {
+        answer_rest_request(api, found, request).await
+    } else {
+        answer_and_follow_moves(api, operation, rest, request).await
+    };
+    match long {
+        Some(long) => long.attach_to(response),
+        None => response,
+    }
+}
+
+/// Answers a request, and follows its namespace if that moves.
+async fn answer_and_follow_moves(api: Arc<RestApi>, operation: Operation, rest: usize, request: Request) -> Response {
     let mut request = Box::new(RepeatableRequest::new(request, &api.state));
     let response = answer_with_repeats(Arc::clone(&api), operation, rest, &mut request).await;
     if Reroute::from_response(&response) != Some(Reroute::Resume) {
@@ -550,8 +572,9 @@ fn precheck_request(parts: &Parts, found: RouteMatch, state: &State) -> RouteDec
             let problem =
                 Problem::new(Code::Throttled, "too many connections to this member have requests in progress");
             let hint = format!(
-                "use HTTP/2 or another member; a member accepts as many connections as `ulimit -Hn` allows, up to \
-                 {CONNECTIONS_MAX}"
+                "use HTTP/2 or another member; this one accepts as many connections as `ulimit -Hn` and its memory limit \
+                 allow, up to {}",
+                state.service.memory().shares().connections
             );
             NextStep::Reject(problem.with_hint(hint))
         }

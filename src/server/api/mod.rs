@@ -15,6 +15,7 @@ mod dispatch;
 mod errors;
 mod etcd;
 mod json;
+mod long_request;
 mod operation;
 mod ops;
 mod receive;

@@ -40,7 +40,12 @@ pub(crate) async fn read_body_up_to(call: &mut Call, max: usize) -> Result<Bytes
     }
     let admitted = announced.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(max);
     // Take one permit for the largest possible size. It is held for long only if the body arrives slowly.
-    call.admission = Some(reserve_byte_budget(&call.state.service, admitted.min(max) + REQUEST_OVERHEAD_BYTES)?);
+    let admission = reserve_byte_budget(&call.state.service, admitted.min(max) + REQUEST_OVERHEAD_BYTES);
+    // Otherwise the connection would close under the client's retry.
+    if admission.is_err() && call.parts.version < Version::HTTP_2 {
+        reader.discard_remaining(call).await;
+    }
+    call.admission = Some(admission?);
     let Some(first) = reader.next_chunk(call).await? else { return Ok(Bytes::new()) };
     let mut all = match reader.body.as_ref().is_none_or(hyper::body::Body::is_end_stream) {
         true if first.len() <= max => return Ok(first),

@@ -3,7 +3,7 @@
 use crate::machine::read::Reader;
 use crate::machine::state::index::Place;
 use crate::machine::state::root::{PublishedRoot, Root};
-use crate::machine::state::values::{EvictionCursor, ValueCache};
+use crate::machine::state::values::ValueCache;
 use crate::model::log::SchemaCheck;
 use crate::model::{Fault, LeaseId, LogPosition, limits};
 use crate::storage::blocks::BlockStore;
@@ -71,7 +71,6 @@ pub struct Machine {
     pub(super) is_cluster_auth_enabled: bool,
     /// The total usage, in bytes, that the quota most recently refused.
     pub(super) rejected_usage_bytes: u64,
-    pub(super) eviction_cursor: EvictionCursor,
     pub(super) content_types: ContentTypes,
     /// Versions that writes removed from the index, and that are not yet marked dead in the block store.
     pub(super) dead_versions: Vec<Place>,
@@ -105,7 +104,6 @@ impl Machine {
             is_dry_run: false,
             is_cluster_auth_enabled: false,
             rejected_usage_bytes: 0,
-            eviction_cursor: EvictionCursor::default(),
             content_types: ContentTypes::default(),
             dead_versions: Vec::new(),
             root,

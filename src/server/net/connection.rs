@@ -14,12 +14,13 @@ use hyper::body::{Body, Frame, SizeHint};
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tenure_dial::{SetAckTimeout, TLS_HANDSHAKE_BYTE};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_util::sync::CancellationToken;
 
 /// The first line of the HTTP/2 client preface (RFC 9113 §3.4), which is enough to detect HTTP/2.
 const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n";
@@ -64,6 +65,8 @@ pub(super) struct Activity {
     pings: Arc<Pings>,
     /// The work that takes over the connection after an upgrade.
     pub(super) takeover: Takeover,
+    /// Cuts the connection.
+    pub(super) disconnect: OnceLock<CancellationToken>,
 }
 
 impl Activity {
@@ -145,10 +148,12 @@ impl Activity {
     /// Counts a request as in flight until the guard is dropped.
     pub(super) fn begin_request(self: &Arc<Self>) -> InFlight {
         self.is_reading_head.store(false, Relaxed);
-        if self.in_flight.fetch_add(1, Relaxed) == 0 {
+        let is_first = self.in_flight.fetch_add(1, Relaxed) == 0;
+        if is_first {
             self.is_over_limit.store(!self.counters.mark_busy(), Relaxed);
         }
-        InFlight { is_within_limit: self.counters.begin_request(), activity: Arc::clone(self) }
+        // Every connection may have one request, so that a few HTTP/2 clients cannot keep all others out.
+        InFlight { is_within_limit: self.counters.begin_request() || is_first, activity: Arc::clone(self) }
     }
 }
 

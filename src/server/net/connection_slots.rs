@@ -66,11 +66,12 @@ pub(super) struct Slot {
 }
 
 impl Slots {
-    pub(super) fn new(most: usize) -> Arc<Self> {
+    pub(super) fn new(most: usize, requests_max: usize) -> Arc<Self> {
         let part = (most / RESERVE_DIVISOR).max(1);
         let at_work_max = most.saturating_sub(part).max(1);
         let port = PortCounters {
             busy_max: at_work_max,
+            requests_max,
             busy_per_address_max: at_work_max.saturating_sub(part).max(1),
             ..PortCounters::default()
         };
@@ -200,7 +201,7 @@ mod tests {
 
     impl TestPort {
         fn new() -> Self {
-            Self(Slots::new(16), CancellationToken::new())
+            Self(Slots::new(16, usize::MAX), CancellationToken::new())
         }
 
         async fn acquire_slot(&self, from: u8) -> Option<Slot> {

@@ -3,10 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-/// The limit on open requests across all connections. A watch counts for as long as it lasts, and takes a few
-/// kilobytes.
-const REQUESTS_MAX: usize = 1 << 16;
-
 #[derive(Debug, Default)]
 pub(super) struct PortCounters {
     /// The number of connections so far. It serves as a logical clock to compare how long connections have been idle.
@@ -16,6 +12,7 @@ pub(super) struct PortCounters {
     pub(super) busy_max: usize,
     pub(super) busy_per_address_max: usize,
     pub(super) requests: AtomicUsize,
+    pub(super) requests_max: usize,
 }
 
 #[derive(Debug, Default)]
@@ -46,7 +43,7 @@ impl Counters {
 
     /// Counts an open request. Returns whether it is within the port's limit.
     pub(super) fn begin_request(&self) -> bool {
-        self.port.requests.fetch_add(1, Relaxed) < REQUESTS_MAX
+        self.port.requests.fetch_add(1, Relaxed) < self.port.requests_max
     }
 
     pub(super) fn end_request(&self) {

@@ -3,6 +3,7 @@
 use super::connection::{AckTimeout, Activity, Client, InFlightBody, OverCapacity, SilenceTracker, Socket, TickLimits};
 use super::connection_slots::{Slot, Slots};
 use super::handshake::{Encrypted, Unprotected, negotiate_tls};
+use super::hangup::Hangup;
 use super::limits::Limits;
 use super::log_throttle::LogThrottle;
 use super::ping::ClientProbe;
@@ -10,6 +11,7 @@ use super::proxies::{Proxies, read_proxy_header};
 use super::tls::ServerTls;
 use super::upgrade::Takeover;
 use crate::env::TaskSet;
+use crate::model::limits::OPEN_REQUESTS_MAX;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::service::service_fn;
@@ -77,6 +79,7 @@ pub struct Listener {
     proxies: Proxies,
     disconnect: CancellationToken,
     is_for_peers: bool,
+    requests_max: usize,
 }
 
 #[derive(Debug)]
@@ -107,6 +110,7 @@ impl Listener {
             proxies: Proxies::default(),
             disconnect: CancellationToken::new(),
             is_for_peers: false,
+            requests_max: OPEN_REQUESTS_MAX,
         })
     }
 
@@ -132,6 +136,11 @@ impl Listener {
     /// Cuts the connections that are open when `disconnect` is cancelled. Later ones are served as usual.
     pub(crate) fn with_disconnect_token(self, disconnect: CancellationToken) -> Self {
         Self { disconnect, ..self }
+    }
+
+    /// Limits the open requests on all connections.
+    pub(crate) fn with_requests_max(self, requests_max: usize) -> Self {
+        Self { requests_max, ..self }
     }
 
     /// Expects HTTP/2 connections from other members, each of which carries the requests of many clients.
@@ -163,6 +172,7 @@ impl Listener {
             proxies: self.proxies.clone(),
             disconnect: self.disconnect.clone(),
             is_for_peers: self.is_for_peers,
+            requests_max: self.requests_max,
         })
     }
 
@@ -182,7 +192,7 @@ impl Listener {
         B: Body<Data = hyper::body::Bytes> + Unpin + Send + 'static,
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
-        let places = Slots::new(limits.connections_max);
+        let places = Slots::new(limits.connections_max, self.requests_max);
         let (builder, cut) = (build_http_server(&limits, self.is_for_peers), CancellationToken::new());
         let shared =
             Arc::new(Shared { builder, limits, tls: self.tls, log_throttle: LogThrottle::default(), force_close: cut });
@@ -200,6 +210,7 @@ impl Listener {
                     let place = places.acquire(client.0, &stop, SLOT_WAIT).await;
                     drop(introducing);
                     if let Some(place) = place {
+                        place.activity.disconnect.get_or_init(|| disconnect.clone());
                         disconnect
                             .run_until_cancelled(Box::pin(serve_connection(
                                 stream, client, port, place, handler, shared,
@@ -210,6 +221,7 @@ impl Listener {
                 return;
             }
             if let Some(place) = places.acquire(client.0, &stop, within).await {
+                place.activity.disconnect.get_or_init(|| disconnect.clone());
                 let serving =
                     Box::pin(serve_connection(stream, client, port, place, handler.clone(), Arc::clone(&shared)));
                 tasks.spawn("connection", async move {
@@ -396,6 +408,9 @@ async fn serve_connection<H, F, B>(
             }
             if let Some(probe) = answer.extensions().get::<ClientProbe>() {
                 activity.attach_probe(probe);
+            }
+            if let Some((hangup, disconnect)) = answer.extensions().get::<Hangup>().zip(activity.disconnect.get()) {
+                hangup.attach_to(disconnect);
             }
             if answer.status() == StatusCode::SWITCHING_PROTOCOLS
                 && let Some(takeover) = answer.extensions().get::<Takeover>()

@@ -169,8 +169,11 @@ async fn serve_until_stopped(
     let handler = handlers.for_clients();
     let allowed = Limits {
         streams_max: node.config.streams_max,
-        ..ports::limits::build_limits(start::open_files::connection_limits().clients)
+        ..ports::limits::build_limits(
+            start::open_files::connection_limits().clients.min(node.config.shares.connections),
+        )
     };
+    let listener = listener.with_requests_max(node.config.shares.requests);
     let serving = listener.serve(handler, allowed, connections.clone(), closing.clone(), drain);
     let mut serving = Box::pin(async {
         if !serving.await {

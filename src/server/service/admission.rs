@@ -1,16 +1,20 @@
-//! The member's byte budgets: one for requests and responses in flight, and one for what watches have handed over. They
-//! can be resized at run time.
+//! Byte budgets, which can be resized at run time, and the one for requests and responses in flight.
 //!
 //! Invariants: reserved bytes are released exactly once; a lone namespace may use the whole budget, and one of several
-//! at most as much as it leaves free, so that there is always room for another.
+//! at most as much as it leaves free, so that there is always room for another; responses that are not read keep no
+//! request out.
 
 use super::Admitter;
+use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
 use crate::model::{Failure, Why};
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::Notify;
+
+/// Requests may exceed the budget by one part in this many, which responses cannot take.
+const REQUEST_RESERVE_SHARE: u64 = 4;
 
 #[derive(Debug)]
 pub(super) struct Budget {
@@ -21,7 +25,7 @@ pub(super) struct Budget {
 }
 
 /// The namespace that reserves from a budget.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct BudgetUser {
     /// The bytes that the namespace holds.
     pub(super) held_bytes: Arc<AtomicU64>,
@@ -55,12 +59,20 @@ impl Budget {
         self.used.load(Ordering::Relaxed)
     }
 
+    pub(super) fn limit(&self) -> u64 {
+        self.limit.load(Ordering::Relaxed)
+    }
+
     /// Reserves `bytes` if they fit. A larger request than the namespace could ever get is capped, so that nothing is
     /// refused forever.
     pub(super) fn try_acquire(self: &Arc<Self>, by: &BudgetUser, bytes: usize) -> Option<Admission> {
-        let limit = self.limit.load(Ordering::Relaxed);
+        self.try_acquire_with_reserve(by, bytes, 0)
+    }
+
+    fn try_acquire_with_reserve(self: &Arc<Self>, by: &BudgetUser, bytes: usize, reserve: u64) -> Option<Admission> {
+        let limit = self.limit();
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX).clamp(1, by.max_bytes(limit));
-        self.try_reserve(by, bytes, limit).then(|| Admission {
+        self.try_reserve(by, bytes, limit.saturating_add(reserve)).then(|| Admission {
             budget: Arc::clone(self),
             namespace_bytes: Arc::clone(&by.held_bytes),
             bytes,
@@ -103,7 +115,7 @@ impl Budget {
     }
 
     /// Reserves `bytes` even beyond the limit. Other reservations then fail until enough has been released.
-    fn force_acquire(self: &Arc<Self>, by: &BudgetUser, bytes: usize) -> Admission {
+    pub(super) fn force_acquire(self: &Arc<Self>, by: &BudgetUser, bytes: usize) -> Admission {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         self.used.fetch_add(bytes, Ordering::Relaxed);
         by.held_bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -116,6 +128,31 @@ impl Budget {
         if self.waiting.load(Ordering::SeqCst) > 0 {
             self.freed.notify_waiters();
         }
+    }
+}
+
+/// A budget that all namespaces draw on alike. It is cheap to clone.
+#[derive(Debug, Clone)]
+pub(crate) struct Pool {
+    budget: Arc<Budget>,
+    user: BudgetUser,
+}
+
+impl Pool {
+    pub(crate) fn new(bytes: u64) -> Self {
+        Self { budget: Arc::new(Budget::new(bytes)), user: BudgetUser::default() }
+    }
+
+    pub(super) fn resize(&self, bytes: u64) {
+        self.budget.resize(bytes);
+    }
+
+    pub(crate) fn try_take(&self, bytes: usize) -> Option<Admission> {
+        self.budget.try_acquire(&self.user, bytes)
+    }
+
+    pub(super) async fn take(&self, bytes: usize) -> Admission {
+        self.budget.acquire(&self.user, bytes).await
     }
 }
 
@@ -136,10 +173,25 @@ impl Drop for WaiterGuard<'_> {
 }
 
 impl Admitter<'_> {
-    /// Reserves `bytes`, or fails at once with `Overloaded` if they exceed the budget. Hold the permit until the answer
-    /// has been sent.
+    /// Reserves `bytes`, or fails at once with `Overloaded` if they are more than a few KiB and exceed the budget. Hold
+    /// the permit until the answer has been sent.
     pub fn admit(self, bytes: usize) -> Result<Admission, Failure> {
-        self.state.try_acquire(&self.budget_user(), bytes).ok_or_else(|| self.reject_overloaded())
+        self.admit_with_reserve(bytes, 0)
+    }
+
+    /// Like `admit`, for a request's body.
+    pub(crate) fn admit_request(self, bytes: usize) -> Result<Admission, Failure> {
+        self.admit_with_reserve(bytes, self.limit() / REQUEST_RESERVE_SHARE)
+    }
+
+    fn admit_with_reserve(self, bytes: usize, reserve: u64) -> Result<Admission, Failure> {
+        let by = self.budget_user();
+        match self.state.try_acquire_with_reserve(&by, bytes, reserve) {
+            Some(admission) => Ok(admission),
+            // The number of open requests bounds these.
+            None if bytes <= SMALL_MESSAGE_BYTES_MAX => Ok(self.state.force_acquire(&by, 0)),
+            None => Err(self.reject_overloaded()),
+        }
     }
 
     /// Adds `bytes` to a permit, or fails like `admit`.
@@ -164,7 +216,7 @@ impl Admitter<'_> {
     }
 
     pub(crate) fn limit(self) -> u64 {
-        self.state.limit.load(Ordering::Relaxed)
+        self.state.limit()
     }
 
     fn budget_user(self) -> BudgetUser {
@@ -236,7 +288,8 @@ impl<T> AsRef<[u8]> for GuardedBytes<T> {
     }
 }
 
-fn attach_guard<T: Send + 'static>(share: T, bytes: Bytes) -> Bytes {
+/// Keeps `share` until the last part of `bytes` has been dropped.
+pub(crate) fn attach_guard<T: Send + 'static>(share: T, bytes: Bytes) -> Bytes {
     Bytes::from_owner(GuardedBytes { bytes, _share: share })
 }
 

@@ -104,7 +104,13 @@ pub(super) struct Core {
 }
 
 impl Core {
-    pub(super) fn new(parts: Parts, member: Member, replica: Option<GroupReplica>, namespace: Namespace) -> Self {
+    pub(super) fn new(
+        parts: Parts,
+        member: Member,
+        replica: Option<GroupReplica>,
+        namespace: Namespace,
+        schema_cache: SchemaCache,
+    ) -> Self {
         let shared = Shared {
             parts,
             member,
@@ -112,7 +118,7 @@ impl Core {
             has_other_groups: false.into(),
             compaction_min_age: Mutex::default(),
             rights_confirmed_at: Mutex::default(),
-            schema_cache: SchemaCache::default(),
+            schema_cache,
         };
         Self { shared: Arc::new(shared), namespace, message: None }
     }

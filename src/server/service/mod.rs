@@ -41,6 +41,7 @@ pub use crate::machine::{NamedTokenInfo, UserInfo};
 pub(crate) use crate::storage::mutant::LaterMutant;
 pub use crate::watch::{SlowWatch, Watched};
 pub use admission::Admission;
+pub(crate) use admission::{Pool, attach_guard};
 pub use auth::{Admits, AuthStatus, KeyHolder, Password, PresentedCredentials, RoleInfo, StoredRole, Token, Verdict};
 pub use backup::Upload;
 pub(crate) use backup::{RestoreFailure, RestoreOptions};
@@ -67,12 +68,13 @@ pub use observe::top;
 pub use observe::top::{PrefixSize, Top};
 pub(crate) use rules::secrets::Secrets;
 pub use types::*;
+pub(crate) use watch::buffers::{WatchBuffer, WatchClient};
 pub use watch::publisher::Watchers;
 pub use watch::{WatchGroup, WatchStream};
 
 use self::core::{Core, GroupReplica, Namespace};
+use crate::model::Failure;
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{Failure, limits};
 use admission::Budget;
 use audit::Audit;
 use auth::{AuthState, PasswordState, PlanLock, TokenState};
@@ -89,9 +91,11 @@ use namespaces::ports::KnownPorts;
 use observe::health::HealthState;
 use observe::reports::ReportState;
 use observe::top::PrefixSizeCache;
+use rules::cache::SchemaCache;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+use watch::buffers::WatchBuffers;
 
 /// The newest feature level that this release supports. The cluster's level rises to it once all members support it.
 pub const FEATURE_LEVEL_MAX: u32 = crate::machine::FEATURE_LEVEL_MAX;
@@ -161,7 +165,7 @@ topics! {
     /// Finds the Raft groups and their replicas, and changes the table of groups.
     #[doc(hidden)]
     pub groups => Groups(service) { groups: Arc<LocalGroups> };
-    /// Tracks this member's use of memory.
+    /// Tracks this member's use of memory, and hands out its shares.
     pub(crate) memory => Memory(service) { memory: Arc<MemoryState> };
     /// Looks up and manages namespaces.
     pub namespace_table => NamespaceTable(service) { shares: Shares };
@@ -186,7 +190,7 @@ topics! {
     /// Grants, renews and revokes leases, and sets the TTLs of keys.
     pub lease => Leases(service) { renewals: Renewals };
     /// Opens watches, and limits the bytes that their readers have not taken yet.
-    pub watches => Watches(service) { watch_buffers: Arc<Budget> };
+    pub watches => Watches(service) { watch_buffers: Arc<WatchBuffers> };
     /// Acquires and releases locks, semaphores and leadership in elections.
     pub claim => Claims(service);
     /// Runs the queues behind etcd's lock and election services.
@@ -218,6 +222,7 @@ impl Service {
     pub fn new(parts: Parts, options: Options) -> Self {
         let (started, shares) = (parts.clock.monotonic(), Shares::default());
         let root = build_root_namespace(&parts, &shares);
+        let (watch_buffers, schemas) = (Arc::<WatchBuffers>::default(), SchemaCache::default());
         parts.audit.set_namespace_reader(parts.consensus.reader());
         Self::start(State {
             admission: Arc::new(Budget::new(options.admission_bytes)),
@@ -230,7 +235,7 @@ impl Service {
             erasure: Arc::default(),
             groups: Arc::default(),
             health: Arc::new(HealthState::new(started)),
-            memory: Arc::default(),
+            memory: Arc::new(MemoryState::new(Arc::clone(&watch_buffers), schemas.clone())),
             passwords: Arc::new(PasswordState::new(&parts)),
             ports: Arc::default(),
             renewals: Renewals::default(),
@@ -239,8 +244,8 @@ impl Service {
             shares,
             sums: PrefixSizeCache::default(),
             tokens: TokenState::new(options.token_ttl, started),
-            watch_buffers: Arc::new(Budget::new(limits::WATCH_BUFFERED_BYTES_MAX)),
-            root: Arc::new(Core::new(parts, options.member, None, root)),
+            watch_buffers,
+            root: Arc::new(Core::new(parts, options.member, None, root, schemas)),
         })
     }
 
@@ -269,7 +274,13 @@ impl Service {
             sums: PrefixSizeCache::default(),
             tokens: TokenState::new(member.tokens.idle_ttl, parts.clock.monotonic()),
             watch_buffers: Arc::clone(&member.watch_buffers),
-            root: Arc::new(Core::new(parts, self.core.member().clone(), Some(replica), root)),
+            root: Arc::new(Core::new(
+                parts,
+                self.core.member().clone(),
+                Some(replica),
+                root,
+                self.core.schema_cache().clone(),
+            )),
         })
     }
 

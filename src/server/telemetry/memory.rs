@@ -53,7 +53,7 @@ impl MemoryLimits {
         let memberships = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
         let detected = || {
             let of_cgroup = read_cgroup_limit(Path::new("/sys/fs/cgroup"), &memberships);
-            read_host_bytes("MemTotal:").into_iter().chain(of_cgroup).min()
+            read_host_bytes("MemTotal:").or_else(ask_kernel_for_total_bytes).into_iter().chain(of_cgroup).min()
         };
         let mut limits = Vec::from_iter(configured.or_else(detected).map(|bytes| (bytes, RESIDENT)));
         for (resource, line) in ADDRESS_LIMITS {
@@ -96,6 +96,19 @@ pub(crate) fn read_available_bytes() -> Option<u64> {
     read_host_bytes("MemAvailable:")
 }
 
+/// For a service that cannot see `/proc/meminfo`, as with systemd's `ProcSubset=pid`. That file comes first, because
+/// some containers replace it to show their own limit.
+#[cfg(target_os = "linux")]
+fn ask_kernel_for_total_bytes() -> Option<u64> {
+    let system = rustix::system::sysinfo();
+    u64::try_from(u128::from(system.totalram) * u128::from(system.mem_unit)).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn ask_kernel_for_total_bytes() -> Option<u64> {
+    None
+}
+
 fn read_host_bytes(name: &str) -> Option<u64> {
     parse_kib_line(&fs::read_to_string("/proc/meminfo").ok()?, name)
 }
@@ -121,13 +134,15 @@ pub(crate) fn register(registry: &mut Registry, sample: impl Fn() -> Option<Memo
 fn read_cgroup_limit(mount: &Path, memberships: &str) -> Option<u64> {
     let read_limit = |line: &str| {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
-        let (root, file) = match controllers {
-            "" => (mount.to_owned(), "memory.max"),
-            "memory" => (mount.join("memory"), "memory.limit_in_bytes"),
+        let (root, files): (_, &[&str]) = match controllers {
+            // Above `memory.high`, the kernel slows a process down so much that it cannot serve.
+            "" => (mount.to_owned(), &["memory.max", "memory.high"]),
+            "memory" => (mount.join("memory"), &["memory.limit_in_bytes"]),
             _ => return None,
         };
-        let read = |group| fs::read_to_string(root.join(group).join(file)).ok()?.trim().parse().ok();
-        Path::new(group).ancestors().filter_map(read).min()
+        let folders = Path::new(group).ancestors().map(|group| root.join(group));
+        let paths = folders.flat_map(|folder| files.iter().map(move |file| folder.join(file)));
+        paths.filter_map(|path| fs::read_to_string(path).ok()?.trim().parse().ok()).min()
     };
     memberships.lines().filter_map(read_limit).min()
 }
@@ -149,12 +164,18 @@ mod tests {
     #[test]
     fn lowest_limit_of_the_cgroup_and_its_parents_counts() {
         let mount = tempfile::tempdir().unwrap();
-        let files = [("a/memory.max", "500\n"), ("a/b/memory.max", "max\n"), ("memory/memory.limit_in_bytes", "70\n")];
+        let files = [
+            ("a/memory.max", "500\n"),
+            ("a/b/memory.max", "max\n"),
+            ("a/c/memory.high", "400\n"),
+            ("memory/memory.limit_in_bytes", "70\n"),
+        ];
         for (file, limit) in files {
             fs::create_dir_all(mount.path().join(file).parent().unwrap()).unwrap();
             fs::write(mount.path().join(file), limit).unwrap();
         }
         assert_eq!(read_cgroup_limit(mount.path(), "0::/a/b\n"), Some(500));
+        assert_eq!(read_cgroup_limit(mount.path(), "0::/a/c\n"), Some(400));
         assert_eq!(read_cgroup_limit(mount.path(), "0::/\n"), None);
         assert_eq!(read_cgroup_limit(mount.path(), "5:cpu:/a\n4:memory:/docker/f00\n"), Some(70));
     }

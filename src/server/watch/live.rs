@@ -9,6 +9,7 @@ use super::History;
 use super::index::{Index, VisibleRanges};
 use super::ring::{Ring, RingRead};
 use crate::env::{Signal, TaskSet};
+use crate::model::limits::memory_shares::GroupShares;
 use crate::model::{Failure, Revision, RevisionEvents, Why, limits};
 use crate::telemetry::Metrics;
 use parking_lot::{Mutex, RwLock};
@@ -41,6 +42,12 @@ impl Default for HubOptions {
             streams: limits::WATCH_STREAMS_MAX,
             catch_ups: limits::WATCH_CATCH_UPS_MAX,
         }
+    }
+}
+
+impl HubOptions {
+    pub(crate) fn from_shares(shares: GroupShares) -> Self {
+        Self { ring_bytes: shares.watch_ring_bytes, catch_ups: shares.watch_catch_ups, ..Self::default() }
     }
 }
 

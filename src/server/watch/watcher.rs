@@ -245,6 +245,13 @@ impl Watcher {
         Some(events)
     }
 
+    /// Reads again from `revision`, which `next` has returned since it last waited. Until then, it holds no events.
+    pub(crate) fn rewind_to(&mut self, revision: Revision) {
+        (self.ready, self.history_read) = (VecDeque::new(), None);
+        (self.next, self.behind) = (revision, true);
+        self.publish_position();
+    }
+
     /// Publishes this reader's position for lag measurements.
     fn publish_position(&self) {
         let first = self.ready.front().map(|events| events.revision);

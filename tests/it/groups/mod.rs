@@ -90,7 +90,7 @@ async fn get_with_retries(api: &Api, target: &str) -> Value {
 }
 
 /// Adds a group, waits until it is ready, and returns its id.
-async fn add_group(api: &Api, members: &[&str]) -> u64 {
+pub(crate) async fn add_group(api: &Api, members: &[&str]) -> u64 {
     eventually("the feature level allows groups", TIMEOUT, async || {
         api.get("/v1/status").await["feature_level"].as_u64() >= Some(4)
     })
@@ -102,7 +102,7 @@ async fn add_group(api: &Api, members: &[&str]) -> u64 {
 }
 
 /// Creates a namespace, and returns its object.
-async fn create_namespace(api: &Api, name: &str, group: Option<u64>) -> Value {
+pub(crate) async fn create_namespace(api: &Api, name: &str, group: Option<u64>) -> Value {
     let body = group.map_or_else(|| json!({"name": name}), |group| json!({"name": name, "group": group}));
     let (status, answer) = send_with_retries(api, "POST /v1/namespaces?timeout=30s", &body.to_string()).await;
     // A retry finds what an attempt with an unknown outcome created.

@@ -10,8 +10,7 @@ use crate::model::auth::ACCOUNT_BYTES;
 use crate::model::failure::TooMany;
 use crate::model::limits::{
     AUTH_HASHES_PER_SOURCE_MAX, AUTH_HASHES_WAITING_MAX, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_RECORDS_MAX,
-    NAMESPACE_WATCH_STREAMS_MAX, PROPOSAL_QUEUE_MAX, REVERT_BYTES_MAX, TOP_REQUESTS_MAX, WATCH_BUFFERED_BYTES_MAX,
-    WATCH_STREAMS_MAX,
+    NAMESPACE_WATCH_STREAMS_MAX, PROPOSAL_QUEUE_MAX, REVERT_BYTES_MAX, TOP_REQUESTS_MAX, WATCH_STREAMS_MAX,
 };
 use crate::model::{AuthRefusal, Failure, Outcome, Rejection, RejectionKind, Why};
 use crate::service::Service;
@@ -38,7 +37,7 @@ pub(in crate::api) fn add_limit_details(mut problem: Problem, operation: Operati
     match problem.take_cause() {
         Some(Failure::Rejected(rejection)) => explain_rejection(problem, &rejection, operation, service),
         Some(Failure::Unavailable { why: Why::Overloaded, outcome: Outcome::NotProposed }) => {
-            explain_overload(problem, operation)
+            explain_overload(problem, operation, service)
         }
         Some(Failure::Unavailable { why: Why::TooManyStreams, outcome: Outcome::NotProposed }) => {
             explain_watch_limit(problem, service)
@@ -129,8 +128,7 @@ fn explain_large_backup(problem: Problem, service: &Service, what: &str, limit: 
         .with_hint(format!("restore a smaller backup, or {}", format_raise_limit_hint(service, what)))
 }
 
-/// The byte budget is never the cause here, because `reserve_byte_budget` writes its own error messages.
-fn explain_overload(problem: Problem, operation: Operation) -> Problem {
+fn explain_overload(problem: Problem, operation: Operation, service: &Service) -> Problem {
     let detail = match operation {
         Operation::AuthLogin | Operation::UserAdd | Operation::UserPatch => return explain_password_overload(problem),
         Operation::TopGet => {
@@ -141,7 +139,18 @@ fn explain_overload(problem: Problem, operation: Operation) -> Problem {
         }
         Operation::Restore => "this member is already running a restore, and can run only one at a time".to_owned(),
         Operation::WatchGet => {
-            format!("slow readers have filled this member's {WATCH_BUFFERED_BYTES_MAX} bytes of watch buffers")
+            let bytes = service.memory().shares().watch_buffer_bytes;
+            format!("slow readers have filled this member's {bytes} bytes of watch buffers")
+        }
+        Operation::Txn | Operation::KvDeleteRange => {
+            let detail = "this member has too many large responses in flight, or the leader's queue of writes is full";
+            return problem.with_detail(detail.to_owned()).with_hint("retry in a moment, or raise `admission-bytes`");
+        }
+        Operation::Apply | Operation::Undo | Operation::Revert => {
+            let detail = "this member has no memory for another plan, or the leader's queue of writes is full";
+            return problem
+                .with_detail(detail.to_owned())
+                .with_hint("retry in a moment, or raise the member's memory limit");
         }
         _ => format!("the leader's queue of {PROPOSAL_QUEUE_MAX} writes, which namespaces share, is full"),
     };
@@ -162,8 +171,17 @@ fn explain_watch_limit(problem: Problem, service: &Service) -> Problem {
         Some(limit) => (limit, format_raise_limit_hint(service, "watches")),
         None => (fixed, "use another member; this limit is fixed".to_owned()),
     };
+    if (service.watches().count_in_namespace() as u64) < limit {
+        return explain_long_requests_limit(problem);
+    }
     let detail = format!("the namespace has reached its limit of {limit} watches and waiting requests on this member");
     problem.with_detail(detail).with_hint(format!("close some, or {remedy}"))
+}
+
+pub(in crate::api) fn explain_long_requests_limit(problem: Problem) -> Problem {
+    let problem =
+        problem.with_detail("this member has no memory for more watches, waiting requests and holds".to_owned());
+    problem.with_hint("close some, use another member, or raise the member's memory limit")
 }
 
 fn format_raise_limit_hint(service: &Service, limit: &str) -> String {

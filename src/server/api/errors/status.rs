@@ -447,7 +447,7 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
             Some(RejectionKind::FenceRequired) => Code::FenceRequired,
             Some(RejectionKind::GroupNotFound) => Code::GroupNotFound,
             Some(RejectionKind::MemberHoldsReplica) => Code::MemberHoldsReplica,
-            Some(RejectionKind::MemoryFull | RejectionKind::DeleteTooLarge) => Code::MemoryFull,
+            Some(RejectionKind::MemoryFull | RejectionKind::TooLargeForMemory) => Code::MemoryFull,
             Some(RejectionKind::MoveUndone) => Code::MoveUndone,
             Some(RejectionKind::CannotDrain) => Code::CannotDrain,
             Some(RejectionKind::NamespaceClosed | RejectionKind::SchemaUnchecked) => Code::ChangeInProgress,

@@ -8,6 +8,7 @@ use super::errors::failure_to_status;
 use super::methods::{SNAPSHOT, WATCH};
 use super::pb::etcdserverpb as pb;
 use super::pb::mvccpb::KeyValue;
+use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
 use crate::service::{Admission, Service};
 use axum::body::Body as Outgoing;
 use bytes::{BufMut, Bytes};
@@ -32,8 +33,6 @@ pub(super) const PIECE_BYTES: usize = 64 << 10;
 const COPIED_BYTES_MAX: usize = 4 << 10;
 /// The field number of `value` in `mvccpb.KeyValue`.
 const VALUE_FIELD_NUMBER: u32 = 5;
-/// Frames up to this size are not charged to the budget. A stream on a connection takes about as much memory by itself.
-const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
 
 /// A message that holds stored values.
 pub(super) trait SplittableMessage: Message + Sized {
@@ -276,7 +275,7 @@ impl Body for ChunkedResponse {
 }
 
 /// Builds the trailers that end a call.
-fn build_trailers(status: &Status) -> Result<Frame<Bytes>, Status> {
+pub(super) fn build_trailers(status: &Status) -> Result<Frame<Bytes>, Status> {
     let mut trailers = HeaderMap::with_capacity(2);
     status.add_header(&mut trailers)?;
     Ok(Frame::trailers(trailers))
@@ -310,7 +309,7 @@ impl Body for BudgetedBody {
         let Some(bytes) = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref()).map(Bytes::len) else {
             return Poll::Ready(frame);
         };
-        if bytes <= UNCOUNTED_BYTES_MAX {
+        if bytes <= SMALL_MESSAGE_BYTES_MAX {
             return Poll::Ready(frame);
         }
         let share = match self.policy {
@@ -345,7 +344,7 @@ pub(super) enum BudgetPolicy {
 }
 
 impl BudgetPolicy {
-    /// Returns the rule for a method. Watches have none, because their pending responses have their own limits.
+    /// Returns the rule for a method. Watches have none, because they have a budget of their own.
     pub(super) fn for_method(path: &str) -> Option<Self> {
         match path {
             WATCH => None,

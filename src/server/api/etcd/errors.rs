@@ -163,7 +163,7 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         Rejection::IdempotencyTableFull => TOO_MANY_REQUESTS,
         Rejection::Invalid { .. } if rejection.kind() == Some(RejectionKind::TooManyRequests) => TOO_MANY_REQUESTS,
         Rejection::Invalid { .. } if rejection.kind() == Some(RejectionKind::MemoryFull) => NO_SPACE,
-        Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::DeleteTooLarge) => {
+        Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::TooLargeForMemory) => {
             return Status::resource_exhausted(format!("etcdserver: {problem}"));
         }
         Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::ValueLost) => {

@@ -4,6 +4,7 @@
 //! messages contain.
 
 use super::chunked_response::FRAME_HEADER_BYTES;
+use super::incoming::MessageScanner;
 use crate::api::relay::Continuation;
 use crate::service::Service;
 use axum::body::Body;
@@ -22,8 +23,7 @@ struct Offsets {
     handled: u64,
     /// The ends of the messages that have begun to arrive, and are not handled yet.
     pending_ends: VecDeque<u64>,
-    partial_header: Vec<u8>,
-    payload_bytes_left: usize,
+    scanner: MessageScanner,
 }
 
 impl HandledRequests {
@@ -55,18 +55,9 @@ impl HandledRequests {
 
 impl Offsets {
     fn find_message_ends(&mut self, mut chunk: &[u8]) {
-        loop {
-            let skipped = self.payload_bytes_left.min(chunk.len());
-            self.payload_bytes_left -= skipped;
-            let Some((byte, rest)) = chunk[skipped..].split_first() else { return };
-            chunk = rest;
-            self.partial_header.push(*byte);
-            if let Some([_, length @ ..]) = self.partial_header.first_chunk::<FRAME_HEADER_BYTES>() {
-                self.payload_bytes_left = u32::from_be_bytes(*length) as usize;
-                let start = self.pending_ends.back().copied().unwrap_or(self.handled);
-                self.pending_ends.push_back(start + (FRAME_HEADER_BYTES + self.payload_bytes_left) as u64);
-                self.partial_header.clear();
-            }
+        while let Some(payload_bytes) = self.scanner.find_next_length(&mut chunk) {
+            let start = self.pending_ends.back().copied().unwrap_or(self.handled);
+            self.pending_ends.push_back(start + (FRAME_HEADER_BYTES + payload_bytes) as u64);
         }
     }
 }

@@ -6,6 +6,7 @@ use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::kv_server::Kv;
 use super::{GrpcHandler, ResponseStream};
+use crate::model::Failure;
 use crate::model::log::{Op, OpReply, Reply, TxnReply};
 use crate::model::{RangeOp, RangeSort, Revision, SortOrder};
 use crate::service::{Answer, CompactTarget, Consistency, Context, ReadOptions};
@@ -160,7 +161,7 @@ impl GrpcHandler {
 
     /// Builds the response to a read, which is refused if the byte budget is exhausted.
     fn build_read_response(&self, reply: ChunkedResponse) -> Result<ChunkedResponse, Status> {
-        let admission = self.reserve_byte_budget(reply.budget_bytes())?;
+        let admission = self.reserve_response_budget(reply.budget_bytes())?;
         Ok(reply.with_admission(admission))
     }
 
@@ -196,7 +197,8 @@ impl GrpcHandler {
             return self.build_read_response(ChunkedResponse::from_message(reply)?);
         }
         let mut kvs = mem::take(&mut reply.kvs);
-        let mut admission = self.reserve_byte_budget(chunked_response::estimate_memory_bytes(&kvs))?;
+        let (memory, mut bytes) = (self.service().memory(), chunked_response::estimate_memory_bytes(&kvs));
+        let (mut admission, largest_bytes) = (self.reserve_response_budget(bytes)?, memory.find_largest_bytes());
         while !rest.ended {
             tokio::task::yield_now().await;
             reply = match rest.next_page(self).await {
@@ -208,9 +210,11 @@ impl GrpcHandler {
                 }
                 Err(status) => return Err(status),
             };
-            let more =
-                self.service().admission().extend(&mut admission, chunked_response::estimate_memory_bytes(&reply.kvs));
-            more.map_err(|failure| self.audit_failure_to_status(&failure))?;
+            let more = chunked_response::estimate_memory_bytes(&reply.kvs);
+            bytes += more;
+            let fits = memory.ensure_fits(bytes as u64, largest_bytes).map_err(Failure::from);
+            fits.and_then(|()| self.service().admission().extend(&mut admission, more))
+                .map_err(|failure| self.audit_failure_to_status(&failure))?;
             kvs.append(&mut reply.kvs);
         }
         Ok(ChunkedResponse::from_message(pb::RangeResponse { kvs, ..reply })?.with_admission(admission))

@@ -19,6 +19,7 @@ mod fast_path;
 pub(super) mod gateway;
 mod handled_requests;
 mod health;
+mod incoming;
 mod kv;
 mod lease;
 mod maintenance;
@@ -35,6 +36,7 @@ use super::access::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, Req
 use super::access::resolve_namespace;
 use super::access::token_expiry::{TokenEnd, TokenLimits};
 use super::relay::{Continuation, Relay, Relayed, RepeatableRequest, resume_after_moves};
+use crate::api::long_request::LongRequest;
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::{AuthRefusal, Caller, Failure, Rejection, Why};
 use crate::net::{Encrypted, OverCapacity};
@@ -125,7 +127,7 @@ impl Etcd {
     }
 
     /// Handles a gRPC call to any service.
-    pub(super) async fn serve_grpc(self: &Arc<Self>, mut request: Request) -> Response {
+    pub(super) async fn serve_grpc(self: &Arc<Self>, request: Request) -> Response {
         // No gRPC client speaks HTTP/1.1, but a web page in a browser could.
         if request.version() != Version::HTTP_2 {
             return plain_text_response(StatusCode::HTTP_VERSION_NOT_SUPPORTED, "gRPC needs HTTP/2\n");
@@ -133,15 +135,22 @@ impl Etcd {
         if request.method() != http::Method::POST {
             return post_required_response();
         }
+        if !matches!(request.uri().path(), LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE) {
+            return self.call_here_or_elsewhere(request, self.handler.service.groups().has_others()).await;
+        }
+        match LongRequest::admit(&self.handler.service) {
+            // A long call may outlast the time in which the cluster has only one group.
+            Ok(long) => long.attach_to(Box::pin(self.call_here_or_elsewhere(request, true)).await),
+            Err(failure) => status_response(failure_to_status(&failure)),
+        }
+    }
+
+    async fn call_here_or_elsewhere(self: &Arc<Self>, mut request: Request, may_move: bool) -> Response {
         if request.extensions().get::<Relayed>().is_some() {
             return self.call_with_audit_and_metrics(request).await;
         }
         Continuation::remove_from(request.headers_mut());
-        let path = request.uri().path();
-        // A long call may outlast the time in which the cluster has only one group.
-        let may_move = matches!(path, LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE)
-            || self.handler.service.groups().has_others();
-        match find_method(path).filter(|_| may_move) {
+        match find_method(request.uri().path()).filter(|_| may_move) {
             Some(method) => Box::pin(self.call_and_follow_moves(request, method.required_access)).await,
             None => self.call_with_audit_and_metrics(request).await,
         }
@@ -288,6 +297,7 @@ impl Etcd {
         if matches!(request.uri().path(), WATCH | KEEP_ALIVE) {
             request = HandledRequests::track(request, handler.service());
         }
+        let request = incoming::charge_messages(request, handler.service(), self.message_bytes_max);
         let path = request.uri().path();
         let (budget_policy, bytes, budget_service) =
             (BudgetPolicy::for_method(path), self.message_bytes_max, handler.service.clone());
@@ -426,11 +436,15 @@ impl GrpcHandler {
         failure_to_status(failure)
     }
 
+    /// Reserves part of the member's byte budget for a request.
     fn reserve_byte_budget(&self, bytes: usize) -> Result<Admission, Status> {
-        self.service()
-            .admission()
-            .admit(bytes.saturating_add(CALL_OVERHEAD_BYTES))
-            .map_err(|failure| self.audit_failure_to_status(&failure))
+        let admitted = self.service().admission().admit_request(bytes.saturating_add(CALL_OVERHEAD_BYTES));
+        admitted.map_err(|failure| self.audit_failure_to_status(&failure))
+    }
+
+    fn reserve_response_budget(&self, bytes: usize) -> Result<Admission, Status> {
+        let admitted = self.service().admission().admit(bytes.saturating_add(CALL_OVERHEAD_BYTES));
+        admitted.map_err(|failure| self.audit_failure_to_status(&failure))
     }
 
     fn has_leader(&self) -> bool {

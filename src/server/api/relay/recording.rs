@@ -4,6 +4,7 @@
 //! request is repeated.
 
 use crate::env::Clock;
+use crate::service::{Admission, Pool};
 use axum::body::Body;
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
@@ -13,12 +14,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 const KEPT_BYTES_MAX: u64 = 4 << 20;
 /// A request on a stream has been answered, or has timed out, long before this.
 const COPY_AGE_MAX: Duration = Duration::from_secs(30);
-static BUDGET: Semaphore = Semaphore::const_new(64 << 20);
 
 /// Dropping it stops the recording. The last attempt can still read to the end.
 #[derive(Debug)]
@@ -29,6 +28,7 @@ struct Shared {
     rest: Body,
     length: Option<u64>,
     received: u64,
+    memory: Option<Pool>,
     /// Consecutive chunks that end at `received`.
     kept: VecDeque<KeptChunk>,
     /// Set if nobody will rewind, or if a repeat would take a body that broke off for a whole one.
@@ -44,12 +44,13 @@ struct KeptChunk {
     offset: u64,
     bytes: Bytes,
     received_at: Duration,
-    _budget: SemaphorePermit<'static>,
+    _budget: Admission,
 }
 
 impl Recording {
-    pub(super) fn new(body: Body) -> Self {
-        Self(Arc::new(Mutex::new(Shared { length: body.size_hint().exact(), rest: body, ..Shared::default() })))
+    pub(super) fn new(body: Body, memory: Pool) -> Self {
+        let (length, memory) = (body.size_hint().exact(), Some(memory));
+        Self(Arc::new(Mutex::new(Shared { length, rest: body, memory, ..Shared::default() })))
     }
 
     /// Copies each chunk, because a small one can hold on to a large buffer, and drops the old ones.
@@ -85,8 +86,7 @@ impl Shared {
     fn keep(&mut self, bytes: &Bytes) {
         let (offset, now) = (self.received, self.clock.as_ref().map_or(Duration::ZERO, |clock| clock.monotonic()));
         self.received += bytes.len() as u64;
-        let wanted = u32::try_from(bytes.len()).ok().filter(|_| !self.is_final);
-        match wanted.and_then(|wanted| BUDGET.try_acquire_many(wanted).ok()) {
+        match self.memory.as_ref().filter(|_| !self.is_final).and_then(|memory| memory.try_take(bytes.len())) {
             Some(budget) => {
                 let bytes = if self.clock.is_some() { Bytes::copy_from_slice(bytes) } else { bytes.clone() };
                 self.kept.push_back(KeptChunk { offset, bytes, received_at: now, _budget: budget });
@@ -154,7 +154,7 @@ mod tests {
     use http_body_util::BodyExt;
 
     fn record(chunks: Vec<Result<Bytes, std::io::Error>>) -> Recording {
-        Recording::new(Body::from_stream(futures_util::stream::iter(chunks)))
+        Recording::new(Body::from_stream(futures_util::stream::iter(chunks)), Pool::new(64 << 20))
     }
 
     #[tokio::test]

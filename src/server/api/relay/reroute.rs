@@ -64,7 +64,10 @@ pub(in crate::api) struct RepeatableRequest {
 impl RepeatableRequest {
     pub(in crate::api) fn new(request: Request, state: &State) -> Self {
         let (parts, body) = request.into_parts();
-        let (body, clock) = ((!body.is_end_stream()).then(|| Recording::new(body)), Arc::clone(&state.clock));
+        let (body, clock) = (
+            (!body.is_end_stream()).then(|| Recording::new(body, state.service.memory().recordings())),
+            Arc::clone(&state.clock),
+        );
         Self { parts, body, received_at: clock.monotonic(), clock, progress: None, group: None, repeats: 0 }
     }
 

@@ -24,6 +24,7 @@ use std::collections::BTreeMap;
 
 const APPLY: AllowedParams = AllowedParams { allowed: &[&["plan_only"], WRITE, NAMESPACE, ALWAYS] };
 const UNDO: AllowedParams = AllowedParams { allowed: &[&["revision", "prefix"], WRITE, NAMESPACE, ALWAYS] };
+const PARSED_VALUE_BYTES: usize = 200;
 /// Every key is matched against every pattern.
 const EXCLUDE_PATTERNS_MAX: usize = 256;
 
@@ -33,6 +34,7 @@ pub(crate) async fn apply(call: &mut Call) -> Outcome {
     call.require_content_type(&["application/json"])?;
     let body = receive::read_body_up_to(call, call.state.options.request_bytes_max.max(APPLY_BODY_BYTES_MAX)).await?;
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
+    let _memory = call.service.memory().admit_plan(&context, estimate_parsed_bytes(&body)).await?;
     let planned = call.service.past().plan_apply(&context, parse_apply(&body)?).await?;
     let ChangePlan { seen, unchanged, excluded, .. } = planned.body;
     let is_plan_only = query.get_flag("plan_only")?;
@@ -82,6 +84,7 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
         }
         (None, None) => return Err(Problem::invalid_parameter("revision", "give `revision`, `prefix`, or both")),
     };
+    let _memory = call.service.memory().admit_plan(&context, 0).await?;
     let planned = call.service.past().plan_undo(&context, revision, prefix).await?;
     if !call.parts.headers.contains_key(TENURE_MESSAGE) {
         call.service = call.service.with_message(&context, &format!("Undo revision {revision}")).await?;
@@ -166,6 +169,21 @@ fn write_plan(
     }
     json.end_array();
     Ok(())
+}
+
+/// Estimates the memory that a body takes once it is parsed. Many short values take far more than their text.
+fn estimate_parsed_bytes(body: &[u8]) -> usize {
+    let (mut values, mut is_in_string, mut is_escaped) = (0, false, false);
+    for byte in body {
+        match byte {
+            _ if std::mem::take(&mut is_escaped) => {}
+            b'\\' => is_escaped = true,
+            b'"' => is_in_string = !is_in_string,
+            b',' | b'[' | b'{' if !is_in_string => values += 1,
+            _ => {}
+        }
+    }
+    body.len() + values * PARSED_VALUE_BYTES
 }
 
 fn parse_apply(body: &[u8]) -> Result<ApplyOp, Problem> {

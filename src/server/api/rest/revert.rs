@@ -40,6 +40,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     // Skip the generic dry-run response, because this handler reports the changes in full.
     call.dry_run = None;
     context.dry_run = dry_run.then(Arc::default);
+    let _memory = call.service.memory().admit_plan(&context, 0).await?;
     let planned = call.service.past().plan_revert(&context, RevertOp { range, to, seen, leased }).await?;
     let plan = planned.body;
     let (seen, left) = (plan.seen, plan.left);

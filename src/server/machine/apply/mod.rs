@@ -81,7 +81,7 @@ impl Machine {
     /// Finishes a log entry: stores its writes and publishes them to readers. Returns its lease changes.
     pub(super) fn finish_entry(&mut self, at: LogPosition) -> Result<Vec<LeaseChange>, Fault> {
         self.values.store.append(std::mem::take(&mut self.pending_records))?;
-        self.eviction_cursor.evict_to_budget(&self.values, &self.root.index);
+        self.values.evict_to_budget(&self.root.index);
         self.set_applied_and_publish(at)?;
         Ok(std::mem::take(&mut self.lease_changes))
     }

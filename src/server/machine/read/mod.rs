@@ -74,7 +74,7 @@ impl ReadSource<'_> {
         let find_rescued = || self.root.values.store.find_missing((key.head.main, key.head.sub))?.value;
         let value = self.fetch_record(key.head.place()).map(|record| record.value.clone());
         let value = value.or_else(|fault| find_rescued().ok_or(fault))?;
-        self.root.values.cache_value(key, &value);
+        self.root.values.cache_value(key, &value, &self.root.index);
         Ok(value)
     }
 

@@ -5,6 +5,7 @@ use super::authority::Authorized;
 use crate::machine::error::MachineError;
 use crate::machine::state::index::{Direction, KeyRecord, Place};
 use crate::machine::state::root::Root;
+use crate::machine::state::scalars::Numbers;
 use crate::model::{KeyRange, KeyValue, RangeOp, RangeReply, RangeSort, Revision, SortOrder};
 use bytes::Bytes;
 use std::cmp::Ordering;
@@ -47,6 +48,34 @@ pub(crate) fn count_live_keys(root: &Root, range: &KeyRange, revision: Revision)
     range.visible_parts().iter().map(|part| root.index.count_at_revision(part, revision)).sum()
 }
 
+/// Estimates the memory that the reply to a range takes, from the index alone. An older version counts with the size of
+/// the key's newest.
+pub(super) fn estimate_reply_bytes(root: &Root, op: &RangeOp) -> u64 {
+    let Numbers { revision: newest, compacted, .. } = root.numbers;
+    let revision = if (compacted.max(1)..newest).contains(&op.revision) { op.revision } else { newest };
+    let reads_values = !op.keys_only || op.sort == RangeSort::Value;
+    let measure = |live: LiveKey<'_>| {
+        let candidate = Candidate { live, create: live.key.head.create, rank: 0, value: Bytes::new() };
+        let value_bytes = if reads_values { u64::from(live.key.head.value_size) } else { 0 };
+        matches_revision_filters(op, &candidate)
+            .then_some((size_of::<KeyValue>() + live.key.key.len()) as u64 + value_bytes)
+    };
+    let sizes = iter_live_keys(root, &op.range, choose_direction(op), revision, 0).filter_map(measure);
+    // A sort by value reads all values before it applies the limit.
+    let limit = if op.limit == 0 || op.sort == RangeSort::Value { u64::MAX } else { op.limit };
+    let visited = if op.sort == RangeSort::Key { usize::try_from(limit).unwrap_or(usize::MAX) } else { usize::MAX };
+    let (sum, largest) = sizes.take(visited).fold((0, 0), |(sum, largest), bytes| (sum + bytes, bytes.max(largest)));
+    let bytes_max = if op.bytes_max == 0 || op.sort == RangeSort::Value { u64::MAX } else { op.bytes_max };
+    sum.min(limit.saturating_mul(largest)).min(bytes_max.saturating_add(largest))
+}
+
+fn choose_direction(op: &RangeOp) -> Direction {
+    match (op.sort, op.order) {
+        (RangeSort::Key, SortOrder::Descending) => Direction::Backward,
+        _ => Direction::Forward,
+    }
+}
+
 impl ReadSource<'_> {
     pub(crate) fn read_range(&self, op: Authorized<&RangeOp>) -> Result<RangeReply, MachineError> {
         let op = op.get();
@@ -59,12 +88,8 @@ impl ReadSource<'_> {
             return Ok(RangeReply { kvs: Vec::new(), count, more: false });
         }
         let limit = if op.limit == 0 { usize::MAX } else { usize::try_from(op.limit).unwrap_or(usize::MAX) };
-        let direction = match (op.sort, op.order) {
-            (RangeSort::Key, SortOrder::Descending) => Direction::Backward,
-            _ => Direction::Forward,
-        };
         let mut found = Vec::new();
-        for live in iter_live_keys(self.root, &op.range, direction, revision, 0) {
+        for live in iter_live_keys(self.root, &op.range, choose_direction(op), revision, 0) {
             let candidate = self.build_sort_candidate(live, op.sort, has_create_revision_filter(op))?;
             if !matches_revision_filters(op, &candidate) {
                 continue;

@@ -626,6 +626,12 @@ impl View {
         self.root.auth.builtin_role(name).filter(|_| self.feature_level() >= OWNERS_FEATURE_LEVEL)
     }
 
+    /// Estimates the memory that the reply to a range takes. It is 0 if the caller may not read the range.
+    pub(crate) fn estimate_reply_bytes(&self, caller: &Caller, op: &RangeOp) -> u64 {
+        let has_values = !op.count_only && self.require_access(caller, op).is_ok();
+        if has_values { super::range::estimate_reply_bytes(&self.root, op) } else { 0 }
+    }
+
     /// Counts the keys in `range`, whatever the caller's rights. The count must not be shown to a client.
     pub(crate) fn count_keys_in(&self, range: &KeyRange) -> u64 {
         self.root.index.count_at_revision(range, self.root.numbers.revision)

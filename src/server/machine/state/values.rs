@@ -1,6 +1,7 @@
 //! The value cache in front of the block store: memory accounting, eviction, and previous values.
 //!
-//! Current values are cached in the index itself (`ValueSlot`), under a byte budget enforced by CLOCK eviction.
+//! Current values are cached in the index itself (`ValueSlot`), under a byte budget enforced by CLOCK eviction. Once the
+//! cache is full, a value gets in only if it is read twice within a short time, so a scan pushes nothing out.
 //! Superseded versions are kept for a while if watchers have recently asked for previous values.
 //!
 //! Invariant: everything cached is in the block store, or will be once the current batch is appended. Losing it costs
@@ -10,6 +11,7 @@ use super::index::{Direction, Index, KeyRecord, Place};
 use crate::model::{KeyRange, Revision};
 use crate::storage::blocks::BlockStore;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use std::sync::Arc;
@@ -18,6 +20,12 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 /// The memory that a cached superseded version takes in addition to its key and value.
 const SUPERSEDED_OVERHEAD_BYTES: u64 = 256;
 const SUPERSEDED_BYTES_MAX: u64 = 16 << 20;
+/// Superseded versions take at most one part in this many of the budget, on top of it.
+const SUPERSEDED_SHARE: u64 = 8;
+/// What a miss counts at least.
+const ENTRY_BYTES_MIN: u64 = 128;
+/// The unit of the clock that counts missed bytes.
+const MISS_TICK_BYTES: u64 = 1 << 10;
 /// The budget for superseded versions in each namespace other than `default`. There may be thousands of namespaces.
 const NAMESPACE_SUPERSEDED_BYTES_MAX: u64 = 64 << 10;
 /// Caching of superseded versions stops after this many writes without a request for a previous value.
@@ -42,6 +50,14 @@ struct SharedBudget {
     budget: u64,
     used_bytes: AtomicU64,
     store_count: AtomicU64,
+    /// The bytes that readers have missed while the cache was full.
+    missed_bytes: AtomicU64,
+}
+
+impl SharedBudget {
+    fn new(budget: u64) -> Arc<Self> {
+        Arc::new(Self { budget, used_bytes: 0.into(), store_count: 0.into(), missed_bytes: 0.into() })
+    }
 }
 
 #[derive(Debug)]
@@ -57,12 +73,13 @@ pub(crate) struct ValueCache {
     writes_since_prev_read: AtomicU64,
     /// The revision up to which the block store has been trimmed.
     trimmed_revision: AtomicI64,
+    /// The hand of the CLOCK eviction: the key at which the next sweep starts.
+    eviction_hand: Mutex<Bytes>,
 }
 
 impl ValueCache {
     pub(crate) fn new(store: Arc<BlockStore>, budget: u64) -> Self {
-        let room = SharedBudget { budget, used_bytes: AtomicU64::new(0), store_count: AtomicU64::new(0) };
-        Self::with_shared_budget(Arc::new(room), store, SUPERSEDED_BYTES_MAX)
+        Self::with_shared_budget(SharedBudget::new(budget), store, SUPERSEDED_BYTES_MAX.min(budget / SUPERSEDED_SHARE))
     }
 
     /// Creates the cache for another store that shares this one's storage engines and memory budget.
@@ -85,24 +102,15 @@ impl ValueCache {
             superseded: Cache::with_weighter(former, former_bytes, ByteWeighter),
             writes_since_prev_read: AtomicU64::new(WRITES_WITHOUT_PREV_READ_MAX),
             trimmed_revision: AtomicI64::new(0),
+            eviction_hand: Mutex::default(),
         }
     }
 
     /// Creates a cache without accounting, for a copy of a state whose keys still belong to the original.
     pub(crate) fn new_untracked(store: Arc<BlockStore>) -> Self {
-        Self {
-            store,
-            shared: Arc::new(SharedBudget {
-                budget: u64::MAX,
-                used_bytes: AtomicU64::new(0),
-                store_count: AtomicU64::new(1),
-            }),
-            is_untracked: true,
-            used_bytes: AtomicU64::new(0),
-            superseded: Cache::with_weighter(0, 0, ByteWeighter),
-            writes_since_prev_read: AtomicU64::new(u64::MAX / 2),
-            trimmed_revision: AtomicI64::new(0),
-        }
+        let mut cache = Self::with_shared_budget(SharedBudget::new(u64::MAX), store, 0);
+        (cache.is_untracked, cache.writes_since_prev_read) = (true, AtomicU64::new(u64::MAX / 2));
+        cache
     }
 
     pub(crate) fn trimmed_revision(&self) -> Revision {
@@ -127,11 +135,62 @@ impl ValueCache {
         }
     }
 
-    /// Caches a value read from the block store. Copies the bytes so that they do not keep a whole block alive.
-    pub(crate) fn cache_value(&self, key: &KeyRecord, value: &Bytes) {
-        if !self.is_untracked {
-            self.record_memory_change(key.slot.cache_value(Bytes::copy_from_slice(value)));
+    /// Caches a value read from the block store, if there is room or it deserves some. Copies the bytes so that they do
+    /// not keep a whole block alive.
+    pub(crate) fn cache_value(&self, key: &KeyRecord, value: &Bytes, index: &Index) {
+        let bytes = value.len() as u64;
+        if self.is_untracked
+            || !(self.has_room_for(bytes) || self.is_repeated_miss(key) && self.try_evict(index, bytes))
+        {
+            return;
         }
+        self.record_memory_change(key.slot.cache_value(Bytes::copy_from_slice(value)));
+    }
+
+    /// Records a miss. Returns whether the previous one was so recent that the cache could have kept the value since.
+    fn is_repeated_miss(&self, key: &KeyRecord) -> bool {
+        let bytes = ENTRY_BYTES_MIN.max(key.head.value_size.into());
+        let missed_bytes = self.shared.missed_bytes.fetch_add(bytes, Ordering::Relaxed);
+        let now = u32::try_from(missed_bytes / MISS_TICK_BYTES % (1 << u32::BITS)).unwrap_or(0).max(1);
+        let age = key.slot.replace_missed_at(now).map(|before| u64::from(now.wrapping_sub(before)));
+        age.is_some_and(|age| age * MISS_TICK_BYTES <= self.shared.budget / 2)
+    }
+
+    /// Makes room for a reader's value, unless another thread is evicting. Returns whether there is room.
+    fn try_evict(&self, index: &Index, bytes: u64) -> bool {
+        let hand = self.eviction_hand.try_lock().filter(|_| bytes < self.shared.budget);
+        hand.is_some_and(|mut hand| self.evict_until_room_for(bytes, index, &mut hand))
+    }
+
+    /// Evicts what a batch has added beyond the budget.
+    pub(crate) fn evict_to_budget(&self, index: &Index) {
+        if !self.has_room_for(0) {
+            self.evict_until_room_for(0, index, &mut self.eviction_hand.lock());
+        }
+    }
+
+    /// Visits at most `SWEEP_KEYS_MAX` keys. Returns whether there is room.
+    fn evict_until_room_for(&self, bytes: u64, index: &Index, hand: &mut Bytes) -> bool {
+        // Two passes evict everything possible: the first clears the `is_recently_used` flags, the second drops the
+        // values.
+        let two_turns = usize::try_from(2 * index.entry_count()).unwrap_or(usize::MAX);
+        let mut left = SWEEP_KEYS_MAX.min(two_turns);
+        while left > 0 && !self.has_room_for(bytes) {
+            let rest = KeyRange { start: hand.clone(), end: None };
+            let mut last = None;
+            for key in index.iter(&rest, Direction::Forward, 0).take(left) {
+                self.record_memory_change(key.slot.evict_if_unused());
+                left -= 1;
+                last = Some(&key.key);
+                if self.has_room_for(bytes) {
+                    break;
+                }
+            }
+            *hand = last
+                .filter(|_| self.has_room_for(bytes) || left == 0)
+                .map_or_else(Bytes::new, |key| successor_key(key));
+        }
+        self.has_room_for(bytes)
     }
 
     fn record_memory_change(&self, change: super::index::MemoryChange) {
@@ -161,11 +220,12 @@ impl ValueCache {
         self.superseded.remove(&(place.main, place.sub));
     }
 
-    /// Checks whether this store can skip eviction. Half of the budget is split evenly between the stores, and a store
-    /// below its share never evicts, so one store cannot starve the others.
-    pub(crate) fn is_within_budget(&self) -> bool {
-        let SharedBudget { budget, used_bytes: held, store_count: sharers } = &*self.shared;
-        load_byte_count(held) < *budget || self.cached_bytes() < *budget / (2 * sharers.load(Ordering::Relaxed).max(1))
+    /// Half of the budget is split evenly between the stores, and a store below its share always has room, so one store
+    /// cannot starve the others.
+    fn has_room_for(&self, bytes: u64) -> bool {
+        let SharedBudget { budget, used_bytes, store_count, .. } = &*self.shared;
+        let own_share = || *budget / (2 * store_count.load(Ordering::Relaxed).max(1));
+        load_byte_count(used_bytes) + bytes < *budget || self.cached_bytes() + bytes < own_share()
     }
 
     pub(crate) fn cached_bytes(&self) -> u64 {
@@ -183,35 +243,6 @@ impl Drop for ValueCache {
 fn load_byte_count(held: &AtomicU64) -> u64 {
     let held = held.load(Ordering::Relaxed);
     if held > u64::MAX / 2 { 0 } else { held }
-}
-
-/// The hand of the CLOCK eviction: the key at which the next sweep starts.
-#[derive(Debug, Default)]
-pub(crate) struct EvictionCursor(Bytes);
-
-impl EvictionCursor {
-    /// Evicts values until the cache is within budget, visiting at most `SWEEP_KEYS_MAX` keys.
-    pub(crate) fn evict_to_budget(&mut self, values: &ValueCache, index: &Index) {
-        // Two passes evict everything possible: the first clears the `is_recently_used` flags, the second drops the
-        // values.
-        let two_turns = usize::try_from(2 * index.entry_count()).unwrap_or(usize::MAX);
-        let mut left = SWEEP_KEYS_MAX.min(two_turns);
-        while left > 0 && !values.is_within_budget() {
-            let rest = KeyRange { start: self.0.clone(), end: None };
-            let mut last = None;
-            for key in index.iter(&rest, Direction::Forward, 0).take(left) {
-                values.record_memory_change(key.slot.evict_if_unused());
-                left -= 1;
-                last = Some(&key.key);
-                if values.is_within_budget() {
-                    break;
-                }
-            }
-            self.0 = last
-                .filter(|_| values.is_within_budget() || left == 0)
-                .map_or_else(Bytes::new, |key| successor_key(key));
-        }
-    }
 }
 
 fn successor_key(key: &[u8]) -> Bytes {

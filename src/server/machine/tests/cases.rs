@@ -482,3 +482,22 @@ fn history_restored_from_a_file_is_readable_and_in_the_next_image() {
     }
     assert_eq!(super::support::image_blocks(&restored), blocks);
 }
+
+#[test]
+fn reads_keep_to_the_cache_and_a_scan_pushes_no_hot_value_out() {
+    const BUDGET: u64 = 100_000;
+    let mut rig = Rig::with_options(machine::Options { value_cache_bytes: BUDGET, ..machine::Options::default() });
+    for number in 0..1_000 {
+        rig.put(&format!("k{number:03}"), &"v".repeat(1_000));
+    }
+    let view = rig.machine.reader().view();
+    let read = |number: usize| view.get(&Caller::Anonymous, &format!("k{number:03}").into(), 0).unwrap().unwrap().value;
+    // A cached value is the same allocation each time. These copies keep the addresses from being used again.
+    let read_hot = || [1, 300, 600].map(|number| [(); 3].map(|()| read(number))[2].clone());
+    let hot = read_hot();
+    for _ in 0..3 {
+        (0..1_000).for_each(|number| assert_eq!(read(number).len(), 1_000));
+        assert!(view.stats().cached_value_bytes <= BUDGET + 1_000);
+    }
+    assert_eq!(read_hot().map(|value| value.as_ptr()), hot.each_ref().map(|value| value.as_ptr()));
+}

@@ -22,8 +22,8 @@ pub(crate) enum RejectionKind {
     /// The problem is read with `schema::Violations::from_rejection`.
     SchemaViolation,
     MemoryFull,
-    /// A delete needs more memory than the member has left.
-    DeleteTooLarge,
+    /// A delete, a reply or a plan needs more memory than the member has left.
+    TooLargeForMemory,
     CannotDrain,
     /// The request needs a value of which no member has a good copy.
     ValueLost,
@@ -39,7 +39,7 @@ const RESERVED_FIELDS: [(RejectionKind, &str); 12] = [
     (RejectionKind::SchemaUnchecked, "not checked"),
     (RejectionKind::SchemaViolation, "schema violation"),
     (RejectionKind::MemoryFull, "not enough memory"),
-    (RejectionKind::DeleteTooLarge, "too many keys to delete"),
+    (RejectionKind::TooLargeForMemory, "too large for the memory"),
     (RejectionKind::CannotDrain, "the drain is refused"),
     (RejectionKind::ValueLost, "a value is lost"),
 ];

@@ -4,43 +4,12 @@
 
 use super::{Settings, Source, parse};
 use crate::model::limits;
+use crate::model::limits::memory_shares::MemoryShares;
 use crate::telemetry::memory::MemoryLimits;
 
 const MIB: u64 = 1 << 20;
 /// With less, an empty member would be close to refusing writes.
 const LIMIT_BYTES_MIN: u64 = 128 * MIB;
-/// The value cache and the requests in progress each take at most one part in this many of the limit.
-const CACHE_SHARE: u64 = 8;
-/// The same for each other buffer. A member has most of them once for each of its groups.
-const BUFFER_SHARE: u64 = 32;
-/// The same for the cache of an engine. There are many engines, and each may exceed its cache several times over.
-const ENGINE_CACHE_SHARE: u64 = 256;
-
-/// The sizes that have no setting of their own.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Buffers {
-    /// The size of the value cache in each group other than 0. `None` means `value-cache-bytes`.
-    pub(crate) group_value_cache_bytes: Option<u64>,
-    pub(crate) write_behind_bytes: usize,
-    pub(crate) log_cache_bytes: usize,
-    pub(crate) engine_cache_bytes: u64,
-    pub(crate) watch_ring_bytes: usize,
-    /// A start reads each log segment into memory as a whole.
-    pub(crate) log_segment_bytes: u64,
-}
-
-impl Default for Buffers {
-    fn default() -> Self {
-        Self {
-            group_value_cache_bytes: None,
-            write_behind_bytes: limits::WRITE_BEHIND_BYTES_MAX,
-            log_cache_bytes: limits::LOG_CACHE_BYTES,
-            engine_cache_bytes: limits::ENGINE_CACHE_BYTES,
-            watch_ring_bytes: limits::WATCH_RING_BYTES_MAX,
-            log_segment_bytes: limits::WAL_SEGMENT_BYTES,
-        }
-    }
-}
 
 pub(super) fn parse_limit(text: &str) -> Result<Option<u64>, String> {
     if text.is_empty() {
@@ -55,29 +24,22 @@ pub(super) fn parse_limit(text: &str) -> Result<Option<u64>, String> {
 impl Settings {
     /// Lowers the default sizes to fit the memory limit of this process.
     pub(in crate::node) fn fit_into_memory(self) -> Self {
-        match MemoryLimits::read(self.memory_limit).lowest_bytes() {
-            Some(limit_bytes) => self.fit_into(limit_bytes),
-            None => self,
-        }
+        let limit_bytes = MemoryLimits::read(self.memory_limit).lowest_bytes();
+        self.fit_into(limit_bytes.unwrap_or(u64::MAX))
     }
 
     fn fit_into(mut self, limit_bytes: u64) -> Self {
-        let share = |parts: u64| (limit_bytes / parts / MIB).max(1) * MIB;
-        let buffer_bytes = usize::try_from(share(BUFFER_SHARE)).unwrap_or(usize::MAX);
-        self.buffers.write_behind_bytes = self.buffers.write_behind_bytes.min(buffer_bytes);
-        self.buffers.log_cache_bytes = self.buffers.log_cache_bytes.min(buffer_bytes);
-        self.buffers.watch_ring_bytes = self.buffers.watch_ring_bytes.min(buffer_bytes);
-        self.buffers.engine_cache_bytes = self.buffers.engine_cache_bytes.min(share(ENGINE_CACHE_SHARE));
-        self.buffers.log_segment_bytes = self.buffers.log_segment_bytes.min(share(BUFFER_SHARE));
+        self.shares = MemoryShares::for_limit(limit_bytes);
         if self.is_default("value-cache-bytes") && self.value_cache_bytes == limits::VALUE_CACHE_BYTES_DEFAULT {
-            self.value_cache_bytes = self.value_cache_bytes.min(share(CACHE_SHARE));
-            self.buffers.group_value_cache_bytes = Some(self.value_cache_bytes.min(share(BUFFER_SHARE)));
+            self.value_cache_bytes = self.shares.value_cache_bytes;
             self.show_size("value-cache-bytes", self.value_cache_bytes);
+        } else {
+            self.shares.other_groups.value_cache_bytes = None;
         }
         if self.is_default("admission-bytes") && self.admission_bytes == limits::ADMISSION_BYTES_DEFAULT {
             // The largest request has to fit, with room for its response.
             let least = (2 * self.max_request_bytes.max(limits::APPLY_BODY_BYTES_MAX) as u64).next_multiple_of(MIB);
-            self.admission_bytes = self.admission_bytes.min(share(CACHE_SHARE).max(least));
+            self.admission_bytes = self.admission_bytes.min(self.shares.admission_bytes.max(least));
             self.show_size("admission-bytes", self.admission_bytes);
         }
         self
@@ -109,16 +71,16 @@ mod tests {
     }
 
     fn list_cache_mib(settings: &Settings) -> [u64; 3] {
-        let of_group = settings.buffers.group_value_cache_bytes.unwrap_or(settings.value_cache_bytes);
+        let of_group = settings.shares.other_groups.value_cache_bytes.unwrap_or(settings.value_cache_bytes);
         [settings.value_cache_bytes, of_group, settings.admission_bytes].map(|bytes| bytes / MIB)
     }
 
     #[test]
     fn default_caches_shrink_with_the_limit_and_are_shown_so() {
         assert_eq!(list_cache_mib(&fit(&[], 64 << 10)), [512, 512, 256]);
-        assert_eq!(list_cache_mib(&fit(&[], 4 << 10)), [512, 128, 256]);
+        assert_eq!(list_cache_mib(&fit(&[], 4 << 10)), [512, 64, 256]);
         let small = fit(&[], 390);
-        assert_eq!(list_cache_mib(&small), [48, 12, 48]);
+        assert_eq!(list_cache_mib(&small), [48, 6, 48]);
         assert!(small.shown.iter().any(|shown| (shown.name, &*shown.value) == ("value-cache-bytes", "48MiB")));
     }
 

@@ -29,6 +29,7 @@ use super::data_dir::identity;
 use super::tasks::audit_writer::Target as AuditTarget;
 use crate::backup::Retention;
 use crate::model::limits;
+use crate::model::limits::memory_shares::MemoryShares;
 use crate::net::Proxies;
 use crate::net::tls::Naming;
 use crate::service::audit::{AuditOptions, AuditedReads};
@@ -387,7 +388,7 @@ impl SettingsParser<'_> {
             txn_ops_max: self.parse_setting("max-txn-ops", parse::count, 0).max(limits::TXN_OPS_MAX),
             snapshot_bytes: self.parse_size("snapshot-bytes", 4096, u64::MAX),
             memory_limit: self.parse_setting("memory-limit", memory::parse_limit, None),
-            buffers: memory::Buffers::default(),
+            shares: MemoryShares::default(),
             value_cache_bytes: self.parse_size("value-cache-bytes", 0, u64::MAX),
             admission_bytes: self.parse_size("admission-bytes", 4096, u64::MAX),
             heartbeat: self.parse_duration("heartbeat", Duration::from_millis(5)),

@@ -1,10 +1,10 @@
 //! The parsed settings that a member runs with. This module must not know where their texts came from.
 
-use super::memory::Buffers;
 use super::{
     AuditTarget, AutoCompact, Backup, Config, ConfigError, ElectionTimeout, Forming, LogFormat, MetricsAddress, Oidc,
     OwnTokenFiles, Setting, SettingsParser, ShownSetting, Tls, list_defaults,
 };
+use crate::model::limits::memory_shares::MemoryShares;
 use crate::net::Proxies;
 use crate::net::tls::{Naming, ServerFiles};
 use crate::service::Invitation;
@@ -56,7 +56,7 @@ pub struct Settings {
     pub(crate) snapshot_bytes: u64,
     /// `None` selects the limit of the host, the cgroup or `ulimit`, and 0 none.
     pub(crate) memory_limit: Option<u64>,
-    pub(crate) buffers: Buffers,
+    pub(crate) shares: MemoryShares,
     pub(crate) value_cache_bytes: u64,
     pub(crate) admission_bytes: u64,
     pub(crate) heartbeat: Duration,

@@ -61,10 +61,10 @@ impl ReplicaDirs {
     fn open_files(&self, dir: &DataDir, replica: ReplicaId) -> Result<ReplicaParts, NodeError> {
         // Only group 0's metrics are exported.
         let (metrics, disk) = (Metrics::new(&mut Registry::default()), self.disk.for_another_log());
-        let mut buffers = self.config.buffers;
+        let mut buffers = self.config.shares.other_groups;
         buffers.log_segment_bytes = buffers.log_segment_bytes.min(SEGMENT_BYTES);
         let mut machine = build_machine_options(&self.config);
-        machine.value_cache_bytes = buffers.group_value_cache_bytes.unwrap_or(machine.value_cache_bytes);
+        machine.value_cache_bytes = buffers.value_cache_bytes.unwrap_or(machine.value_cache_bytes);
         let stores::Stores { wal, recovered, snapshots, new_store } =
             stores::open(dir, buffers, &self.clock, &metrics, &disk)?;
         Ok(ReplicaParts {

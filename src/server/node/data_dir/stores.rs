@@ -3,7 +3,7 @@
 use super::identity::DataDir;
 use crate::env::{Clock, sync_then_pause, yield_if_background};
 use crate::model::Fault;
-use crate::node::config::memory::Buffers;
+use crate::model::limits::memory_shares::GroupShares;
 use crate::node::error::{NodeError, io_error};
 use crate::node::fatal;
 use crate::node::tasks::disk_watch;
@@ -29,7 +29,7 @@ pub(in crate::node) struct Stores {
 
 pub(in crate::node) fn open(
     data: &DataDir,
-    buffers: Buffers,
+    buffers: GroupShares,
     clock: &Arc<dyn Clock>,
     metrics: &Metrics,
     stall: &DiskStall,
@@ -81,7 +81,7 @@ pub(in crate::node) fn with_offline_log<T>(
 /// Returns a factory for stores, each with a fresh engine. Wipes whatever an earlier run left in `state/`.
 fn build_store_factory(
     data: &DataDir,
-    buffers: Buffers,
+    buffers: GroupShares,
     clock: &Arc<dyn Clock>,
     metrics: &Metrics,
 ) -> Result<NewStore, NodeError> {

@@ -213,7 +213,7 @@ pub(super) async fn wait_for_cluster(
     // This may change the log and the snapshots, so they are opened afterwards.
     let settled = restore_forming::found_or_join_restored_cluster(&config.forming, reception, asker);
     supervisor.report_ready_if_slow(waiting::serve_while_forming(listener, tasks, settled)).await?;
-    let stores = stores::open(data, config.buffers, clock, metrics, disk)?;
+    let stores = stores::open(data, config.shares.group_0, clock, metrics, disk)?;
     let has_log = stores.recovered.has_log();
     if reception.identity().bootstrapped && !has_log {
         return Err(NodeError::LogLost);
@@ -249,7 +249,7 @@ pub(super) async fn start_raft(
     let PeerNetwork { port, door, reception, asker, key, session, .. } = peers;
     let JoinedMember { formed: FormedCluster { identity, members }, stores, has_log } = joined;
     let history = Arc::new(LateHistory::default());
-    let hub_options = HubOptions { ring_bytes: config.buffers.watch_ring_bytes, ..HubOptions::default() };
+    let hub_options = HubOptions::from_shares(config.shares.group_0);
     let hubs = Hubs::new(Hub::new(history.clone(), hub_options, tasks.clone(), metrics.clone()));
     let lessor = Arc::new(Lessor::new(clock.clone()));
     let snapshots = stores.snapshots.clone();

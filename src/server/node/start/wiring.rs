@@ -76,6 +76,7 @@ pub(in crate::node) fn start_service(
             },
         },
     );
+    service.memory().set_shares(config.shares);
     service.passwords().set_policy(PasswordPolicy::new(config.password_min_length, config.password_retry_delay));
     service.ports().set_own_listeners(config.listen_namespace.clone());
     if let Some(reason) = out_of_service {

@@ -3,12 +3,16 @@
 //! A member that is killed for lack of memory would be killed again when it applies the same entries at its restart. So
 //! a write is refused before it is proposed. It must not measure memory, and apply never depends on it.
 
+use super::memory_pools::Pools;
 use crate::model::log::{Op, Txn};
 use crate::model::{KeyRange, Rejection, RejectionKind};
 use crate::service::cluster::capacity::Resource;
+use crate::service::rules::cache::SchemaCache;
+use crate::service::watch::buffers::WatchBuffers;
 use crate::service::{Memory, Service};
 use crate::telemetry::memory::MemoryUse;
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Growth stops at `STOP_PERCENT` of the limit, and goes on below `WARN_PERCENT`.
@@ -33,10 +37,17 @@ const DELETE_PERCENT: u64 = 92;
 const DELETE_WAIT_PERCENT: u32 = 75;
 const DELETE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(in crate::service) struct MemoryState {
     latest: Mutex<Option<MemoryUse>>,
     pressure: Mutex<Pressure>,
+    pub(super) pools: Pools,
+}
+
+impl MemoryState {
+    pub(in crate::service) fn new(watch_buffers: Arc<WatchBuffers>, schemas: SchemaCache) -> Self {
+        Self { latest: Mutex::default(), pressure: Mutex::default(), pools: Pools::new(watch_buffers, schemas) }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -132,7 +143,7 @@ impl Memory<'_> {
         let deadline = self.core.parts().clock.monotonic() + timeout * DELETE_WAIT_PERCENT / 100;
         while let Err(keys_max) = self.reserve_for_delete(keys) {
             if self.core.parts().clock.monotonic() >= deadline || self.core.shutdown_token().is_cancelled() {
-                return Err(RejectionKind::DeleteTooLarge.with_problem(format!(
+                return Err(RejectionKind::TooLargeForMemory.with_problem(format!(
                     "this member has too little memory left to delete more than {keys_max} keys at once. Delete narrower \
                      prefixes or ranges, and compact after each"
                 )));

@@ -5,6 +5,7 @@ pub(crate) mod capacity;
 pub(super) mod join_tokens;
 pub(super) mod membership;
 pub(crate) mod memory;
+mod memory_pools;
 mod replacement;
 pub mod replicated;
 pub(super) mod roster;

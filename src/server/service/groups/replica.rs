@@ -92,7 +92,8 @@ impl RunningReplica {
         let ReplicaParts { options, wal, recovered, snapshots, new_store, machine, transport, metrics, fatal } = parts;
         let Parts { consensus: group_0, clock, entropy, tasks, key, audit, .. } = cluster.core.parts();
         let (tasks, history) = (tasks.new_child(), Arc::new(LateHistory::default()));
-        let hubs = Hubs::new(Hub::new(history.clone(), HubOptions::default(), tasks.clone(), metrics.clone()));
+        let hub_options = HubOptions::from_shares(cluster.memory().shares().other_groups);
+        let hubs = Hubs::new(Hub::new(history.clone(), hub_options, tasks.clone(), metrics.clone()));
         let lessor = Arc::new(Lessor::new(clock.clone()));
         let replica = GroupReplica { group, id: options.id, cluster: group_0.clone() };
         let parts = raft::Parts {

@@ -211,13 +211,17 @@ impl Past<'_> {
         };
         let (range, to, leased) = (op.range, op.to, op.leased);
         let mut plan = RevertPlan { range, seen, to, leased, changes: Vec::new(), left: 0 };
-        let mut size = PlanSize::default();
+        let (mut size, mut former_bytes) = (PlanSize::default(), 0);
+        let largest_bytes = self.service.memory().find_largest_bytes();
         loop {
             let page = self.diff(context, STALE_READ, diff.clone()).await?.body;
             for difference in page.items {
                 if !leased && is_attached_to_lease(&difference) {
                     plan.left += 1;
                 } else if size.add_change(&difference.key, difference.after.as_ref().map(|kv| &kv.value)) {
+                    // A dry run copies the current values into its response.
+                    former_bytes += 3 * difference.before.as_ref().map_or(0, |kv| kv.value_size);
+                    self.service.memory().ensure_fits(former_bytes, largest_bytes)?;
                     plan.changes.push(difference);
                 }
             }

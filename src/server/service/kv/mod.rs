@@ -32,6 +32,7 @@ impl Kv<'_> {
         if let Some(keys) = self.service.memory().count_large_delete(&txn) {
             Box::pin(self.service.memory().wait_until_delete_fits(keys, context.timeout)).await?;
         }
+        let _reply_memory = self.service.memory().admit_txn_reply(context, &txn)?;
         self.validate_new_guards(&txn)?;
         if can_set_rule(&txn) {
             Box::pin(self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4)).await?;
@@ -81,6 +82,9 @@ impl Kv<'_> {
         range: RangeOp,
     ) -> Result<Answer<RangeReply>, Failure> {
         context.audit_read(&range.range);
+        let is_unbounded = range.bytes_max == 0 && range.range.single_key().is_none();
+        let _reply_memory =
+            is_unbounded.then(|| self.service.memory().admit_range_reply(context, &range)).transpose()?;
         let answer = self.core.read(context, read, |view| view.range(&context.caller, &range)).await?;
         self.service.rules().audit_entries(context, &answer.body.kvs);
         Ok(answer)

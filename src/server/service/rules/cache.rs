@@ -2,17 +2,23 @@
 //!
 //! This module must not know which keys a schema covers.
 
+use crate::model::limits::memory_shares::MemoryShares;
 use crate::schema::Schema;
+use crate::service::Pool;
 use bytes::Bytes;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
 use std::sync::Arc;
 
-const CACHE_BYTES_MAX: u64 = 128 << 20;
 const TYPICAL_SCHEMAS: usize = 64;
 
+/// All groups of a member share one.
 #[derive(Debug, Clone)]
-pub(in crate::service) struct SchemaCache(Arc<Cache<Bytes, Arc<Schema>, BySize>>);
+pub(in crate::service) struct SchemaCache {
+    compiled: Arc<Cache<Bytes, Arc<Schema>, BySize>>,
+    /// The memory for the checks that are running.
+    pub(super) checks: Pool,
+}
 
 #[derive(Debug, Clone)]
 struct BySize;
@@ -26,20 +32,27 @@ impl Weighter<Bytes, Arc<Schema>> for BySize {
 impl Default for SchemaCache {
     fn default() -> Self {
         // With several shards, the largest schemas would not fit in theirs.
-        let mut options = OptionsBuilder::new();
-        let options = options.shards(1).estimated_items_capacity(TYPICAL_SCHEMAS).weight_capacity(CACHE_BYTES_MAX);
+        let (mut options, shares) = (OptionsBuilder::new(), MemoryShares::default());
+        let options =
+            options.shards(1).estimated_items_capacity(TYPICAL_SCHEMAS).weight_capacity(shares.schema_cache_bytes);
         let options = options.build().expect("all required options are set");
-        Self(Arc::new(Cache::with_options(options, BySize, DefaultHashBuilder::default(), DefaultLifecycle::default())))
+        let compiled = Cache::with_options(options, BySize, DefaultHashBuilder::default(), DefaultLifecycle::default());
+        Self { compiled: Arc::new(compiled), checks: Pool::new(shares.schema_check_bytes) }
     }
 }
 
 impl SchemaCache {
+    pub(in crate::service) fn resize(&self, shares: MemoryShares) {
+        self.compiled.set_capacity(shares.schema_cache_bytes);
+        self.checks.resize(shares.schema_check_bytes);
+    }
+
     pub(super) fn compile(&self, source: &[u8]) -> Result<Arc<Schema>, String> {
-        if let Some(schema) = self.0.get(source) {
+        if let Some(schema) = self.compiled.get(source) {
             return Ok(schema);
         }
         let schema = Arc::new(Schema::compile(source)?);
-        self.0.insert(Bytes::copy_from_slice(source), Arc::clone(&schema));
+        self.compiled.insert(Bytes::copy_from_slice(source), Arc::clone(&schema));
         Ok(schema)
     }
 }

@@ -9,6 +9,7 @@ use super::cache::SchemaCache;
 use super::secrets::Secrets;
 use crate::machine::{DryRunOutcome, Preview, View};
 use crate::model::key::rules::{SECRET_PREFIX, Scope};
+use crate::model::limits::memory_shares::SCHEMA_CHECK_BYTES;
 use crate::model::limits::{SCHEMAS_MAX, SCHEMAS_PER_WRITE_MAX, SECRET_PATTERNS_MAX};
 use crate::model::log::{Command, Proposal};
 use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, Rejection, Revert, Revision, Why};
@@ -116,6 +117,7 @@ impl Core {
     ) -> Result<T, Failure> {
         let run = async {
             let permit = Arc::clone(&self.namespace.share.validation_lock).lock_owned().await;
+            let permit = (permit, self.schema_cache().checks.take(SCHEMA_CHECK_BYTES).await);
             let validation =
                 Validation { view: self.view(), cache: self.schema_cache().clone(), caller: context.caller.clone() };
             let work = move || {

@@ -5,19 +5,21 @@
 //! stream holds only what it sent last, within the member's budget; nothing is skipped silently, and events that are no
 //! longer available are reported as missing.
 
+pub(super) mod buffers;
 pub(super) mod publisher;
 
-use super::admission::BudgetUser;
 use super::auth::RightsVersion;
 use super::questions::Question;
 use super::{Admission, Answer, Change, Context, OnCompacted, Service, WatchRequest, WatchStart, WatchStep, Watches};
 use crate::machine::View;
+use crate::model::limits::memory_shares::WATCH_BYTES;
 use crate::model::{
     Caller, Event, Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, RevisionEvents, Why, codec, key, limits,
 };
 use crate::storage::mutant::{self, Mutant};
 use crate::telemetry::watch::WatchLag;
 use crate::watch::{Closed, Delivery, Group, Reader, Tag, WatchItem, WatchSpec, Watched, Watcher, events_bytes};
+use buffers::{WatchBuffer, WatchClient};
 use bytes::Bytes;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -26,12 +28,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Interval, MissedTickBehavior};
 
-/// How long a stream waits for buffer space. Streams whose readers have stalled are cut off.
-const BUFFER_WAIT: Duration = Duration::from_secs(10);
 /// How long another member may take to list its watchers.
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 /// The bytes charged for an entry or event besides its key and value.
 const ITEM_OVERHEAD_BYTES: usize = 192;
+/// A value takes this many times its size while it is encoded as JSON.
+const ENCODED_COPIES: u64 = 3;
 /// The number of entries per page of the listing.
 const PAGE_ENTRIES: u64 = 1_000;
 
@@ -45,11 +47,13 @@ pub struct WatchStream {
     /// Signals that rights may have changed, so that they are rechecked even on an idle stream.
     rights: tokio::sync::watch::Receiver<RightsVersion>,
     listing: Option<Box<Listing>>,
-    /// Events taken from the watcher and not yet returned. They are kept here while waiting for buffer space.
-    pending_events: Vec<RevisionEvents>,
     progress_ticks: Option<Interval>,
-    /// The budget reservation for the step that was returned last.
-    reservation: Option<Admission>,
+    client: Arc<WatchClient>,
+    /// The room for the step that was returned last, or that has been waited for.
+    buffer: Option<WatchBuffer>,
+    /// The size of the next step, if there was no room for it. It has been dropped, and is read again once there is.
+    awaited_bytes: Option<usize>,
+    _own_memory: Admission,
     ended: bool,
 }
 
@@ -79,11 +83,16 @@ impl Watches<'_> {
         let view = self.core.view();
         authorize_targets(&view, &context.caller, &request.targets)?;
         if let Some(limit) = view.namespace_limits().watches
-            && u64::try_from(self.core.parts().hubs.stream_count_in(self.core.namespace.id)).unwrap_or(u64::MAX)
-                >= limit
+            && self.count_in_namespace() as u64 >= limit
         {
             return Err(Failure::not_proposed(Why::TooManyStreams));
         }
+        // The request, the watcher and the hub's index each have the keys.
+        let key_bytes = |target: &KeyRange| {
+            3 * (ITEM_OVERHEAD_BYTES + target.start.len() + target.end.as_ref().map_or(0, Bytes::len))
+        };
+        let own_bytes = request.targets.iter().map(key_bytes).sum::<usize>().max(WATCH_BYTES);
+        let own_memory = self.service.memory().admit_long_request(own_bytes)?;
         let (watcher, listing) = self.start_watcher(&view, &request)?;
         if !request.keys_only {
             self.service.rules().audit_watch(context, &request.targets);
@@ -103,9 +112,11 @@ impl Watches<'_> {
             watcher,
             rights,
             listing,
-            pending_events: Vec::new(),
             progress_ticks: ticks,
-            reservation: None,
+            client: WatchClient::new(|| {}),
+            buffer: None,
+            awaited_bytes: None,
+            _own_memory: own_memory,
             ended: false,
         };
         Ok(Answer::new(self.core.header_at(revision), stream))
@@ -131,8 +142,11 @@ impl Watches<'_> {
 
     /// Counts this namespace's open watches. In `default`, counts those of all namespaces.
     pub(super) fn count_open(self) -> usize {
-        let hubs = &self.core.parts().hubs;
-        if self.core.is_default() { hubs.stream_count() } else { hubs.stream_count_in(self.core.namespace.id) }
+        if self.core.is_default() { self.core.parts().hubs.stream_count() } else { self.count_in_namespace() }
+    }
+
+    pub(crate) fn count_in_namespace(self) -> usize {
+        self.core.parts().hubs.stream_count_in(self.core.namespace.id)
     }
 
     /// Lists the watched ranges that contain one of these keys, with their number of watchers on all members that
@@ -209,6 +223,11 @@ impl WatchGroup {
         self.group.wait_for_events().await;
     }
 
+    /// Takes the room for changes that `deliver_changes` has passed on, if there is any.
+    pub(crate) fn try_take_buffer(&self, client: &Arc<WatchClient>, changes: &[Change]) -> Option<WatchBuffer> {
+        self.service.watches().try_take_buffer(client, measure_changes(changes))
+    }
+
     /// Returns the revision up to which changes have been delivered, and the watches that are caught up.
     #[must_use]
     pub fn progress_and_watch_ids(&self) -> (Revision, BTreeSet<i64>) {
@@ -229,7 +248,7 @@ impl WatchGroup {
                 return false;
             };
             let changes = revisions.into_iter().map(|events| {
-                let previous = if tag.prev { read_previous_values(view, &events)? } else { Vec::new() };
+                let previous = if tag.prev { read_previous_values(&self.service, view, &events)? } else { Vec::new() };
                 Ok(Change { events, previous })
             });
             match changes.collect::<Result<_, Failure>>() {
@@ -241,9 +260,20 @@ impl WatchGroup {
 }
 
 /// Returns the state before each event, unless it has been compacted or is lost.
-fn read_previous_values(view: &View, events: &RevisionEvents) -> Result<Vec<Option<KeyValue>>, Failure> {
+fn read_previous_values(
+    service: &Service,
+    view: &View,
+    events: &RevisionEvents,
+) -> Result<Vec<Option<KeyValue>>, Failure> {
+    let (memory, mut bytes) = (service.memory(), 0);
+    // One revision may have deleted any amount of data.
+    let largest_bytes = if events.events.len() > 1 { memory.find_largest_bytes() } else { u64::MAX };
     let read = |event: &Event| match event.prev.map(|prev| view.read_previous_version(prev)) {
-        Some(Ok(kv)) => Ok(Some(kv)),
+        Some(Ok(kv)) => {
+            bytes += ENCODED_COPIES * kv.value_size;
+            memory.ensure_fits(bytes, largest_bytes)?;
+            Ok(Some(kv))
+        }
         Some(Err(Failure::Rejected(Rejection::Compacted { .. }))) | None => Ok(None),
         Some(Err(failure)) if failure.is_value_lost() => Ok(None),
         Some(Err(failure)) => Err(failure),
@@ -255,6 +285,16 @@ impl WatchStream {
     /// Joins a group, which delivers this watch's changes under `id` while it is caught up.
     pub fn join(&mut self, group: &WatchGroup, id: i64) {
         self.watcher.join(&group.group, Tag { id, prev: self.request.prev });
+    }
+
+    /// Counts this watch's buffers as that client's.
+    pub(crate) fn set_client(&mut self, client: Arc<WatchClient>) {
+        self.client = client;
+    }
+
+    /// Returns the room for the step that was returned last, so that it can be kept beyond the next.
+    pub(crate) fn take_buffer(&mut self) -> Option<WatchBuffer> {
+        self.buffer.take()
     }
 
     /// Records the reader's user and address, for the report on slow watches.
@@ -272,10 +312,7 @@ impl WatchStream {
     /// Returns the revision up to which everything has been delivered. `None` while the start is in the future.
     #[must_use]
     pub fn progress(&self) -> Option<Revision> {
-        match self.pending_events.first() {
-            Some(events) => Some(events.revision - 1),
-            None => self.watcher.progress(),
-        }
+        self.watcher.progress()
     }
 
     /// If the stream has ended because its namespace moved, returns the revision after which it continues there. The
@@ -292,7 +329,7 @@ impl WatchStream {
     /// Returns the next step, or `None` once the stream has ended. Calling it releases the previous step's buffer
     /// space. Cancel safe.
     pub async fn next(&mut self) -> Option<WatchStep> {
-        self.reservation = None;
+        self.buffer = None;
         if self.ended || self.watcher.is_shut_down() {
             return None;
         }
@@ -324,7 +361,6 @@ impl WatchStream {
         let view = self.service.core.view();
         match self.service.watches().start_with_listing(&view, &self.request, false) {
             Ok((watcher, listing)) => {
-                self.pending_events.clear();
                 watcher.set_reader(self.watcher.reader());
                 (self.watcher, self.listing) = (watcher, listing);
                 Some(WatchStep::Reset(view.revision()))
@@ -334,28 +370,41 @@ impl WatchStream {
     }
 
     async fn next_step(&mut self) -> Result<Option<WatchStep>, Failure> {
-        if let Some(listing) = &mut self.listing {
-            if std::mem::take(&mut listing.reset_due) {
-                return Ok(Some(WatchStep::Reset(listing.revision)));
+        loop {
+            if let Some(bytes) = self.awaited_bytes {
+                // Box the future: waiting is rare, and otherwise every stream would reserve memory for it as long as it
+                // lives.
+                self.buffer = Some(Box::pin(self.service.watches().wait_for_buffer(&self.client, bytes)).await?);
+                self.awaited_bytes = None;
             }
-            // Box the future: listing is brief, and otherwise every stream would reserve memory for it as long as it
-            // lives.
-            return Box::pin(self.list_next_page()).await.map(Some);
-        }
-        while self.pending_events.is_empty() {
-            self.recheck_rights()?;
-            match next_watch_item(&self.service, &mut self.watcher, &mut self.progress_ticks).await {
-                WatchItem::Events(events) => self.collect_ready_events(events),
-                WatchItem::Nudged => {}
-                WatchItem::Progress(revision) => return Ok(Some(WatchStep::Progress(revision))),
-                WatchItem::Compacted { requested, compacted, current } => {
-                    return Err(Rejection::Compacted { requested, compacted, current }.into());
+            let step = if self.listing.is_some() {
+                self.list_next_page()?
+            } else {
+                self.recheck_rights()?;
+                match next_watch_item(&self.service, &mut self.watcher, &mut self.progress_ticks).await {
+                    WatchItem::Events(events) => {
+                        let first = events.revision;
+                        let step = self.build_changes_step(events);
+                        if !matches!(step, Ok(Some(_))) {
+                            self.watcher.rewind_to(first);
+                        }
+                        step?
+                    }
+                    WatchItem::Nudged => None,
+                    WatchItem::Progress(revision) => Some(WatchStep::Progress(revision)),
+                    WatchItem::Compacted { requested, compacted, current } => {
+                        return Err(Rejection::Compacted { requested, compacted, current }.into());
+                    }
+                    WatchItem::Closed(Closed::Fault(fault)) => return Err(fault.into()),
+                    WatchItem::Closed(Closed::Stopping | Closed::Compacted) => return Ok(None),
                 }
-                WatchItem::Closed(Closed::Fault(fault)) => return Err(fault.into()),
-                WatchItem::Closed(Closed::Stopping | Closed::Compacted) => return Ok(None),
+            };
+            if step.is_some() {
+                return Ok(step);
             }
+            // An idle watch must not keep the room that it has waited for.
+            self.buffer = None;
         }
-        self.build_changes_step().await.map(Some)
     }
 
     /// Rechecks the rights if they may have changed. Watchers are nudged after every such change, so one that is missed
@@ -368,99 +417,69 @@ impl WatchStream {
         authorize_targets(&self.service.core.view(), &self.caller, &self.request.targets)
     }
 
-    /// Collects the events that are ready, up to a stream's byte limit.
-    fn collect_ready_events(&mut self, first: RevisionEvents) {
-        let mut bytes = events_bytes(&first.events);
-        self.pending_events.push(first);
-        while bytes < limits::WATCH_QUEUE_BYTES_MAX
-            && let Some(events) = self.watcher.next_ready()
-        {
-            bytes += events_bytes(&events.events);
-            self.pending_events.push(events);
-        }
-    }
-
-    async fn build_changes_step(&mut self) -> Result<WatchStep, Failure> {
+    /// Adds the events that are ready, up to a stream's byte limit. Returns `None` if there is no room for them.
+    fn build_changes_step(&mut self, first: RevisionEvents) -> Result<Option<WatchStep>, Failure> {
         let view = self.service.core.view();
         authorize_targets(&view, &self.caller, &self.request.targets)?;
-        let mut changes = Vec::with_capacity(self.pending_events.len());
-        let mut bytes = 0;
-        for events in &self.pending_events {
-            bytes += events_bytes(&events.events);
-            let previous = if self.request.prev { read_previous_values(&view, events)? } else { Vec::new() };
-            bytes += previous.iter().flatten().map(entry_bytes).sum::<usize>();
-            changes.push(Change { events: events.clone(), previous });
+        let (mut changes, mut bytes, mut next) = (Vec::new(), 0, Some(first));
+        while let Some(events) = next {
+            let previous =
+                if self.request.prev { read_previous_values(&self.service, &view, &events)? } else { Vec::new() };
+            changes.push(Change { events, previous });
+            bytes += measure_changes(&changes[changes.len() - 1..]);
+            next = if bytes < limits::WATCH_QUEUE_BYTES_MAX { self.watcher.next_ready() } else { None };
         }
         drop(view);
         #[cfg(feature = "planted-bugs")]
         if mutant::is_active(Mutant::WatchSplitsRevision) {
             changes = changes.into_iter().flat_map(split_in_half).collect();
         }
-        self.reserve_buffer(bytes).await?;
-        self.pending_events.clear();
-        Ok(WatchStep::Changes(changes))
+        Ok(self.try_reserve_buffer(bytes).then_some(WatchStep::Changes(changes)))
     }
 
-    async fn list_next_page(&mut self) -> Result<WatchStep, Failure> {
+    /// Returns `None` if there is no room for the page.
+    fn list_next_page(&mut self) -> Result<Option<WatchStep>, Failure> {
         let view = self.service.core.view();
         while let Some(listing) = &mut self.listing {
+            if std::mem::take(&mut listing.reset_due) {
+                return Ok(Some(WatchStep::Reset(listing.revision)));
+            }
             let Some(range) = listing.ranges.front().cloned() else {
                 let revision = listing.revision;
                 self.listing = None;
-                return Ok(WatchStep::Synced(revision));
+                return Ok(Some(WatchStep::Synced(revision)));
             };
-            let op = build_list_op(range, listing, self.request.keys_only);
-            let page = view.list(&self.caller, &op)?;
-            if page.items.is_empty() {
-                listing.ranges.pop_front();
-                listing.resume = None;
-                continue;
+            let page = view.list(&self.caller, &build_list_op(range, listing, self.request.keys_only))?;
+            if !page.items.is_empty() && !self.try_reserve_buffer(page.items.iter().map(entry_bytes).sum()) {
+                return Ok(None);
             }
-            drop(view);
-            self.reserve_buffer(page.items.iter().map(entry_bytes).sum()).await?;
             if let Some(listing) = &mut self.listing {
-                match page.next {
-                    Some(next) => listing.resume = Some(next),
-                    None => {
-                        listing.ranges.pop_front();
-                        listing.resume = None;
-                    }
+                listing.resume = page.next.filter(|_| !page.items.is_empty());
+                if listing.resume.is_none() {
+                    listing.ranges.pop_front();
                 }
             }
-            return Ok(WatchStep::Listed(page.items));
+            if !page.items.is_empty() {
+                return Ok(Some(WatchStep::Listed(page.items)));
+            }
         }
         Err(Failure::Fault("a watch lost its listing".to_owned()))
     }
 
-    /// Reserves buffer space for what is about to be sent. If it had to wait, it rechecks the caller's rights.
-    async fn reserve_buffer(&mut self, bytes: usize) -> Result<(), Failure> {
-        let Watches { core, state: buffers, .. } = self.service.watches();
-        let by = BudgetUser {
-            held_bytes: Arc::clone(&core.namespace.share.watch_buffer_bytes),
-            has_neighbours: core.has_other_namespaces(),
-        };
-        if let Some(share) = buffers.try_acquire(&by, bytes) {
-            self.reservation = Some(share);
-            return Ok(());
-        }
-        let share = async {
-            let _first = core.namespace.share.buffer_wait_lock.lock().await;
-            buffers.acquire(&by, bytes).await
-        };
-        let share = core.shutdown_token().run_until_cancelled(tokio::time::timeout(BUFFER_WAIT, share));
-        match Box::pin(share).await {
-            Some(Ok(share)) => {
-                self.reservation = Some(share);
-                authorize_targets(&self.service.core.view(), &self.caller, &self.request.targets)?;
-                Ok(())
-            }
-            Some(Err(_)) => {
-                core.parts().metrics.admission_refused.inc();
-                Err(Failure::not_proposed(Why::Overloaded))
-            }
-            None => Err(Failure::not_proposed(Why::ShuttingDown)),
-        }
+    /// Takes the room for a step, or else notes how much to wait for. Returns whether there is room.
+    fn try_reserve_buffer(&mut self, bytes: usize) -> bool {
+        let waited_for = self.buffer.take().filter(|buffer| buffer.has_room_for(bytes));
+        self.buffer = waited_for.or_else(|| self.service.watches().try_take_buffer(&self.client, bytes));
+        self.awaited_bytes = self.buffer.is_none().then_some(bytes);
+        self.buffer.is_some()
     }
+}
+
+fn measure_changes(changes: &[Change]) -> usize {
+    let measure = |change: &Change| {
+        events_bytes(&change.events.events) + change.previous.iter().flatten().map(entry_bytes).sum::<usize>()
+    };
+    changes.iter().map(measure).sum()
 }
 
 /// Returns the watcher's next item, and requests progress whenever a tick is due.

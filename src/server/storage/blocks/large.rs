@@ -141,8 +141,10 @@ impl Shared {
 
 impl BlockStore {
     /// Returns the size of the large blocks that are not in value files, if the store should begin to use such files:
-    /// because those blocks have reached `bytes_min`, or because it was loaded from some.
+    /// because those blocks have reached `bytes_min`, or because it was loaded from some. sled keeps large blocks in
+    /// memory far beyond its cache's size, so they may take no more than what waits for the engine.
     pub(crate) fn find_need_for_value_files(&self, bytes_min: u64) -> Option<u64> {
+        let bytes_min = bytes_min.min(self.shared.options.pending_bytes_max as u64);
         let engines = &self.shared.state.lock().engines;
         if engines.file_settings.is_some() {
             return None;

@@ -15,9 +15,11 @@ use crate::api::access::resolve_namespace::{self, ResolvedNamespace};
 use crate::api::request_id::X_REQUEST_ID;
 use crate::env::Clock;
 use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
+use crate::net::Hangup;
 use crate::net::tls::Certificate;
 use crate::net::{Client, Encrypted};
 use crate::service::Service;
+use crate::service::attach_guard;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -325,6 +327,7 @@ struct GrpcMessageReader {
     /// The length of the next message, once its frame header has arrived.
     length: Option<usize>,
     final_status: Option<Status>,
+    last_frame: Bytes,
 }
 
 impl GrpcMessageReader {
@@ -332,7 +335,12 @@ impl GrpcMessageReader {
         let (parts, body) = answer.into_parts();
         // A call that failed immediately has its status in the headers.
         let ended = Status::from_header_map(&parts.headers);
-        Self { body, buffer: Chunks::default(), length: None, final_status: ended }
+        Self { body, buffer: Chunks::default(), length: None, final_status: ended, last_frame: Bytes::new() }
+    }
+
+    /// Returns the frame that ended the last message, unless an earlier message has taken it.
+    fn take_last_frame(&mut self) -> Bytes {
+        std::mem::take(&mut self.last_frame)
     }
 
     async fn next_message(&mut self) -> Result<Option<Chunks>, Status> {
@@ -350,7 +358,10 @@ impl GrpcMessageReader {
             }
             match self.body.frame().await {
                 Some(Ok(frame)) => match frame.into_data() {
-                    Ok(bytes) => self.buffer.push(bytes),
+                    Ok(bytes) => {
+                        self.last_frame = bytes.clone();
+                        self.buffer.push(bytes);
+                    }
                     Err(frame) => {
                         self.final_status =
                             frame.trailers_ref().and_then(Status::from_header_map).or(self.final_status.take());
@@ -376,6 +387,7 @@ async fn unary_response_to_json(answer: Response, method: &MethodDescriptor, ser
         Ok(None) => return error_response(&Status::internal("the call returned no response")),
         Err(status) => return error_response(&status),
     };
+    drop(frames);
     let mut transcript = JsonTranscoder::new(&method.output(), message);
     let mut piece = move || {
         let mut json = Vec::new();
@@ -407,6 +419,7 @@ async fn stream_response_to_json(
     service: Service,
     fault: RequestStreamError,
 ) -> Response {
+    let hangup = answer.extensions().get::<Hangup>().cloned();
     let mut frames = GrpcMessageReader::new(answer);
     let waits = method.is_client_streaming();
     let first = match waits {
@@ -429,8 +442,11 @@ async fn stream_response_to_json(
             match message.and_then(|message| message.map(|message| message_to_json_line(&output, message)).transpose())
             {
                 Ok(None) => fault.get().map(|status| (Ok(format_stream_error(status)), None)),
-                // Not charged to the budget, because a watch's pending responses have their own limits.
-                Ok(Some(line)) if waits => Some((Ok::<_, io::Error>(line), Some((frames, None)))),
+                // The frame of a watch holds a part of the budget for watches.
+                Ok(Some(line)) if waits => {
+                    let line = attach_guard(frames.take_last_frame(), line);
+                    Some((Ok::<_, io::Error>(line), Some((frames, None))))
+                }
                 Ok(Some(line)) => {
                     Some((Ok(service.admission().charge(line.len()).attach_to(line)), Some((frames, None))))
                 }
@@ -439,6 +455,7 @@ async fn stream_response_to_json(
         }
     });
     let mut response = json_response(StatusCode::OK, Body::from_stream(lines.boxed()));
+    hangup.map(|hangup| response.extensions_mut().insert(hangup));
     // Otherwise nginx holds events back until its buffer is full.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
@@ -448,6 +465,7 @@ fn message_to_json_line(output: &MessageDescriptor, message: Chunks) -> Result<B
     let mut json = br#"{"result":"#.to_vec();
     protobuf_to_json(output, message, &mut json).map_err(Status::internal)?;
     json.extend_from_slice(b"}\n");
+    json.shrink_to_fit();
     Ok(json.into())
 }
 

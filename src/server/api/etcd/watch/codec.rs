@@ -4,13 +4,12 @@
 //! Invariant: the bytes are the same as if each response were encoded on its own. This module must not know
 //! where responses come from.
 
+use super::super::chunked_response::FRAME_HEADER_BYTES;
 use super::super::pb::etcdserverpb as pb;
 use bytes::BufMut;
 use prost::Message;
 use std::sync::{Arc, Weak};
 use tonic::Status;
-use tonic::codec::{BufferSettings, Codec, EncodeBuf, Encoder};
-use tonic_prost::ProstDecoder;
 
 const WATCH_ID_FIELD_NUMBER: u32 = 2;
 /// An idle stream keeps at most this much. For a larger response, copying the values is most of the work anyway.
@@ -40,6 +39,17 @@ pub(super) struct WatchCodec {
 }
 
 impl WatchCodec {
+    /// Appends a response with its frame header.
+    pub(super) fn encode_frame(&mut self, response: SharedResponse, to: &mut Vec<u8>) -> Result<(), Status> {
+        let start = to.len();
+        to.put_bytes(0, FRAME_HEADER_BYTES);
+        self.encode_response(response, to);
+        let length = u32::try_from(to.len() - start - FRAME_HEADER_BYTES);
+        let length = length.map_err(|_| Status::resource_exhausted("an answer of more than 4 GiB"))?;
+        to[start + 1..start + FRAME_HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
+        Ok(())
+    }
+
     fn encode_response(&mut self, response: SharedResponse, to: &mut impl BufMut) {
         let SharedResponse { watch_id, content } = response;
         if self.cached_content.as_ptr() != Arc::as_ptr(&content) {
@@ -57,31 +67,6 @@ impl WatchCodec {
             prost::encoding::int64::encode(WATCH_ID_FIELD_NUMBER, &watch_id, to);
         }
         to.put_slice(rest);
-    }
-}
-
-impl Encoder for WatchCodec {
-    type Item = SharedResponse;
-    type Error = Status;
-
-    fn encode(&mut self, response: SharedResponse, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        self.encode_response(response, to);
-        Ok(())
-    }
-}
-
-impl Codec for WatchCodec {
-    type Encode = SharedResponse;
-    type Decode = pb::WatchRequest;
-    type Encoder = Self;
-    type Decoder = ProstDecoder<pb::WatchRequest>;
-
-    fn encoder(&mut self) -> Self {
-        Self::default()
-    }
-
-    fn decoder(&mut self) -> Self::Decoder {
-        ProstDecoder::new(BufferSettings::default())
     }
 }
 

@@ -24,21 +24,23 @@ use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::watch_create_request::FilterType;
 use super::pb::etcdserverpb::watch_request::RequestUnion;
 use super::pb::mvccpb;
-use super::{GrpcHandler, Identity, ResponseStream};
+use super::{GrpcHandler, Identity};
 use crate::api::access::credentials::client_ip;
+use crate::api::long_request::register_watch_client;
 use crate::api::relay::{Continuation, Progress};
 use crate::model::limits::TIMEOUT_ETCD_MS;
 use crate::model::limits::WATCHES_PER_STREAM_MAX;
 use crate::model::{Caller, EventKind, Failure, Rejection, Revision};
 use crate::service::audit::Trail;
-use crate::service::{Change, Context, Kinds, OnCompacted, WatchGroup, WatchRequest, WatchStart};
-use codec::{SharedResponse, WatchCodec};
+use crate::service::{Change, Context, Kinds, OnCompacted, WatchClient, WatchGroup, WatchRequest, WatchStart};
+use codec::SharedResponse;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesUnordered;
+use futures_util::stream::{self, FuturesUnordered};
+use http_body_util::StreamBody;
 use parking_lot::Mutex;
 use progress::{WatchRegistry, WatchSignal};
-use queue::{ResponseSender, new_response_queue};
+use queue::{ResponseSender, encode_batches, new_response_queue};
 use running::RunningWatch;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -49,6 +51,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::codec::CompressionEncoding;
 use tonic::server::Grpc;
 use tonic::{Code, Request, Response, Status, Streaming};
+use tonic_prost::ProstCodec;
 
 /// How often to check for a leader, for a client that requires one.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -60,26 +63,38 @@ const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const TOO_MANY_WATCHES: &str = "etcdserver: too many watches on one stream";
 
-/// Serves the method `Watch`. tonic's generated server is not used, because it would encode each response separately.
+/// Serves the method `Watch`. tonic only decodes its requests.
 pub(super) async fn serve_watch(
     handler: GrpcHandler,
     request: axum::extract::Request,
     message_bytes_max: usize,
 ) -> hyper::Response<tonic::body::Body> {
-    let open = tower::service_fn(move |request| std::future::ready(handler.open_watch_stream(request)));
-    Grpc::new(WatchCodec::default())
+    let (hangup, client) = register_watch_client(handler.service());
+    let (out, batches) = new_response_queue();
+    let open = tower::service_fn(move |request| {
+        let opened = handler.open_watch_stream(request, out.clone(), Arc::clone(&client));
+        std::future::ready(opened.map(|()| Response::new(stream::empty::<Result<pb::WatchResponse, Status>>())))
+    });
+    let mut response = Grpc::new(ProstCodec::default())
         .accept_compressed(CompressionEncoding::Gzip)
         .max_decoding_message_size(message_bytes_max)
-        .max_encoding_message_size(usize::MAX)
         .streaming(open, request)
-        .await
+        .await;
+    // A call that is refused has its status in the headers.
+    if !response.headers().contains_key(Status::GRPC_STATUS) {
+        *response.body_mut() = tonic::body::Body::new(StreamBody::new(encode_batches(batches)));
+        response.extensions_mut().insert(hangup);
+    }
+    response
 }
 
 impl GrpcHandler {
     fn open_watch_stream(
         &self,
         request: Request<Streaming<pb::WatchRequest>>,
-    ) -> Result<Response<ResponseStream<SharedResponse>>, Status> {
+        out: ResponseSender,
+        client: Arc<WatchClient>,
+    ) -> Result<(), Status> {
         let needs_leader = asks_for_leader(request.metadata().as_ref());
         if needs_leader && !self.has_leader() {
             return Err(etcd_error_to_status(NO_LEADER));
@@ -89,7 +104,6 @@ impl GrpcHandler {
         if let Some(trail) = &trail {
             trail.suppress_line();
         }
-        let (out, answers) = new_response_queue();
         let (follow, followed) = mpsc::channel(1);
         // A caller that was refused gets an anonymous group, but never opens a watch in it.
         let group = self.service().watches().open_group(caller.clone().unwrap_or(Caller::Anonymous));
@@ -99,6 +113,7 @@ impl GrpcHandler {
             group,
             watches: WatchRegistry::default(),
             out,
+            client,
             needs_leader,
             handled: request.extensions().get().cloned(),
             moved_watches: Mutex::default(),
@@ -106,7 +121,7 @@ impl GrpcHandler {
         let session =
             Session { shared: side, caller, address: client_ip(request.extensions()), trail, new_watches: follow };
         self.state.tasks.spawn("etcd watch stream", serve_watch_stream(session, request, followed));
-        Ok(Response::new(answers))
+        Ok(())
     }
 }
 
@@ -173,6 +188,7 @@ struct SharedStreamState {
     group: WatchGroup,
     watches: WatchRegistry,
     out: ResponseSender,
+    client: Arc<WatchClient>,
     needs_leader: bool,
     /// `None` in `default`, which never moves.
     handled: Option<HandledRequests>,
@@ -186,19 +202,20 @@ impl SharedStreamState {
     }
 
     /// Sends changes for the watches that have caught up with the store, and returns true if there are more. If the
-    /// queue is full, the watch keeps its changes and waits for room itself.
+    /// queue or the budget is full, the watch keeps its changes and waits for room itself.
     fn send_group_changes(&self) -> bool {
         let at = header_at_revision(&self.handler, 0);
         let mut last: Option<(Vec<Change>, Arc<pb::WatchResponse>)> = None;
         self.group.deliver_changes(|watch_id, changes| {
             let Some(revision) = changes.last().map(|change| change.events.revision) else { return true };
+            let Some(buffer) = self.group.try_take_buffer(&self.client, &changes) else { return false };
             last.take_if(|(known, _)| !are_same_changes(known, &changes));
             let (_, content) = last.get_or_insert_with(|| {
                 self.watches.record_sent_revision(revision);
                 let content = events_response(pb::ResponseHeader { revision, ..at }, 0, &changes);
                 (changes, Arc::new(content))
             });
-            self.out.try_send(SharedResponse { watch_id, content: Arc::clone(content) }).is_none()
+            self.out.try_send(SharedResponse { watch_id, content: Arc::clone(content) }, Some(buffer)).is_ok()
         })
     }
 
@@ -410,6 +427,7 @@ impl Session {
         match opened {
             Ok(mut answer) => {
                 answer.body.record_client_address(self.address);
+                answer.body.set_client(Arc::clone(&self.shared.client));
                 // A watch that may send fragments has to wait for room between them, so it stays out of the group.
                 if !create.fragment {
                     answer.body.join(&self.shared.group, id);

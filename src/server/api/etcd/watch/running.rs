@@ -92,10 +92,11 @@ impl RunningWatch {
         let whole = events_response(header_at_revision(&self.shared.handler, revision), self.id, &changes);
         let most = self.shared.handler.state.options.request_bytes_max;
         if !self.fragment || whole.encoded_len() <= most {
-            return self.shared.out.send(whole).await;
+            return self.shared.out.send_in_buffer(whole, self.stream.take_buffer()).await;
         }
         for part in split_into_fragments(whole, most) {
-            if !self.shared.out.send(part).await {
+            let buffer = if part.fragment { None } else { self.stream.take_buffer() };
+            if !self.shared.out.send_in_buffer(part, buffer).await {
                 return false;
             }
         }

@@ -4,6 +4,7 @@
 use super::super::kv::TENURE_WAIT_MS;
 use super::encode::{EventOptions, write_change_items, write_initial_item};
 use crate::api::call::{Call, Outcome};
+use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::model::limits::{WAIT_MAX_MS, WATCH_POLL_BYTES_MAX};
 use crate::model::{Failure, Rejection, Revision, Why};
@@ -47,7 +48,7 @@ pub(super) async fn serve_long_poll(
         }
     };
     if let Some(first) = first {
-        collect_available_events(&mut stream, first, &mut gathered, shape, bounds.limit).await?;
+        collect_available_events(call, &mut stream, first, &mut gathered, shape, bounds.limit).await?;
     }
     let revision = gathered.revision.or(stream.progress()).unwrap_or(stream.start_revision());
     header.revision = revision;
@@ -76,13 +77,14 @@ fn too_many_entries_error() -> Failure {
 
 /// Collects the first changes and any that are available after them, up to the limits.
 async fn collect_available_events(
+    call: &Call,
     stream: &mut WatchStream,
     first: Option<WatchStep>,
     gathered: &mut CollectedEvents,
     shape: EventOptions,
     limit: u64,
-) -> Result<(), Failure> {
-    let mut step = first;
+) -> Result<(), Problem> {
+    let (mut step, mut memory) = (first, None);
     loop {
         match step {
             Some(WatchStep::Changes(changes)) => {
@@ -103,13 +105,13 @@ async fn collect_available_events(
             }
             // The collected events are complete. The next poll will report the failure.
             Some(WatchStep::Failed(_)) | None if gathered.events > 0 => return Ok(()),
-            Some(WatchStep::Failed(failure)) => return Err(failure),
-            None => return Err(Failure::not_proposed(Why::ShuttingDown)),
+            Some(WatchStep::Failed(failure)) => return Err(failure.into()),
+            None => return Err(Failure::not_proposed(Why::ShuttingDown).into()),
             Some(WatchStep::Listed(entries)) => {
                 gathered.events += u64::try_from(entries.len()).unwrap_or(u64::MAX);
                 entries.iter().for_each(|kv| write_initial_item(&mut gathered.json, kv, shape));
                 if gathered.events > limit || gathered.json.len() > WATCH_POLL_BYTES_MAX {
-                    return Err(too_many_entries_error());
+                    return Err(too_many_entries_error().into());
                 }
             }
             // The initial state is a complete response, so do not wait for changes.
@@ -119,6 +121,9 @@ async fn collect_available_events(
             }
             Some(WatchStep::Reset(_)) => {}
         }
+        // The next step may have to wait, and the watch's buffer covers only the last one.
+        drop(memory.take());
+        memory = Some(call.reserve_response_budget(gathered.json.len())?);
         stream.request_progress();
         step = stream.next().await;
     }

@@ -6,11 +6,13 @@ use crate::api::access::credentials::client_ip;
 use crate::api::body::Body;
 use crate::api::call::{Call, Outcome};
 use crate::api::errors::problem::Problem;
+use crate::api::long_request::register_watch_client;
 use crate::api::relay::ResumePoint;
 use crate::api::rest::codec::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
 use crate::env::Clock;
+use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
 use crate::model::{Failure, Rejection};
-use crate::service::{Context, WatchRequest, WatchStep, WatchStream};
+use crate::service::{Context, WatchRequest, WatchStep, WatchStream, attach_guard};
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use std::io;
@@ -33,7 +35,9 @@ pub(super) async fn serve_stream(
     request: WatchRequest,
     manner: StreamOptions,
 ) -> Outcome {
-    let answer = call.service.watches().open(context, request).await?;
+    let mut answer = call.service.watches().open(context, request).await?;
+    let (hangup, client) = register_watch_client(&call.service);
+    answer.body.set_client(client);
     answer.body.record_client_address(client_ip(&call.parts.extensions));
     let resumption = call.service.namespace().map(|_| {
         let clock = Arc::clone(&call.state.clock);
@@ -54,6 +58,7 @@ pub(super) async fn serve_stream(
         Format::Ndjson => NDJSON,
     };
     let mut reply = reply_with_stream(answer.header, Body::from_stream(lines.into_stream()), content_type);
+    reply.response.extensions_mut().insert(hangup);
     if let Some(point) = resume_point {
         reply.response.extensions_mut().insert(point);
     }
@@ -101,7 +106,13 @@ impl OpenWatch {
         if step.is_none() {
             self.record_resume_point();
         }
-        Some(self.encode_step(step?))
+        let mut lines = self.encode_step(step?);
+        let Some(mut buffer) = self.stream.take_buffer() else { return Some(lines.into()) };
+        if lines.len() > SMALL_MESSAGE_BYTES_MAX {
+            lines.shrink_to_fit();
+        }
+        buffer.grow_to(lines.capacity());
+        Some(attach_guard(buffer, lines.into()))
     }
 
     fn record_resume_point(&self) {
@@ -113,7 +124,7 @@ impl OpenWatch {
         point.set_params(format!("after={revision}{timeout}"));
     }
 
-    fn encode_step(&self, step: WatchStep) -> Bytes {
+    fn encode_step(&self, step: WatchStep) -> Vec<u8> {
         let StreamOptions { format, shape, .. } = self.options;
         let mut lines = EventWriter::new(format, 256);
         match step {
@@ -133,6 +144,6 @@ impl OpenWatch {
                 lines.write_problem(&Problem::from(failure), revision, &self.request_id);
             }
         }
-        lines.into_bytes().into()
+        lines.into_bytes()
     }
 }

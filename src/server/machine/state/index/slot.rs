@@ -22,6 +22,8 @@ struct Content {
     is_recently_used: bool,
     /// Whether the key's lease has changed since the stored version was written.
     has_lease_changed: bool,
+    /// When a reader last missed the value in a full cache, on the clock of `ValueCache`. 0 means never.
+    missed_at: u32,
 }
 
 impl Content {
@@ -51,8 +53,13 @@ impl ValueSlot {
     /// Returns the cached value and marks it as recently used.
     pub(crate) fn get(&self) -> Option<Bytes> {
         let mut content = self.0.lock();
-        content.is_recently_used = true;
+        content.is_recently_used = content.value.is_some();
         content.value.clone()
+    }
+
+    /// Records a miss, and returns when the previous one was.
+    pub(crate) fn replace_missed_at(&self, now: u32) -> Option<u32> {
+        Some(std::mem::replace(&mut self.0.lock().missed_at, now.max(1))).filter(|before| *before != 0)
     }
 
     /// Caches a value for the next reader, unless the key has left the newest index.
@@ -93,6 +100,7 @@ impl ValueSlot {
             is_counted: false,
             is_recently_used: content.is_recently_used,
             has_lease_changed: content.has_lease_changed,
+            missed_at: content.missed_at,
         }))
     }
 

@@ -1,4 +1,7 @@
-//! All limits in one place. Each says what it bounds and what happens when it is reached.
+//! All limits in one place. Each says what it bounds and what happens when it is reached. A memory limit lowers some of
+//! them (`memory_shares`).
+
+pub(crate) mod memory_shares;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::model_limits::*;
@@ -209,8 +212,13 @@ pub const IDLE_TIMEOUT_S: u64 = 300;
 pub const STALL_TIMEOUT_S: u64 = 60;
 /// The same timeout for connections that hold a lease or a claim, which is released when they close.
 pub const HOLD_TIMEOUT_S: u64 = 15;
-/// Maximum client connections on one member. Beyond that, idle ones are closed. A low open-file limit reduces it.
+/// Maximum client connections on one member. Beyond that, idle ones are closed. A low limit on open files or on memory
+/// reduces it.
 pub const CONNECTIONS_MAX: usize = 16_000;
+/// Maximum open requests on all connections of a port. More are refused (`throttled`).
+pub(crate) const OPEN_REQUESTS_MAX: usize = 1 << 16;
+/// A request, a response or an event of up to this size is never refused for lack of buffers.
+pub(crate) const SMALL_MESSAGE_BYTES_MAX: usize = 4 << 10;
 /// File descriptors reserved for the store and for other members. Client connections cannot use them.
 pub const OPEN_FILES_RESERVED: usize = 384;
 /// Default free disk space below which growth is refused. The rest is reserved for the log.

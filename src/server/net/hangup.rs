@@ -1,0 +1,19 @@
+//! Lets other code close the connection that a response is written to. That is the only way to get back the memory of
+//! a response that its client does not read.
+
+use std::sync::{Arc, OnceLock};
+use tokio_util::sync::CancellationToken;
+
+/// A response extension. It has no effect on a response that is relayed, whose connection other clients share.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Hangup(Arc<OnceLock<CancellationToken>>);
+
+impl Hangup {
+    pub(crate) fn hang_up(&self) {
+        self.0.get().into_iter().for_each(CancellationToken::cancel);
+    }
+
+    pub(super) fn attach_to(&self, disconnect: &CancellationToken) {
+        self.0.get_or_init(|| disconnect.clone());
+    }
+}
