@@ -12,7 +12,7 @@ source=$root/src/clients/typescript
 target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
 home=$target/ci/clients/typescript
 TENURE_BIN=$(realpath -m "${TENURE_BIN:-$target/debug/tenure}")
-export TENURE_BIN
+export TENURE_BIN TENURE_DOCUMENT_CASES=$root/tests/document.json
 
 if ! command -v npm >/dev/null || ! node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; then
     echo 'SKIPPED the TypeScript client: there is no Node 20 or later with npm'

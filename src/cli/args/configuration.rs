@@ -2,7 +2,7 @@
 
 use super::shared::{RawBytes, Retry, Reveal, parse_signal_name, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::formats::{Form, parse_encoding};
+use crate::formats::{Documents, Form, parse_encoding};
 use crate::model::KeyPattern;
 use crate::node::config::parse;
 use crate::session::fence::Fence;
@@ -77,6 +77,10 @@ pub(crate) struct SourceFormat {
     /// For files with several documents: the Spring profiles to use [default: the profiles that the file activates]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     pub(crate) profile: Vec<String>,
+    /// For a file with several documents: `merge` combines them, and `separate` gives each its own prefix
+    /// [default: choose by their Spring profiles, or merge them if they do not conflict]
+    #[arg(long, value_name = "HOW", conflicts_with = "profile")]
+    pub(crate) documents: Option<Documents>,
     /// Encoding of the files, such as gbk, shift_jis or latin1 [default: UTF-8 or UTF-16]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     pub(crate) encoding: Option<&'static Encoding>,

@@ -3,7 +3,6 @@
 use super::SourceFormat;
 use super::shared::{RawBytes, ReadFrom, Secret, raw_bytes_parser};
 use crate::completion::key_completer;
-use crate::formats::Documents;
 use crate::session::fence::Fence;
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
@@ -28,10 +27,6 @@ pub(crate) struct Import {
     pub(crate) file: PathBuf,
     #[command(flatten)]
     pub(crate) format: SourceFormat,
-    /// For a file with several documents: `merge` combines them, and `separate` gives each its own prefix
-    /// [default: choose by their Spring profiles, or merge them if they do not conflict]
-    #[arg(long, value_name = "HOW", conflicts_with = "profile")]
-    pub(crate) documents: Option<Documents>,
     /// Only show which keys would be created or changed
     #[arg(long)]
     pub(crate) dry_run: bool,

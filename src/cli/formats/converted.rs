@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 pub(crate) const FILE_BYTES_MAX: u64 = 256 << 20;
 /// A note names this many lines and counts the rest.
 const NOTED_LINES_MAX: usize = 20;
+pub(super) const NULL_NOTE: &str = "null is stored as an empty value";
 
 /// A key and its value, as read from a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,12 +18,16 @@ pub(crate) struct Pair {
     /// The entry's line number in the file.
     pub(crate) line: usize,
     /// Other fields of the entry, such as `content_type`.
-    fields: Map<String, Value>,
+    pub(super) fields: Map<String, Value>,
+    /// The content type that keeps the value from being misread. Only `apply` stores it.
+    pub(crate) mark: Option<&'static str>,
+    /// Where the name of each map around the value ends, counted from the key's end. `None` if the format has no maps.
+    pub(crate) folders: Option<Vec<usize>>,
 }
 
 impl Pair {
     pub(super) fn new(line: usize, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
-        Self { key: key.into(), value: value.into(), line, fields: Map::new() }
+        Self { key: key.into(), value: value.into(), line, fields: Map::new(), mark: None, folders: None }
     }
 
     pub(super) fn with_field(mut self, field: &str, value: Option<impl Into<Value>>) -> Self {
@@ -56,9 +61,17 @@ pub(crate) struct Converted {
     pub(crate) pairs: Vec<Pair>,
     /// What the store cannot represent or other tools read differently, with the lines where it occurs.
     pub(super) notes: BTreeMap<&'static str, Vec<usize>>,
+    /// Whether the file has nothing but comments.
+    pub(super) is_blank: bool,
+    /// An error for each chosen profile that the file does not mention. `None` if it has no documents to choose from.
+    pub(crate) unknown_profiles: Option<BTreeMap<String, String>>,
 }
 
 impl Converted {
+    pub(super) fn from_blank_file() -> Self {
+        Self { is_blank: true, ..Self::default() }
+    }
+
     pub(super) fn add_note(&mut self, line: usize, text: &'static str) {
         let lines = self.notes.entry(text).or_default();
         if lines.last() != Some(&line) {

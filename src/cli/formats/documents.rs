@@ -82,9 +82,9 @@ pub(super) fn combine(mut documents: Vec<Document>, layout: Layout<'_>) -> Resul
     if documents.len() <= 1 && layout.profiles.is_empty() {
         return Ok(documents.pop().map(|only| only.converted).unwrap_or_default());
     }
-    let active = resolve_profiles(&documents, layout)?;
-    let may_override = layout.documents.is_some() || documents.iter().any(Document::has_conditions);
     let mut merged = Converted::default();
+    let active = resolve_profiles(&documents, layout, merged.unknown_profiles.insert(BTreeMap::new()))?;
+    let may_override = layout.documents.is_some() || documents.iter().any(Document::has_conditions);
     // The position in `merged.pairs` of each property that an earlier document has set.
     let mut positions: BTreeMap<Vec<u8>, usize> = BTreeMap::new();
     // The first line of the last document that sets each list. As in Spring, it replaces all earlier items.
@@ -116,7 +116,7 @@ pub(super) fn combine(mut documents: Vec<Document>, layout: Layout<'_>) -> Resul
 }
 
 /// Returns `hosts` for `hosts[1]/port`, and any other key unchanged.
-fn strip_list_index(key: &[u8]) -> &[u8] {
+pub(crate) fn strip_list_index(key: &[u8]) -> &[u8] {
     &key[..key.windows(2).position(|pair| pair[0] == b'[' && pair[1].is_ascii_digit()).unwrap_or(key.len())]
 }
 
@@ -147,6 +147,7 @@ fn separate(documents: Vec<Document>, separator: &str) -> Converted {
         let prefix = profile.unwrap_or_else(|| (at + 1).to_string()) + separator;
         all.add_notes_of(&document.converted);
         for mut pair in document.converted.pairs {
+            pair.folders.iter_mut().for_each(|folders| folders.insert(0, pair.key.len() + separator.len()));
             pair.key = [prefix.as_bytes(), &pair.key].concat();
             all.pairs.push(pair);
         }
@@ -155,7 +156,11 @@ fn separate(documents: Vec<Document>, separator: &str) -> Converted {
 }
 
 /// Returns the active profiles: those that the user or else the file chooses, and those that they bring along.
-fn resolve_profiles(documents: &[Document], layout: Layout<'_>) -> Result<Profiles, String> {
+fn resolve_profiles(
+    documents: &[Document],
+    layout: Layout<'_>,
+    unknown_profiles: &mut BTreeMap<String, String>,
+) -> Result<Profiles, String> {
     // As in Spring, only documents without conditions can choose profiles, and the last one wins.
     let common = documents.iter().filter(|document| document.conditions.is_empty());
     let settings: BTreeMap<Vec<u8>, &Pair> = common
@@ -170,13 +175,14 @@ fn resolve_profiles(documents: &[Document], layout: Layout<'_>) -> Result<Profil
     let mentioned: Profiles = conditions().flat_map(profiles::mentioned_names).collect();
     let is_known =
         |name: &String| name == DEFAULT_PROFILE || mentioned.contains(name) || find(&format!("group.{name}")).is_some();
-    if let Some(unknown) = layout.profiles.iter().find(|name| !is_known(name)) {
+    for unknown in layout.profiles.iter().filter(|name| !is_known(name)) {
         let line = conditions().next().map_or(1, |condition| condition.line);
         let others: String =
             mentioned.iter().filter(|name| *name != DEFAULT_PROFILE).map(|name| format!(", {name}")).collect();
-        return Err(format!(
+        let problem = format!(
             "line {line}: no document is for the profile `{unknown}`; --profile takes {DEFAULT_PROFILE}{others}"
-        ));
+        );
+        unknown_profiles.insert(unknown.clone(), problem);
     }
     if conditions().next().is_none() {
         return Ok(Profiles::new());

@@ -13,6 +13,7 @@ mod json;
 mod json_comments;
 mod line_numbers;
 pub(crate) mod nested;
+pub(crate) mod prefix_schema;
 mod profiles;
 mod properties;
 pub(crate) mod render;
@@ -22,19 +23,40 @@ mod yaml;
 
 pub(crate) use converted::{Converted, FILE_BYTES_MAX, Pair};
 pub(crate) use detect::{Form, detect_by_content, detect_by_file_name, is_ndjson};
-pub(crate) use documents::{Documents, Layout};
+pub(crate) use documents::{Documents, Layout, strip_list_index};
 pub(crate) use encoding::{decode_text, parse_encoding};
 
 use std::collections::BTreeMap;
 
 /// Converts a whole text in any format except NDJSON, and rejects duplicate or overlong keys.
 pub(crate) fn convert(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
+    let mut converted = convert_any(text, form, layout)?;
+    if converted.is_blank {
+        return Err("line 1: the file contains no data".to_owned());
+    }
+    match converted.unknown_profiles.take().and_then(|unknown| unknown.into_values().next()) {
+        Some(problem) => Err(problem),
+        None => Ok(converted),
+    }
+}
+
+/// Like `convert`, for one of an apply's files. It may be empty or lack a profile, and its nulls are kept.
+pub(crate) fn convert_layer(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
+    let mut converted = convert_any(text, form, layout)?;
+    converted.notes.remove(converted::NULL_NOTE);
+    Ok(converted)
+}
+
+fn convert_any(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
     let (separator, first_line) = (layout.separator, line_numbers::first_content_line(text));
     let converted = match form {
         Form::Ndjson => return Err("NDJSON needs no conversion".to_owned()),
-        Form::Json => json::parse_tree(&json_comments::blank_comments(text))?.flatten(first_line, separator)?,
+        Form::Json => match json_comments::blank_comments(text) {
+            json if json.trim().is_empty() => Converted::from_blank_file(),
+            json => tree::flatten(json::parse_tree(&json)?, first_line, separator)?,
+        },
         Form::Yaml => yaml::convert(text, layout)?,
-        Form::Toml => toml::parse_tree(text)?.flatten(first_line, separator)?,
+        Form::Toml => tree::flatten(toml::parse_tree(text)?, first_line, separator)?,
         Form::Env => env::parse_env(text)?.keep_last_values(),
         Form::Ini => ini::parse_ini(text, separator)?,
         Form::Properties => properties::parse_properties(text, layout)?,
@@ -308,7 +330,7 @@ mod tests {
     fn assert_lines_exist(text: &str, form: Form) {
         let line_count = text.replace("\r\n", "\n").replace('\r', "\n").lines().count();
         let lines: Vec<usize> = match convert(text, form, SLASHES) {
-            Ok(Converted { pairs, notes }) => {
+            Ok(Converted { pairs, notes, .. }) => {
                 pairs.iter().map(|pair| pair.line).chain(notes.into_values().flatten()).collect()
             }
             Err(why) => vec![why.strip_prefix("line ").unwrap().split_once(": ").unwrap().0.parse().unwrap()],

@@ -1,55 +1,74 @@
 //! Turns the keys under a prefix back into nested data.
 //!
-//! Invariant: reading the YAML or JSON gives exactly the same keys and values. Where a key is also a folder, the keys in
-//! that folder keep the slash in their names.
+//! Invariant: reading the YAML or JSON gives the same keys and values, except that JSON respells words such as `True`.
+//! Where a key is also a folder, the keys in that folder keep the slash in their names.
 
-use super::render::{YAML_NAME_CHARS_MAX, quote_for_yaml};
+use super::prefix_schema::PrefixSchema;
+use super::render::{YAML_NAME_CHARS_MAX, escape_for_yaml, quote_for_yaml};
 use super::{Form, Layout, convert};
 use crate::client::Entry;
 use crate::exit::CliError;
+use crate::internal::{is_type_mark, to_json_literal};
 use crate::output::escape_bytes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Deeper keys keep their slashes, because readers limit the nesting.
-const DEPTH_MAX: usize = 32;
 /// Words that a reader of YAML 1.1 does not take as text.
 const YAML_WORDS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"];
 
 #[derive(Debug)]
 pub(crate) enum Nested<'a> {
-    Leaf(&'a Entry),
+    Leaf { entry: &'a Entry, is_text: bool },
     Map(BTreeMap<String, Nested<'a>>),
 }
 
+fn name_entries<'a>(entries: &'a [Entry], prefix: &[u8]) -> Result<Vec<(&'a str, &'a Entry)>, CliError> {
+    let name = |entry: &'a Entry| {
+        let name = entry.key.as_deref().and_then(|key| key.get(prefix.len()..));
+        let problem = || format!("{}: the name is not text; use `tenure export`", escape_bytes(&entry.key_bytes()));
+        Ok((name.ok_or_else(|| CliError::other(problem()))?, entry))
+    };
+    entries.iter().map(name).collect()
+}
+
+/// Returns the data for a template's `config()`.
+pub(crate) fn read_document(entries: &[Entry], prefix: &[u8], schema: &PrefixSchema) -> Result<Value, CliError> {
+    entries.iter().try_for_each(|entry| require_text(entry).map(drop))?;
+    Ok(schema.read(name_entries(entries, prefix)?.into_iter()).json)
+}
+
 impl<'a> Nested<'a> {
-    pub(crate) fn from_entries(entries: &'a [Entry], prefix: &[u8]) -> Result<Self, CliError> {
-        let name = |entry: &'a Entry| {
-            let name = entry.key.as_deref().and_then(|key| key.get(prefix.len()..));
-            let problem = || format!("{}: the name is not text; use `tenure export`", escape_bytes(&entry.key_bytes()));
-            Ok((name.ok_or_else(|| CliError::other(problem()))?, entry))
+    pub(crate) fn from_entries(entries: &'a [Entry], prefix: &[u8], schema: &PrefixSchema) -> Result<Self, CliError> {
+        let named = name_entries(entries, prefix)?;
+        let typed_keys = schema.read(named.iter().copied()).typed_keys;
+        let to_leaf = |(name, entry): (&str, _)| {
+            (schema.split_key(name), Self::Leaf { entry, is_text: !typed_keys.contains(name.as_bytes()) })
         };
-        Ok(Self::from_names(entries.iter().map(name).collect::<Result<_, CliError>>()?, 0))
+        Ok(Self::from_paths(named.into_iter().map(to_leaf).collect(), 0))
     }
 
-    fn from_names(entries: BTreeMap<&'a str, &'a Entry>, depth: usize) -> Self {
-        let (mut members, mut folders) = (BTreeMap::new(), BTreeMap::<_, BTreeMap<_, _>>::new());
-        for (&name, &entry) in &entries {
-            match name.split_once('/').filter(|(folder, _)| depth < DEPTH_MAX && !entries.contains_key(folder)) {
-                Some((folder, rest)) => drop(folders.entry(folder).or_default().insert(rest, entry)),
-                None => drop(members.insert(name.to_owned(), Self::Leaf(entry))),
+    /// The first `depth` names of all paths are the same.
+    fn from_paths(leaves: Vec<(Vec<String>, Self)>, depth: usize) -> Self {
+        let ends_here = leaves.iter().filter(|(path, _)| path.len() == depth + 1);
+        let keys: BTreeSet<String> = ends_here.map(|(path, _)| path[depth].clone()).collect();
+        let (mut members, mut folders) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        for (path, leaf) in leaves {
+            if keys.contains(&path[depth]) {
+                members.insert(path[depth..].join("/"), leaf);
+            } else {
+                folders.entry(path[depth].clone()).or_default().push((path, leaf));
             }
         }
-        members.extend(folders.into_iter().map(|(name, inner)| (name.to_owned(), Self::from_names(inner, depth + 1))));
+        members.extend(folders.into_iter().map(|(name, inner)| (name, Self::from_paths(inner, depth + 1))));
         Self::Map(members)
     }
 
-    /// Returns the data for a template: values that are stored as JSON are parsed, and the others are text.
+    /// Returns the data for a template's `tree()`: values that are stored as JSON are parsed, and the others are text.
     pub(crate) fn to_data(&self) -> Result<Value, CliError> {
         match self {
-            Self::Leaf(entry) => {
+            Self::Leaf { entry, .. } => {
                 let text = require_text(entry)?;
                 Ok(is_json(entry).then(|| serde_json::from_str(text).ok()).flatten().unwrap_or_else(|| text.into()))
             }
@@ -65,13 +84,9 @@ impl<'a> Nested<'a> {
 
     fn write_json(&self, out: &mut String, indent: usize) -> Result<(), CliError> {
         match self {
-            Self::Leaf(entry) => {
+            Self::Leaf { entry, is_text } => {
                 let text = require_text(entry)?;
-                out.push_str(&if can_stay_bare(entry, text, Form::Json) {
-                    text.to_owned()
-                } else {
-                    quote_for_yaml(text)
-                });
+                out.push_str(&format_bare(entry, text, *is_text, Form::Json).unwrap_or_else(|| quote_for_yaml(text)));
             }
             Self::Map(members) if members.is_empty() => out.push_str("{}"),
             Self::Map(members) => {
@@ -100,11 +115,12 @@ impl<'a> Nested<'a> {
                 true => format!("{margin}? {name}\n{margin}:"),
                 false => format!("{margin}{name}:"),
             });
-            if let Self::Leaf(entry) = inner {
+            if let Self::Leaf { entry, is_text } = inner {
                 out.push(' ');
                 out.push_str(&match entry.value.as_deref() {
-                    Some(text) if can_stay_bare(entry, text, Form::Yaml) => text.to_owned(),
-                    Some(text) => format_yaml_text(text),
+                    Some(text) => {
+                        format_bare(entry, text, *is_text, Form::Yaml).unwrap_or_else(|| format_yaml_text(text))
+                    }
                     None => format!("!!binary {}", STANDARD.encode(entry.value_bytes())),
                 });
             }
@@ -123,17 +139,21 @@ fn is_json(entry: &Entry) -> bool {
     entry.content_type.as_deref() == Some("application/json")
 }
 
-/// Whether a value is a number, a boolean or a list that is read back unchanged without quotes.
-fn can_stay_bare(entry: &Entry, text: &str, form: Form) -> bool {
-    let is_candidate = match serde_json::from_str(text) {
-        Ok(Value::Number(_) | Value::Bool(_)) => true,
-        Ok(Value::Array(_) | Value::Object(_)) => is_json(entry) && text.is_ascii(),
-        _ => false,
-    };
-    let layout = Layout { separator: "/", profiles: &[], documents: None };
-    is_candidate
-        && convert(&format!("{{\"v\": {text}}}"), form, layout)
-            .is_ok_and(|read| matches!(&read.pairs[..], [pair] if pair.key == b"v" && pair.value == text.as_bytes()))
+/// Writes a value without quotes, if it is not text and is read back unchanged.
+fn format_bare(entry: &Entry, text: &str, is_text: bool, form: Form) -> Option<String> {
+    let word = if text.is_empty() { "null" } else { text };
+    if entry.content_type.as_deref().is_some_and(|kind| kind.ends_with("yaml") && is_type_mark(kind, text.as_bytes())) {
+        return match to_json_literal(word) {
+            // A word such as `0755` is a number to some readers of the file, so it is written as it was.
+            None => (form == Form::Yaml).then(|| word.to_owned()),
+            Some(json) => (!is_text).then(|| if form == Form::Yaml { word.to_owned() } else { json }),
+        };
+    }
+    let is_candidate = !is_text && serde_json::from_str::<Value>(text).is_ok();
+    let (bare, layout) =
+        (is_candidate.then(|| escape_for_yaml(text))?, Layout { separator: "/", profiles: &[], documents: None });
+    let read = convert(&format!("{{\"v\": {bare}}}"), form, layout).ok()?;
+    matches!(&read.pairs[..], [pair] if pair.key == b"v" && pair.value == text.as_bytes()).then_some(bare)
 }
 
 fn format_yaml_text(text: &str) -> String {
@@ -158,7 +178,7 @@ mod tests {
         let pairs = [("db/pool", "20"), ("db/host", "db1"), ("on", "no"), ("on/call", "007"), ("ports", "[1,2]")];
         let entries = pairs.map(|(key, value)| entry(key, value, key == "ports"));
         let expected = "db:\n  host: db1\n  pool: 20\n\"on\": \"no\"\non/call: \"007\"\nports: [1,2]\n";
-        assert_eq!(Nested::from_entries(&entries, b"p/").unwrap().to_yaml(), expected);
+        assert_eq!(Nested::from_entries(&entries, b"p/", &PrefixSchema::default()).unwrap().to_yaml(), expected);
     }
 
     proptest! {
@@ -171,7 +191,7 @@ mod tests {
             )
         ) {
             let entries: Vec<_> = pairs.iter().map(|(key, (value, is_json))| entry(key, value, *is_json)).collect();
-            let tree = Nested::from_entries(&entries, b"p/").unwrap();
+            let tree = Nested::from_entries(&entries, b"p/", &PrefixSchema::default()).unwrap();
             for (form, text) in [(Form::Yaml, tree.to_yaml()), (Form::Json, tree.to_json_text().unwrap())] {
                 let read = convert(&text, form, Layout { separator: "/", profiles: &[], documents: None }).unwrap();
                 let read: BTreeMap<_, _> = read.pairs.into_iter().map(|pair| (pair.key, pair.value)).collect();

@@ -56,8 +56,13 @@ pub(crate) fn render_yaml(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliEr
 
 /// Quotes a string as JSON, and also escapes the characters that YAML forbids or reads as line breaks.
 pub(super) fn quote_for_yaml(text: &str) -> String {
+    escape_for_yaml(&serde_json::Value::from(text).to_string())
+}
+
+/// Escapes the characters that JSON allows in a string, and YAML does not.
+pub(super) fn escape_for_yaml(json: &str) -> String {
     let mut escaped = String::new();
-    for c in serde_json::Value::from(text).to_string().chars() {
+    for c in json.chars() {
         match c {
             '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
                 escaped.push_str(&format!("\\u{:04x}", u32::from(c)));

@@ -1,7 +1,7 @@
 //! Reads TOML, keeping the digits of numbers as they were written.
 
 use super::line_numbers::LineIndex;
-use super::tree::{Member, Tree, to_json_literal};
+use crate::internal::{Member, Tree, to_json_literal};
 use toml::de::{DeTable, DeValue};
 
 pub(super) fn parse_tree(text: &str) -> Result<Tree, String> {
@@ -50,7 +50,7 @@ mod tests {
     #[test]
     fn every_toml_value_type_is_converted() {
         let text = "a = 0x1F\nb = inf\nc = 1979-05-27T07:32:00Z\nd = 1_000\n[[e]]\nx = 1\n[[e]]\nx = 2\n";
-        let pairs = parse_tree(text).unwrap().flatten(1, "/").unwrap().pairs;
+        let pairs = super::super::tree::flatten(parse_tree(text).unwrap(), 1, "/").unwrap().pairs;
         let found: Vec<(&[u8], &[u8])> = pairs.iter().map(|pair| (&pair.key[..], &pair.value[..])).collect();
         let expected: [(&[u8], &[u8]); 5] = [
             (b"a", b"31"),

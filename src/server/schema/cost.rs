@@ -12,6 +12,7 @@ use serde_json::Value;
 /// Bounds the validator's recursion.
 const DEPTH_MAX: usize = 128;
 const BYTES_PER_STEP: usize = 32;
+const PARTIAL_MATCHES_PER_STEP: usize = 256;
 const STEPS_PER_BACKTRACKING_MATCH: usize = 200;
 /// The size of an error, without what it copies.
 const ERROR_BYTES: usize = 256;
@@ -104,7 +105,8 @@ impl Budget<'_> {
     /// Refuses a match that would not finish, because the validator would then run again for each possible outcome.
     fn try_pattern(&mut self, pattern: &Pattern, text: &str, visit: Visit) -> Result<(), Finding> {
         if !pattern.can_backtrack {
-            return Ok(());
+            return self
+                .spend(text.len().saturating_mul(pattern.width.min(text.len())) / PARTIAL_MATCHES_PER_STEP, visit);
         }
         self.spend(STEPS_PER_BACKTRACKING_MATCH + text.len(), visit)?;
         if text.len() <= LOOKAROUND_TEXT_BYTES_MAX && pattern.can_decide(&text.into()) {

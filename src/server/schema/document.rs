@@ -1,5 +1,5 @@
-//! Turns the keys of a scope into one JSON document, as the clients' `config()` does: `db/pool` is `db.pool`, and the
-//! schema decides whether a value is text or JSON.
+//! Turns the keys of a scope into one JSON document, as `docs/configuration.md` defines it. Schemas, `get --tree` and
+//! templates all read keys through this module.
 //!
 //! Invariant: every value is in the document, or is reported. The clients let a folder hide a key of the same name, but a
 //! program that reads that key would get a value that nobody has checked.
@@ -8,22 +8,17 @@
 
 use super::cost::TOO_COMPLEX;
 use super::findings::{Finding, Path};
-use super::formats::Format;
+use super::formats::{COPIED_BYTES_MAX, Format, YamlOptions};
+use super::names::split_key;
 use super::outline::{Field, Outline};
+use super::scalars::Scalar;
 use crate::model::KeyValue;
 use crate::model::key::rules::Scope;
 use crate::model::limits::CHECK_STEPS_MAX;
+use bytes::Bytes;
 use jsonschema::JsonType;
 use serde_json::{Map, Value};
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// As in the clients, deeper keys keep their remaining slashes.
-const DEPTH_MAX: usize = 32;
-
-pub(super) fn split_key(rest: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
-    rest.splitn(DEPTH_MAX, |byte| *byte == b'/').filter(|part| !part.is_empty()).map(String::from_utf8_lossy)
-}
 
 pub(super) struct Document<'a> {
     pub(super) outline: &'a Outline,
@@ -37,7 +32,7 @@ struct Place<'a> {
     entry: Option<&'a KeyValue>,
     /// Two keys differ only in their slashes, as `a/b` and `a//b` do.
     is_duplicate: bool,
-    children: BTreeMap<Cow<'a, str>, Place<'a>>,
+    children: BTreeMap<String, Place<'a>>,
 }
 
 /// The key that holds a place of the document.
@@ -52,26 +47,30 @@ pub(super) struct Reading {
     pub(super) json: Value,
     /// The values that could not be read.
     pub(super) findings: Vec<Finding>,
-    /// The values that were read as JSON, although the schema may also take them as text.
+    /// The values that the schema may take either as text or as JSON.
     pub(super) ambiguous: BTreeSet<Path>,
+    /// The keys whose values were not read as text.
+    pub(super) typed_keys: BTreeSet<Bytes>,
 }
 
 impl<'a> Document<'a> {
     pub(super) fn new(outline: &'a Outline, scope: &'a Scope, entries: &'a [KeyValue]) -> Self {
-        let mut root = Place::default();
+        let (mut root, mut steps_left) = (Place::default(), CHECK_STEPS_MAX);
         for entry in entries {
-            let names = split_key(scope.strip_from(&entry.key).unwrap_or_default());
-            let place = names.fold(&mut root, |place, name| place.children.entry(name).or_default());
+            let key = String::from_utf8_lossy(scope.strip_from(&entry.key).unwrap_or_default());
+            let names = split_key(outline, &key, &mut steps_left).into_iter().filter(|name| !name.is_empty());
+            let place = names.fold(&mut root, |place, name| place.children.entry(name.to_owned()).or_default());
             place.is_duplicate |= place.entry.replace(entry).is_some();
         }
         Self { outline, scope, root }
     }
 
-    /// Builds the document. The ambiguous values at the paths in `as_text` stay text.
-    pub(super) fn read(&self, as_text: &BTreeSet<Path>) -> Reading {
-        let mut reader = Reader { as_text, path: Vec::new(), steps: 0, reading: Reading::default() };
+    /// Builds the document. The ambiguous values at the paths in `flipped` are read the other way.
+    pub(super) fn read(&self, flipped: &BTreeSet<Path>, steps_max: usize) -> Reading {
+        let (path, reading, copied_bytes_left) = (Vec::new(), Reading::default(), COPIED_BYTES_MAX);
+        let mut reader = Reader { flipped, path, steps: 0, steps_max, copied_bytes_left, reading };
         let json = reader.read_place(&self.root, &self.outline.root_field());
-        if reader.steps > CHECK_STEPS_MAX {
+        if reader.steps > steps_max {
             reader.report(TOO_COMPLEX);
         }
         Reading { json, ..reader.reading }
@@ -89,9 +88,11 @@ impl<'a> Document<'a> {
 }
 
 struct Reader<'a> {
-    as_text: &'a BTreeSet<Path>,
+    flipped: &'a BTreeSet<Path>,
     path: Path,
     steps: usize,
+    steps_max: usize,
+    copied_bytes_left: usize,
     reading: Reading,
 }
 
@@ -104,24 +105,28 @@ impl Reader<'_> {
         if place.is_duplicate {
             self.report("is set by two keys that differ only in their slashes");
         }
-        match place.entry {
-            Some(entry) if place.children.is_empty() => {
-                return self.read_value(entry, field).inspect_err(|reason| self.report(reason)).unwrap_or_default();
+        if let Some(entry) = place.entry {
+            let value = self.read_value(entry, field);
+            if value.as_ref().is_ok_and(|value| !value.is_string()) {
+                self.reading.typed_keys.insert(entry.key.clone());
+            }
+            if place.children.is_empty() {
+                let value = value.inspect_err(|reason| self.report(reason));
+                return value.unwrap_or_else(|_| String::from_utf8_lossy(&entry.value).into());
             }
             // Consul and ZooKeeper keep an empty key for each folder, and `apply` stores an empty map as `{}`.
-            Some(entry) if !matches!(&entry.value[..], b"" | b"{}") => {
-                self.report("cannot have both a value and keys below it")
+            if !matches!(&entry.value[..], b"" | b"{}") {
+                self.report("cannot have both a value and keys below it");
             }
-            _ => {}
         }
         let (mut members, steps_per_child) = (Map::new(), field.count_steps());
         for (name, child) in &place.children {
-            if self.steps > CHECK_STEPS_MAX {
+            if self.steps > self.steps_max {
                 break;
             }
             let field = field.find_child(name);
             self.steps += steps_per_child + field.count_steps();
-            self.path.push(name.to_string());
+            self.path.push(name.clone());
             let value = self.read_place(child, &field);
             members.extend(self.path.pop().map(|name| (name, value)));
         }
@@ -140,21 +145,37 @@ impl Reader<'_> {
         // etcd's API and the files of a directory have no content types.
         let guess =
             || Format::from_file_name(&entry.key).or(text.trim_start().starts_with(['{', '[']).then_some(Format::Json));
-        if let Some(format) = declared.or_else(|| must_be_nested.then(guess).flatten()) {
-            return format.parse(text);
-        }
-        if may_be_text && (types.len() == 1 || self.as_text.contains(&self.path)) {
-            return Ok(text.into());
-        }
+        let guessed = (declared.is_none() && must_be_nested).then(guess).flatten();
+        let scalar = Scalar::read(text, entry.content_type.as_deref()).filter(|_| guessed.is_none());
+        let Some(Scalar { json, prefers_text }) = scalar else {
+            return self.read_file(declared.or(guessed).unwrap_or(Format::Json), text, field);
+        };
         // `20.0` is an integer to JSON Schema, but not to the programs that read it.
         let is_wanted = |json: &Value| {
             let is_integer = json.is_i64() || json.is_u64();
             types.is_empty() || types.contains(json.into()) || (is_integer && types.contains(JsonType::Integer))
         };
-        let json = serde_json::from_str(text).ok().filter(|json: &Value| !json.is_string() && is_wanted(json));
-        if may_be_text && json.is_some() {
+        let Some(json) = json.filter(|json| is_wanted(json) || (declared.is_some() && !may_be_text)) else {
+            return Ok(text.into());
+        };
+        if may_be_text {
             self.reading.ambiguous.insert(self.path.clone());
         }
-        Ok(json.unwrap_or_else(|| text.into()))
+        let is_text = (may_be_text || types.is_empty()) && prefers_text != self.flipped.contains(&self.path);
+        Ok(if is_text { text.into() } else { json })
+    }
+
+    fn read_file(&mut self, format: Format, text: &str, field: &Field<'_>) -> Result<Value, String> {
+        let Self { steps, steps_max, copied_bytes_left, .. } = self;
+        let wants_number = &mut |path: &[String]| {
+            let inner = path.iter().try_fold(field.clone(), |field, name| {
+                *steps += 1 + field.count_steps();
+                (*steps <= *steps_max).then(|| field.find_child(name))
+            });
+            inner
+                .map(|field| field.list_types())
+                .is_some_and(|types| !types.is_empty() && !types.contains(JsonType::String))
+        };
+        format.parse(text, YamlOptions { copied_bytes_left, wants_number })
     }
 }

@@ -1,13 +1,24 @@
 //! Parses values that are stored as JSON, YAML or TOML.
 //!
-//! Invariants: an error gives a line and never any text, because the value may be secret. YAML's aliases can make a value
-//! only a few times larger.
+//! Invariants: an error gives a line and never any text, because the value may be secret. YAML's aliases can copy only a
+//! bounded amount for all values together.
 //!
 //! This module must not know what a schema says.
 
+use super::findings::Path;
+use super::scalars::{read_ambiguous_number, to_json_literal};
+use super::tree::{Member, ReadError, Tree};
+use super::yaml::YamlReader;
 use serde_json::Value;
 
-const ALIAS_GROWTH_MAX: usize = 8;
+pub(super) const COPIED_BYTES_MAX: usize = 8 << 20;
+
+/// What reading YAML needs besides the text.
+pub(super) struct YamlOptions<'a> {
+    pub(super) copied_bytes_left: &'a mut usize,
+    /// Whether a word such as `0755` is a number at this place within the value.
+    pub(super) wants_number: &'a mut dyn FnMut(&[String]) -> bool,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {
@@ -37,10 +48,15 @@ impl Format {
     }
 
     /// The error continues the key's name.
-    pub(super) fn parse(self, text: &str) -> Result<Value, String> {
+    pub(super) fn parse(self, text: &str, options: YamlOptions<'_>) -> Result<Value, String> {
         let (name, parsed) = match self {
             Self::Json => ("JSON", serde_json::from_str(text).map_err(|error| Some(error.line() as u64))),
-            Self::Yaml => ("YAML", parse_yaml(text)),
+            Self::Yaml => match parse_yaml(text, options) {
+                Err(ReadError { line, problem, is_limit: true }) => {
+                    return Err(format!("cannot be checked: at line {line}, {problem}"));
+                }
+                parsed => ("YAML", parsed.map_err(|error| Some(error.line as u64))),
+            },
             Self::Toml => ("TOML", parse_toml(text)),
         };
         parsed.map_err(|line| match line {
@@ -50,17 +66,40 @@ impl Format {
     }
 }
 
-/// The error is the line, if it is known.
-fn parse_yaml(text: &str) -> Result<Value, Option<u64>> {
-    let options = serde_saphyr::options! {
-        strict_booleans: true,
-        with_snippet: false,
-        budget: serde_saphyr::budget! { max_total_scalar_bytes: ALIAS_GROWTH_MAX * (text.len() + 1) },
-        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: text.len() },
+fn parse_yaml(text: &str, options: YamlOptions<'_>) -> Result<Value, ReadError> {
+    let mut reader = YamlReader::new(text.trim_start_matches('\u{feff}'), *options.copied_bytes_left);
+    let mut read_only_document = || {
+        let Some(first) = reader.read_document()? else { return Ok(None) };
+        let Some(second) = reader.read_document()? else { return Ok(Some(first.tree)) };
+        let problem = "a second document begins, and one key can have only one".to_owned();
+        Err(ReadError { line: second.start_line, problem, is_limit: true })
     };
-    serde_saphyr::from_str_with_options(text, options).map_err(|error| error.location().map(|at| at.line()))
+    let tree = read_only_document();
+    *options.copied_bytes_left = options.copied_bytes_left.saturating_sub(reader.copied_bytes());
+    Ok(tree?.map_or(Value::Null, |tree| yaml_to_json(tree, &mut Path::new(), options.wants_number)))
 }
 
+fn yaml_to_json(tree: Tree, path: &mut Path, wants_number: &mut dyn FnMut(&[String]) -> bool) -> Value {
+    let mut convert_below = |name: String, tree| {
+        path.push(name);
+        let json = yaml_to_json(tree, path, wants_number);
+        (path.pop().unwrap_or_default(), json)
+    };
+    match tree {
+        Tree::Text(text) => String::from_utf8_lossy(&text).into(),
+        Tree::Literal(text) => to_json_literal(&text).and_then(|json| json.parse().ok()).unwrap_or_default(),
+        Tree::List(items) => {
+            items.into_iter().enumerate().map(|(at, item)| convert_below(at.to_string(), item).1).collect()
+        }
+        Tree::Map(members) => members
+            .into_iter()
+            .map(|Member { name, value, .. }| convert_below(String::from_utf8_lossy(&name).into(), value))
+            .collect(),
+        Tree::Ambiguous(text) => read_ambiguous_number(&text).filter(|_| wants_number(path)).unwrap_or(text.into()),
+    }
+}
+
+/// The error is the line, if it is known.
 fn parse_toml(text: &str) -> Result<Value, Option<u64>> {
     let find_line = |offset| 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count() as u64;
     let table = text.parse::<toml::Table>().map_err(|error| error.span().map(|span| find_line(span.start)))?;

@@ -1,7 +1,8 @@
 //! Checks a tree of keys against a JSON Schema (rank 1).
 //!
 //! The `jsonschema` crate decides what is valid. `outline` tells which subschemas apply where, `document` uses that to
-//! turn keys into JSON, `cost` bounds the validator's work, and `findings` and `violation` word its errors.
+//! turn keys into JSON (with `names`, `scalars` and `yaml`),
+//! `cost` bounds the validator's work, and `findings` and `violation` word its errors.
 //!
 //! Invariants: nothing is fetched. Time, memory and stack depth are bounded by the limits in `model::limits`. A violation
 //! shows a value only if the caller allows it and the schema does not call it secret. This module must not know the
@@ -12,28 +13,32 @@ mod document;
 mod findings;
 mod formats;
 mod lint;
+mod names;
 mod outline;
 mod pattern;
 mod read_outline;
+pub(crate) mod scalars;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tree;
 mod violation;
+pub(crate) mod yaml;
 
 pub(crate) use outline::FieldDescription;
 pub use violation::Violations;
 
 use crate::model::KeyValue;
 use crate::model::key::rules::Scope;
-use crate::model::limits::{CHECKED_BYTES_MAX, CHECKED_KEYS_MAX, SCHEMA_BYTES_MAX};
+use crate::model::limits::{CHECK_STEPS_MAX, CHECKED_BYTES_MAX, CHECKED_KEYS_MAX, SCHEMA_BYTES_MAX};
 use bytes::Bytes;
-use document::Document;
+use document::{Document, Reading};
 use findings::{Finding, Flaw};
 use jsonschema::{ValidationError, Validator};
 use outline::Outline;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// How often a document is read again with more of its ambiguous values as text. Each round settles one level of unions.
+/// How often a document is read again with more ambiguous values flipped. Each round settles one level of unions.
 const REREADS_MAX: usize = 3;
 
 /// A compiled schema.
@@ -44,12 +49,21 @@ pub struct Schema {
     warnings: BTreeSet<String>,
 }
 
+/// The keys of a prefix as nested data.
+#[derive(Debug)]
+pub struct PrefixDocument {
+    pub json: Value,
+    /// The keys whose values are not strings.
+    pub typed_keys: BTreeSet<Bytes>,
+}
+
 impl Schema {
     /// # Errors
     /// Why the schema cannot be used, as a clause for the user.
     pub fn compile(source: &[u8]) -> Result<Self, String> {
-        if source.len() > SCHEMA_BYTES_MAX {
-            return Err(format!("it has {} bytes, and the limit is {SCHEMA_BYTES_MAX}", source.len()));
+        let bytes = measure_without_white_space(source);
+        if bytes > SCHEMA_BYTES_MAX {
+            return Err(format!("it has {bytes} bytes without white space, and the limit is {SCHEMA_BYTES_MAX}"));
         }
         let json: Value = serde_json::from_slice(source).map_err(|error| format!("it is not JSON: {error}"))?;
         // The outline enforces the limits, so it comes first.
@@ -82,31 +96,45 @@ impl Schema {
             return violations;
         }
         let document = Document::new(&self.outline, &scope, entries);
-        for finding in self.find_flaws(&document) {
+        for finding in self.read_and_validate(&document, CHECK_STEPS_MAX).findings {
             violations.add_finding(&document, &finding, can_show);
         }
         violations
     }
 
-    fn find_flaws(&self, document: &Document<'_>) -> Vec<Finding> {
-        let (mut as_text, mut findings) = (BTreeSet::new(), Vec::new());
+    /// Reads the keys below the prefix `scope` as a check does. A value that cannot be parsed stays text.
+    #[must_use]
+    pub fn read_document(&self, scope: &Bytes, entries: &[KeyValue]) -> PrefixDocument {
+        let scope = Scope(scope.clone());
+        let reading = self.read_and_validate(&Document::new(&self.outline, &scope, entries), usize::MAX);
+        PrefixDocument { json: reading.json, typed_keys: reading.typed_keys }
+    }
+
+    /// Returns the names on the path of a key below the schema's scope. Joined with slashes, they give the key.
+    #[must_use]
+    pub fn split_key<'k>(&self, rest: &'k str) -> Vec<&'k str> {
+        names::split_key(&self.outline, rest, &mut { CHECK_STEPS_MAX })
+    }
+
+    fn read_and_validate(&self, document: &Document<'_>, steps_max: usize) -> Reading {
+        let (mut flipped, mut reading) = (BTreeSet::new(), Reading::default());
         for _ in 0..=REREADS_MAX {
-            let reading = document.read(&as_text);
+            reading = document.read(&flipped, steps_max);
             if !reading.findings.is_empty() {
-                return reading.findings;
+                break;
             }
-            findings = self.validate(&reading.json);
+            reading.findings = self.validate(&reading.json);
             // A value such as `8080` was read as JSON, but the branch of a union that applies may ask for text.
-            let mistyped = findings.iter().filter(|finding| matches!(finding.flaw, Flaw::Expected { .. }));
-            let before = as_text.len();
-            as_text.extend(
+            let mistyped = reading.findings.iter().filter(|finding| matches!(finding.flaw, Flaw::Expected { .. }));
+            let before = flipped.len();
+            flipped.extend(
                 mistyped.map(|finding| &finding.path).filter(|path| reading.ambiguous.contains(*path)).cloned(),
             );
-            if as_text.len() == before {
+            if flipped.len() == before {
                 break;
             }
         }
-        findings
+        reading
     }
 
     fn validate(&self, json: &Value) -> Vec<Finding> {
@@ -128,7 +156,8 @@ impl Schema {
 
     /// Whether `writeOnly` applies to the key `rest` below the schema's scope, or to a part of its value.
     pub(crate) fn is_secret(&self, rest: &[u8]) -> bool {
-        self.outline.is_secret(document::split_key(rest))
+        let rest = String::from_utf8_lossy(rest);
+        self.outline.is_secret(names::split_plainly(&rest)) || self.outline.is_secret(self.list_names(&rest))
     }
 
     pub(crate) fn has_secrets(&self) -> bool {
@@ -136,13 +165,27 @@ impl Schema {
     }
 
     pub(crate) fn describe_field(&self, rest: &[u8]) -> FieldDescription {
-        self.outline.find_field(document::split_key(rest)).describe()
+        self.outline.find_field(self.list_names(&String::from_utf8_lossy(rest))).describe()
+    }
+
+    fn list_names<'k>(&self, rest: &'k str) -> impl Iterator<Item = &'k str> {
+        self.split_key(rest).into_iter().filter(|name| !name.is_empty())
     }
 
     /// A rough size in memory, for a cache.
     pub(crate) fn estimate_bytes(&self) -> usize {
-        self.outline.nodes.len() * 1024 + self.outline.pattern_count * pattern::TYPICAL_BYTES
+        self.outline.nodes.len() * 1024 + self.outline.pattern_bytes
     }
+}
+
+fn measure_without_white_space(json: &[u8]) -> usize {
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    let counts = |byte: &&u8| {
+        is_in_string ^= **byte == b'"' && !is_escaped;
+        is_escaped = **byte == b'\\' && !is_escaped;
+        is_in_string || !byte.is_ascii_whitespace()
+    };
+    json.iter().filter(counts).count()
 }
 
 fn is_duration(text: &str) -> bool {

@@ -8,6 +8,7 @@ use jsonschema::JsonTypeSet;
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 /// An index into `Outline::nodes`. The root is 0.
@@ -16,7 +17,8 @@ pub(super) type NodeId = usize;
 #[derive(Debug)]
 pub(super) struct Outline {
     pub(super) nodes: Vec<Node>,
-    pub(super) pattern_count: usize,
+    /// The memory of its compiled patterns.
+    pub(super) pattern_bytes: usize,
 }
 
 /// How a subschema applies to the same value as its parent.
@@ -56,6 +58,8 @@ pub(super) struct Node {
     /// Whether one of its keywords reads all of a value, as `pattern` and `uniqueItems` do.
     pub(super) is_scanning: bool,
     pub(super) has_unevaluated: bool,
+    /// Whether it is `false`, which no value matches.
+    pub(super) is_false: bool,
     pub(super) is_write_only: bool,
     /// Whether it, or any subschema below it, is `writeOnly`.
     pub(super) has_secret: bool,
@@ -75,7 +79,7 @@ impl Node {
 }
 
 /// The subschemas that describe one place in a document.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Field<'a> {
     outline: &'a Outline,
     ids: Vec<NodeId>,
@@ -154,6 +158,21 @@ impl<'a> Field<'a> {
 
     pub(super) fn list_names(&self) -> impl Iterator<Item = &'a str> {
         self.nodes().flat_map(|node| node.properties.keys()).map(String::as_str)
+    }
+
+    pub(super) fn list_names_starting_with(&self, start: &str) -> impl Iterator<Item = &'a str> {
+        self.nodes().flat_map(move |node| {
+            let names = node.properties.range::<str, _>((Bound::Included(start), Bound::Unbounded));
+            names.map(|(name, _)| name.as_str()).take_while(move |name| name.starts_with(start))
+        })
+    }
+
+    pub(super) fn has_name(&self, name: &str) -> bool {
+        self.nodes().any(|node| node.properties.contains_key(name))
+    }
+
+    pub(super) fn is_forbidden(&self) -> bool {
+        !self.ids.is_empty() && self.nodes().all(|node| node.is_false)
     }
 
     pub(super) fn describe(&self) -> FieldDescription {

@@ -63,7 +63,7 @@ pub(super) fn read_outline(json: &Value) -> Result<Outline, String> {
     }
     fill_closures(&mut nodes)?;
     mark_secrets(&mut nodes);
-    Ok(Outline { nodes, pattern_count: patterns.0.len() })
+    Ok(Outline { nodes, pattern_bytes: patterns.0.values().map(|pattern| pattern.bytes).sum() })
 }
 
 fn explain_reference(error: ReferencingError) -> String {
@@ -92,7 +92,8 @@ impl Patterns {
             if self.0.len() == SCHEMA_PATTERNS_MAX {
                 return Err(format!("it has more than {SCHEMA_PATTERNS_MAX} different patterns"));
             }
-            self.0.insert(text.to_owned(), Arc::new(Pattern::compile(text)?));
+            let used_bytes = self.0.values().map(|pattern| pattern.bytes).sum();
+            self.0.insert(text.to_owned(), Arc::new(Pattern::compile(text, used_bytes)?));
         }
         Ok(Arc::clone(&self.0[text]))
     }
@@ -100,7 +101,7 @@ impl Patterns {
 
 /// Reads every keyword but `$ref`. A malformed one is skipped here, and refused by the validator.
 fn read_node<'a>(schema: &'a Value, add: AddNode<'_, 'a>, patterns: &mut Patterns) -> Result<Node, String> {
-    let mut node = Node::default();
+    let mut node = Node { is_false: *schema == false, ..Node::default() };
     for (keyword, value) in schema.as_object().into_iter().flatten() {
         let (items, members) = (value.as_array().into_iter().flatten(), value.as_object().into_iter().flatten());
         match keyword.as_str() {

@@ -180,10 +180,32 @@ fn expensive_checks_are_refused() {
             format!("={}", "a".repeat(1 << 20)),
             "too large to say",
         ),
-        (json!({}), format!("a:text/yaml=a0: &a0 x{aliases}"), "not valid YAML"),
+        (json!({}), format!("a:text/yaml=a0: &a0 x{aliases}"), "anchors and aliases expand"),
+        (json!({"pattern": "a[ab]{2000}[cd]"}), format!("={}", "ab".repeat(300_000)), "takes too long"),
         (json!({}), many.join(";"), "too large to check"),
     ] {
         let found = check(&compile(schema), &keys, false);
         assert!(found.contains(expected), "{expected}: {found}");
     }
+}
+
+#[test]
+fn ordinary_patterns_and_white_space_are_within_the_limits() {
+    let schema = json!({"properties": {"a": {"pattern": "^.{1,1024}$"}, "b": {"pattern": r"^[\p{L}\p{N} ]{1,64}$"}}});
+    assert_table(format!("{}{schema}", " ".repeat(SCHEMA_BYTES_MAX)), "", &[("a=x;b=Zürich 1", "")]);
+}
+
+#[test]
+fn schema_decides_among_the_readings_of_a_marked_value() {
+    let numbers = json!({"additionalProperties": {"const": 493}});
+    let schema = json!({"properties": {"s": {"type": "string"}, "n": {"type": ["integer", "null"]}, "m": numbers}});
+    let table = [
+        ("s:application/yaml=;n:application/yaml=", ""),
+        ("s:application/yaml=True;n:application/yaml=0x1F", ""),
+        ("s:application/yaml=1_000;m/a:application/yaml=0755", ""),
+        ("m:application/yaml=a: 0755", ""),
+        ("n:application/yaml=True", "p/n must be null or an integer, but is true"),
+        ("other:application/yaml=a: .inf", ""),
+    ];
+    assert_table(schema, "", &table);
 }

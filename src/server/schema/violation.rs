@@ -131,8 +131,8 @@ impl Violation {
         let takes_null =
             matches!(flaw, Flaw::Expected { options, .. } if options.iter().any(|option| option == "null"));
         if takes_null && is_shown && pointer.is_empty() && value.as_deref() == Some("\"\"") {
-            // A null in a file is stored as an empty value, which the clients do not read as null.
-            reason.push_str(". For null, leave the key out or store the text \"null\"");
+            // `import` stores a file's null as an empty value without a mark.
+            reason.push_str(". For null, use `tenure apply`, or store the text \"null\"");
         }
         Self { key, path: pointer, reason, scope }
     }

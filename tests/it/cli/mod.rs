@@ -6,6 +6,7 @@ mod contexts;
 mod destination;
 mod dev;
 mod doctor_and_top;
+mod documents;
 mod everyday;
 mod imports;
 mod limits;

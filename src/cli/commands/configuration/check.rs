@@ -2,29 +2,17 @@
 //!
 //! This module must not know a cluster.
 
-use super::sources::{Keys, read_files, read_schema};
+use super::layers::{Layer, warn_about_slashes};
+use super::sources::{merge_files, read_schema};
 use crate::args::SchemaCheck;
-use crate::client::Entry;
 use crate::commands::listing::format_count;
 use crate::exit::{CliError, OTHER};
+use crate::formats::prefix_schema::{PrefixSchema, to_key_value};
 use crate::internal::Violations;
-use crate::model::KeyValue;
 use crate::output::{Mode, Printer};
+use crate::session::print_note;
 use bytes::Bytes;
 use serde_json::json;
-
-fn to_key_value(key: Vec<u8>, entry: Entry) -> KeyValue {
-    KeyValue {
-        key: key.into(),
-        value: entry.value_bytes().into(),
-        value_size: entry.value_len(),
-        content_type: entry.content_type,
-        create_revision: 0,
-        mod_revision: 0,
-        version: 0,
-        lease: 0,
-    }
-}
 
 pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
@@ -32,17 +20,18 @@ pub(crate) fn check_files(args: &SchemaCheck, mode: Mode, out: &mut Printer) -> 
     if !prefix.is_empty() && !prefix.ends_with(b"/") {
         return Err(CliError::Usage("--prefix must end in a slash, as in shop/".to_owned()));
     }
-    let (schema, mut keys) = (read_schema(&args.schema)?.schema, Keys::new());
-    for source in read_files(&args.sources, &args.format, &prefix) {
-        keys.extend(source?.keys);
-    }
-    let entries: Vec<_> = keys.into_iter().map(|(key, entry)| to_key_value(key, entry)).collect();
+    let schema = read_schema(&args.schema)?.schema;
+    let sources = merge_files(Layer::new(), &args.sources, &args.format, &prefix, |_, _| Ok(()))?;
+    let entries: Vec<_> = sources.keys.into_iter().map(|(key, entry)| to_key_value(key, &entry)).collect();
     // The cluster's secret patterns are not known here, so any value could be secret.
     let violations = if args.sources.is_empty() {
         Violations::default()
     } else {
         schema.check(&prefix, &entries, &mut |_| args.reveal)
     };
+    if let Some(warning) = warn_about_slashes(&sources.paths_with_slashes, &PrefixSchema::new(schema, String::new())) {
+        print_note(&format!("warning: {warning}"));
+    }
     let mut report = json!(violations);
     report["valid"] = violations.is_empty().into();
     match mode {

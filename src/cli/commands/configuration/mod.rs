@@ -1,10 +1,12 @@
 //! `apply` and `undo`: get a plan from the member, show it, and carry out exactly that plan or nothing.
 
 pub(crate) mod check;
+mod layers;
 mod plan;
 pub(crate) mod render;
 pub(crate) mod rules;
 mod sources;
+pub(crate) mod stored_schemas;
 
 use crate::args::{Apply, Approval, Global, Undo};
 use crate::client::{Answer, Method, Request, quote};
@@ -13,6 +15,8 @@ use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, print_response};
 use crate::commands::masking::hide_copied_values;
 use crate::exit::{CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
+use crate::formats::prefix_schema::PrefixSchema;
+use crate::internal::is_type_mark;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, with_idempotency_key};
 use plan::Plan;
@@ -37,9 +41,11 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     }
     let sources = sources::read_sources(session, args, global, prefix).await?;
     let mut body = build_apply(args, prefix, &sources.keys);
-    if let Some(path) = &args.schema {
-        body["schema"] = sources::read_schema(path)?.text.into();
-    }
+    let schema = args.schema.as_deref().map(sources::read_schema).transpose()?.map(|file| {
+        body["schema"] = file.text.into();
+        PrefixSchema::new(file.schema, String::new())
+    });
+    warn_about_slashes(session, prefix, &sources, schema).await?;
     let (approval, is_preview) = (&args.approval, args.approval.dry_run || args.check);
     let request = approval.fence.add_to_request(Request::new(Method::Post, "/v1/apply"));
     let trial = request.clone().with_json_body(&body).flag(if args.check { "plan_only" } else { "dry_run" }, true);
@@ -58,6 +64,14 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         }
         answer => answer.map_err(explain_failed_apply)?,
     };
+    if args.check
+        && let Some(without_marks) = plan_without_marks(session, args, prefix, &sources, &body, &answer).await?
+    {
+        print_note(
+            "note: some keys lack the type that they have in the files. The next apply adds it, and changes no value",
+        );
+        answer = without_marks;
+    }
     plan::mask_promoted_secrets(&mut answer, &sources.secret_keys)?;
     let plan = show_plan(session, mode, &answer, is_preview)?;
     warn_about_plan(args, prefix, &plan);
@@ -92,6 +106,51 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     let answer =
         session.client.send(&request.with_json_body(&body)).await.map_err(hide).map_err(explain_failed_apply)?;
     print_result(session, mode, &answer)
+}
+
+async fn warn_about_slashes(
+    session: &Session,
+    prefix: &[u8],
+    sources: &sources::Sources,
+    schema: Option<PrefixSchema>,
+) -> Result<(), CliError> {
+    if sources.paths_with_slashes.is_empty() || session.is_curl_mode() {
+        return Ok(());
+    }
+    let schema = match schema {
+        Some(schema) => schema,
+        None => stored_schemas::fetch_prefix_schema(session, prefix, false).await?,
+    };
+    if let Some(warning) = layers::warn_about_slashes(&sources.paths_with_slashes, &schema) {
+        print_note(&format!("warning: {warning}"));
+    }
+    Ok(())
+}
+
+/// Release 0.4.0 stored no marks, and `--check` must still pass for its keys. Returns an empty plan if only marks are
+/// missing. The member has to compare the values, because the plan does not show the secret ones.
+async fn plan_without_marks(
+    session: &Session,
+    args: &Apply,
+    prefix: &[u8],
+    sources: &sources::Sources,
+    body: &Value,
+    answer: &Answer,
+) -> Result<Option<Answer>, CliError> {
+    let (plan, mut keys) = (answer.json::<Plan>()?, sources.keys.clone());
+    let mut remove_mark = |key: Vec<u8>| {
+        let entry = keys.get_mut(&key)?;
+        let value = entry.value_bytes();
+        entry.content_type.take_if(|content_type| is_type_mark(content_type, &value))
+    };
+    if plan.items.is_empty() || !plan.list_keys().all(|key| remove_mark(key).is_some()) {
+        return Ok(None);
+    }
+    let mut body = body.clone();
+    body["items"] = build_apply(args, prefix, &keys)["items"].take();
+    let request = Request::new(Method::Post, "/v1/apply").with_json_body(&body).flag("plan_only", true);
+    let answer = session.client.send(&args.approval.secrets.mask_unless_set(request)).await.ok();
+    Ok(answer.filter(|answer| answer.json::<Plan>().is_ok_and(|plan| plan.items.is_empty())))
 }
 
 /// Whether the command may be retried with its idempotency key. The retry must send the same request, so the request cannot

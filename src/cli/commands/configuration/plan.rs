@@ -115,6 +115,10 @@ impl Change {
 }
 
 impl Plan {
+    pub(super) fn list_keys(&self) -> impl Iterator<Item = Vec<u8>> {
+        self.items.iter().map(|change| change.name.key_bytes())
+    }
+
     pub(super) fn print_changes(&self, out: &mut Printer) -> Result<(), CliError> {
         let widths = self.items.iter().map(|change| escape_bytes(&change.name.key_bytes()).chars().count());
         let width = widths.max().unwrap_or(0).min(KEY_COLUMN_CHARS_MAX);

@@ -3,6 +3,7 @@
 //! The template says which keys it needs only while it is rendered, so it is rendered until it asks for no more.
 //! Invariant: all keys of one rendering are read at one revision.
 
+use super::stored_schemas::fetch_prefix_schema;
 use crate::args::Render;
 use crate::client::{Method, Request};
 use crate::commands::keys::follow::{RETRY_DELAY, wait_for_changes_to_settle};
@@ -10,7 +11,8 @@ use crate::commands::keys::pages::Pager;
 use crate::commands::templates::target::{notify_program, replace_file};
 use crate::commands::templates::{KeyData, KeyRendering, Lookup, render_keys};
 use crate::exit::CliError;
-use crate::formats::nested::{Nested, require_text};
+use crate::formats::nested::{Nested, read_document, require_text};
+use crate::formats::prefix_schema::PrefixSchema;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
 use std::convert::Infallible;
@@ -78,7 +80,7 @@ impl Renderer<'_> {
                 KeyRendering::Needs(needed) => needed,
             };
             if self.data.len() + needed.len() > LOOKUPS_MAX {
-                return Err(CliError::other(format!("the template reads more than {LOOKUPS_MAX} keys: use tree()")));
+                return Err(CliError::other(format!("the template reads more than {LOOKUPS_MAX} keys: use config()")));
             }
             for lookup in needed {
                 self.read(lookup).await?;
@@ -90,13 +92,19 @@ impl Renderer<'_> {
         let request = Request::new(Method::Get, "/v1/kv").with_optional_param("revision", self.revision.take());
         let request = match &lookup {
             Lookup::Key(key) => request.with("start", key).with("end", format!("{key}\0")),
-            Lookup::Tree(prefix) => request.with("prefix", prefix),
+            Lookup::Tree(prefix) | Lookup::Config(prefix) => request.with("prefix", prefix),
         };
         let page = Pager::new(request).read_all(self.session).await?;
         let value = match (&lookup, page.items.first()) {
             (_, None) => None,
             (Lookup::Key(_), Some(entry)) => Some(require_text(entry)?.into()),
-            (Lookup::Tree(prefix), _) => Some(Nested::from_entries(&page.items, prefix.as_bytes())?.to_data()?),
+            (Lookup::Tree(prefix), _) => {
+                Some(Nested::from_entries(&page.items, prefix.as_bytes(), &PrefixSchema::default())?.to_data()?)
+            }
+            (Lookup::Config(prefix), _) => {
+                let schema = fetch_prefix_schema(self.session, prefix.as_bytes(), false).await?;
+                Some(read_document(&page.items, prefix.as_bytes(), &schema)?)
+            }
         };
         self.data.insert(lookup, value);
         self.revision = Some(page.revision);
@@ -142,7 +150,7 @@ impl Renderer<'_> {
         let request = Request::new(Method::Get, "/v1/watch");
         let targets = self.data.keys().map(|lookup| match lookup {
             Lookup::Key(key) => ("key", key.as_bytes()),
-            Lookup::Tree(prefix) => ("prefix", prefix.as_bytes()),
+            Lookup::Tree(prefix) | Lookup::Config(prefix) => ("prefix", prefix.as_bytes()),
         });
         if self.data.len() <= WATCH_TARGETS_MAX {
             return targets.fold(request, |request, (kind, name)| request.append_param(kind, name));

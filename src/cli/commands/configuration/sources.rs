@@ -2,6 +2,7 @@
 //!
 //! Invariant: a source is read completely, or the apply fails, because a key that is missed would be deleted.
 
+use super::layers::{self, Layer, Setting};
 use crate::args::{Apply, Global, SourceFormat};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
 use crate::commands::keys::pages::{Page, Pager};
@@ -26,16 +27,13 @@ const DIRECTORY_DEPTH_MAX: usize = 32;
 /// The values of whole keys.
 pub(super) type Keys = BTreeMap<Vec<u8>, Entry>;
 
+#[derive(Default)]
 pub(super) struct Sources {
     pub(super) keys: Keys,
     /// The keys that are secret in the namespace or cluster that they come from.
     pub(super) secret_keys: BTreeSet<Vec<u8>>,
-}
-
-/// The keys of one file or directory, and its name for messages.
-pub(super) struct FileSource {
-    shown: String,
-    pub(super) keys: Keys,
+    /// The paths that have a slash in one of their names.
+    pub(super) paths_with_slashes: Vec<Vec<String>>,
 }
 
 pub(super) struct SchemaFile {
@@ -49,8 +47,8 @@ pub(super) async fn read_sources(
     global: &Global,
     prefix: &[u8],
 ) -> Result<Sources, CliError> {
-    let (mut all, mut secret_keys) = (Keys::new(), BTreeSet::new());
-    let mut add = |shown: &str, keys: Keys| {
+    let (mut promoted, mut secret_keys) = (Layer::new(), BTreeSet::new());
+    let check = |shown: &str, keys: &Layer| {
         if keys.is_empty() && !args.allow_empty {
             let error = CliError::other(format!("{shown} has no keys, so nothing was changed"));
             return Err(error.with_hint("if that is intended, add --allow-empty".to_owned()));
@@ -59,7 +57,6 @@ pub(super) async fn read_sources(
             let problem = format!("{shown}: the key {:?} must have 1 to {KEY_BYTES_MAX} bytes", escape_bytes(key));
             return Err(CliError::other(problem));
         }
-        all.extend(keys);
         Ok(())
     };
     if let Some(name) = args.from_context.as_ref().or(args.from_ns.as_ref()) {
@@ -69,33 +66,44 @@ pub(super) async fn read_sources(
             error.with_message(message)
         })?;
         secret_keys = page.secret_keys;
-        add(&shown, page.items.into_iter().map(|entry| (entry.key_bytes(), entry)).collect())?;
+        promoted = page.items.into_iter().map(|entry| (entry.key_bytes(), entry.into())).collect();
+        check(&shown, &promoted)?;
     }
-    for source in read_files(&args.sources, &args.format, prefix) {
-        let FileSource { shown, keys } = source?;
-        add(&shown, keys)?;
-    }
-    Ok(Sources { keys: all, secret_keys })
+    Ok(Sources { secret_keys, ..merge_files(promoted, &args.sources, &args.format, prefix, check)? })
 }
 
 fn show_path(path: &Path) -> String {
     if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
 }
 
-pub(super) fn read_files(
+/// Merges files and directories over `all`, in order. `check` gets each of them with its name.
+pub(super) fn merge_files(
+    mut all: Layer,
     paths: &[PathBuf],
     format: &SourceFormat,
     prefix: &[u8],
-) -> impl Iterator<Item = Result<FileSource, CliError>> {
-    paths.iter().map(move |path| {
-        let (shown, mut keys) = (show_path(path), Keys::new());
+    check: impl Fn(&str, &Layer) -> Result<(), CliError>,
+) -> Result<Sources, CliError> {
+    let mut unknown_profiles = None;
+    for path in paths {
+        let (shown, mut layer) = (show_path(path), Layer::new());
         if path.is_dir() {
-            read_directory(path, prefix, 0, &mut keys)?;
+            read_directory(path, prefix, 0, &mut layer)?;
         } else {
-            keys = read_file(path, &shown, format, prefix)?;
+            layer = read_file(path, &shown, format, prefix, &mut unknown_profiles)?;
         }
-        Ok(FileSource { shown, keys })
-    })
+        check(&shown, &layer)?;
+        layers::add_layer(&mut all, layer, &format.separator);
+    }
+    if let Some(problem) = unknown_profiles.and_then(|unknown| unknown.into_values().next()) {
+        return Err(CliError::other(problem));
+    }
+    for warning in layers::warn_about_dotted_names(&all, &format.separator) {
+        print_note(&format!("warning: {warning}"));
+    }
+    let paths_with_slashes = layers::list_names_with_slashes(&all, prefix, &format.separator);
+    let keys = all.into_iter().map(|(key, setting)| (key, setting.entry)).collect();
+    Ok(Sources { keys, paths_with_slashes, ..Sources::default() })
 }
 
 /// Compiles the schema too, so that an error names the file.
@@ -131,7 +139,7 @@ async fn read_other_store(
 }
 
 /// Adds each file as a key with exactly its bytes. Names that begin with a dot, such as `.git`, are skipped.
-fn read_directory(directory: &Path, prefix: &[u8], depth: usize, keys: &mut Keys) -> Result<(), CliError> {
+fn read_directory(directory: &Path, prefix: &[u8], depth: usize, keys: &mut Layer) -> Result<(), CliError> {
     let unreadable = |error| CliError::io(&directory.display().to_string(), &error);
     if depth > DIRECTORY_DEPTH_MAX {
         return Err(CliError::other(format!(
@@ -152,7 +160,7 @@ fn read_directory(directory: &Path, prefix: &[u8], depth: usize, keys: &mut Keys
         } else if kind.is_file() {
             let (field, text) = bytes_to_json_field("value", &read_bytes(&path, &shown)?);
             let (value, value_base64) = if field == "value" { (Some(text), None) } else { (None, Some(text)) };
-            keys.insert(key, Entry { value, value_base64, ..Entry::default() });
+            keys.insert(key, Entry { value, value_base64, ..Entry::default() }.into());
         } else {
             return Err(CliError::other(format!("{shown} is neither a file nor a directory")));
         }
@@ -175,34 +183,53 @@ fn read_bytes(path: &Path, shown: &str) -> Result<Vec<u8>, CliError> {
     Ok(bytes)
 }
 
-fn read_file(path: &Path, shown: &str, args: &SourceFormat, prefix: &[u8]) -> Result<Keys, CliError> {
+/// `unknown_profiles` keeps an error for each profile that no file has mentioned so far.
+fn read_file(
+    path: &Path,
+    shown: &str,
+    args: &SourceFormat,
+    prefix: &[u8],
+    unknown_profiles: &mut Option<BTreeMap<String, String>>,
+) -> Result<Layer, CliError> {
     let refused = |why: String| CliError::other(format!("{shown}: {why}"));
     let named = args.from.or_else(|| formats::detect_by_file_name(path));
     let warn = |text| print_note(&format!("warning: {shown}: {text}"));
-    let mut text = formats::decode_text(read_bytes(path, shown)?, named, args.encoding, warn).map_err(refused)?;
+    let text = formats::decode_text(read_bytes(path, shown)?, named, args.encoding, warn).map_err(refused)?;
     if text.trim().is_empty() {
-        return Ok(Keys::new());
+        return Ok(Layer::new());
     }
     let form = named.map_or_else(|| formats::detect_by_content(&text), Ok).map_err(refused)?;
     let misread = |why: String| match named {
         Some(_) => refused(why),
         None => refused(why).with_hint("the format was guessed; set it with --from, as in --from yaml".to_owned()),
     };
-    if form != Form::Ndjson {
-        let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: None };
-        let converted = formats::convert(&text, form, layout).map_err(misread)?;
+    let parse = |line: &str, number: usize| parse_entry(line).map_err(|why| misread(format!("line {number}: {why}")));
+    let mut settings: Vec<Setting> = if form == Form::Ndjson {
+        let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
+        lines.map(|(line, number)| parse(line, number).map(Setting::from)).collect::<Result<_, _>>()?
+    } else {
+        let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: args.documents };
+        let converted = formats::convert_layer(&text, form, layout).map_err(misread)?;
         converted.format_notes().for_each(|note| print_note(&format!("{shown}, {note}")));
-        text = converted.pairs.iter().map(Pair::to_ndjson).collect();
-    }
-    let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
-    let parse = |(line, number)| parse_entry(line).map_err(|why| misread(format!("line {number}: {why}")));
-    let mut entries = lines.map(parse).collect::<Result<Vec<_>, _>>()?;
-    let leased = entries.extract_if(.., |entry| entry.lease.is_some() || entry.ttl_ms.is_some()).count();
+        if let Some(unknown) = converted.unknown_profiles {
+            let name_file = |(name, why): (&String, _)| (name.clone(), format!("{shown}: {why}"));
+            let so_far = unknown_profiles.get_or_insert_with(|| unknown.iter().map(name_file).collect());
+            so_far.retain(|name, _| unknown.contains_key(name));
+        }
+        let to_setting = |pair: Pair| {
+            let mut entry = parse(&pair.to_ndjson(), pair.line)?;
+            entry.content_type = entry.content_type.or(pair.mark.map(str::to_owned));
+            Ok(Setting { entry, folders: pair.folders, may_be_item: !form.is_export() })
+        };
+        converted.pairs.into_iter().map(to_setting).collect::<Result<_, CliError>>()?
+    };
+    let leased =
+        settings.extract_if(.., |Setting { entry, .. }| entry.lease.is_some() || entry.ttl_ms.is_some()).count();
     if leased > 0 {
         print_note(&format!("{shown}: skipped {} with a TTL or a lease", format_key_count(leased as u64)));
     }
     let is_export = form.is_export();
-    let has_prefix = is_export && entries.iter().all(|entry| entry.key_bytes().starts_with(prefix));
+    let has_prefix = is_export && settings.iter().all(|setting| setting.entry.key_bytes().starts_with(prefix));
     if is_export && !has_prefix {
         print_note(&format!(
             "warning: {shown} has keys outside {0}, so {0} is added to all its keys",
@@ -210,7 +237,7 @@ fn read_file(path: &Path, shown: &str, args: &SourceFormat, prefix: &[u8]) -> Re
         ));
     }
     let prefix = if has_prefix { b"" } else { prefix };
-    Ok(entries.into_iter().map(|entry| ([prefix, &entry.key_bytes()].concat(), entry)).collect())
+    Ok(settings.into_iter().map(|setting| ([prefix, &setting.entry.key_bytes()].concat(), setting)).collect())
 }
 
 fn parse_entry(line: &str) -> Result<Entry, String> {

@@ -6,6 +6,7 @@ use crate::args::{Get, Ls, RawBytes, ReadFrom};
 use crate::client::{
     Answer, Client, Entry, Error, Kind, Method, ReconnectingWatch, Request, WatchUpdate, format_api_duration, quote,
 };
+use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
 use crate::commands::folder_hints::folder_hint;
 use crate::commands::listing::is_unknown_parameter;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
@@ -192,7 +193,8 @@ async fn get_tree(session: &mut Session, read: &ReadFrom, prefix: &[u8]) -> Resu
     let mut page = Pager::new(request).read_all(session).await?;
     note_resolved_revision(read, page.revision);
     page.drop_leased_items();
-    let tree = Nested::from_entries(&page.items, prefix)?;
+    let schema = fetch_prefix_schema(session, prefix, read.stale).await?;
+    let tree = Nested::from_entries(&page.items, prefix, &schema)?;
     let text = if mode == Mode::Json { tree.to_json_text()? } else { tree.to_yaml() };
     session.out.print_value(text.as_bytes())
 }

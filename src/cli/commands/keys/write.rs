@@ -62,7 +62,27 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
     if args.trial.dry_run {
         return print_dry_run(session, mode, &answer);
     }
-    print_response(session, mode, &answer, summarize_put)
+    print_response(session, mode, &answer, summarize_put)?;
+    if mode == Mode::Human
+        && args.content_type.is_none()
+        && let Some(dropped) = find_former_content_type(session, &args.key.0, &answer).await
+    {
+        session.out.flush()?;
+        print_note(&format!(
+            "warning: the key has lost its content type, so programs may read it differently. To keep it, put it again with --content-type {}",
+            client::quote(dropped.as_bytes())
+        ));
+    }
+    Ok(())
+}
+
+/// It serves only a warning, so it returns `None` on an error. It reads no value, so that no secret is audited.
+async fn find_former_content_type(session: &Session, key: &[u8], put: &Answer) -> Option<String> {
+    let revision = put.json::<PutResult>().ok().filter(|put| !put.created)?.revision - 1;
+    let request = Request::new(Method::Get, "/v1/kv").with("start", key).with("end", [key, b"\0"].concat());
+    let request = request.with("revision", revision.to_string()).flag("keys_only", true);
+    let page: Value = session.client.send(&request).await.ok()?.json().ok()?;
+    page["items"][0]["content_type"].as_str().map(str::to_owned)
 }
 
 /// The error of a failed condition has the current value, and `-o json` prints it.

@@ -13,7 +13,7 @@ pub(super) mod target;
 use crate::exit::CliError;
 use mask::Mask;
 use minijinja::syntax::SyntaxConfig;
-use minijinja::value::{Kwargs, Serde, Value};
+use minijinja::value::{Kwargs, Serde, Value, ValueKind};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, escape_formatter, filters};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +38,7 @@ pub(super) fn render_instances(path: &Path, names: &[String], roster: &InstanceL
 pub(super) enum Lookup {
     Key(String),
     Tree(String),
+    Config(String),
 }
 
 /// The results of lookups. `None` means that no key was found.
@@ -70,7 +71,11 @@ pub(super) fn render_keys(path: &Path, data: &KeyData) -> Result<KeyRendering, C
                 }
             })
         };
-        Value::from_pairs([("key", function(Lookup::Key)), ("tree", function(Lookup::Tree))])
+        Value::from_pairs([
+            ("key", function(Lookup::Key)),
+            ("tree", function(Lookup::Tree)),
+            ("config", function(Lookup::Config)),
+        ])
     };
     let rendered = render_file(path, |name, source| {
         // An editor may have truncated the template, and not yet written it.
@@ -93,7 +98,7 @@ fn convert_defined_to_json(value: &Value, indent: Option<Value>, options: Kwargs
 fn missing_key_error(lookup: &Lookup) -> Error {
     let problem = match lookup {
         Lookup::Key(key) => format!("the key {key:?} does not exist"),
-        Lookup::Tree(prefix) => format!("no key begins with {prefix:?}"),
+        Lookup::Tree(prefix) | Lookup::Config(prefix) => format!("no key begins with {prefix:?}"),
     };
     Error::new(ErrorKind::InvalidOperation, problem + "; if it is optional, give a default as the second argument")
 }
@@ -138,7 +143,7 @@ fn render_as_data(
             );
             return Err(Error::new(ErrorKind::InvalidOperation, problem));
         }
-        escape_formatter(out, state, value)
+        escape_formatter(out, state, &spell_as_json(value))
     });
     environment.render_named_str(name, source, build_context(None))
 }
@@ -154,7 +159,25 @@ fn new_environment<'a>() -> Result<Environment<'a>, Error> {
     environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
     // By default, the file name would select the escaping.
     environment.set_auto_escape_callback(|_| AutoEscape::None);
+    environment.add_filter("bool", convert_to_bool);
+    environment
+        .add_filter("string", |state: &mut State<'_, '_>, value: &Value| filters::string(state, &spell_as_json(value)));
     Ok(environment)
+}
+
+/// minijinja would print `True` and `None`, as Python does.
+fn spell_as_json(value: &Value) -> Value {
+    match value.kind() {
+        ValueKind::Bool => Value::from_safe_string(value.is_true().to_string()),
+        ValueKind::None => Value::from_safe_string("null".to_owned()),
+        _ => value.clone(),
+    }
+}
+
+/// The built-in `bool` takes any text as true, even `false`.
+fn convert_to_bool(value: &Value) -> bool {
+    let is_no = |text: &str| ["", "0", "false", "no", "off"].iter().any(|no| no.eq_ignore_ascii_case(text.trim()));
+    value.as_str().map_or_else(|| value.is_true(), |text| !is_no(text))
 }
 
 /// Renders with masked text, and returns the strings that the template's expressions printed.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import base64
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Protocol, Union
 
 from ._core.timing import format_ttl
@@ -69,6 +69,7 @@ class Change:
 
     key: bytes
     value: bytes | None
+    _content_type: str | None = field(default=None, repr=False, compare=False)
 
     @property
     def name(self) -> str:

@@ -1,13 +1,17 @@
 """What `config` makes of stored text, and that the exported schema accepts it. It must not know how either works."""
 
 import datetime
+import json
+import urllib.request
 import uuid
 from dataclasses import dataclass, field, make_dataclass
 from decimal import Decimal
+from pathlib import Path
 from typing import Annotated, Any, Literal, Optional, Union
 
 import pytest
-from pydantic import AliasChoices, BaseModel, Field, SecretStr, StrictInt, create_model
+from conftest import Member
+from pydantic import AliasChoices, BaseModel, Field, HttpUrl, IPvAnyAddress, SecretStr, StrictInt, create_model
 
 from tenure import Tenure, TenureError
 
@@ -52,6 +56,11 @@ PYDANTIC: list[Any] = [
 ]
 
 
+def make_model(name: str, fields: list[tuple[str, Any]]) -> Any:
+    required: Any = {each: (kind, ...) for each, kind in fields}
+    return create_model(name, **required)
+
+
 def store_and_read(t: Tenure, schema: Any, values: dict[str, str]) -> Any:
     prefix = f"typed/{uuid.uuid4()}/"
     t.set_schema(prefix, schema)
@@ -81,3 +90,43 @@ def test_schema_refuses_what_does_not_fit(t: Tenure) -> None:
     for values in ({"size": "big"}, {"label": "no size"}, {"size": "1", "children": "[{}]"}):
         with pytest.raises(TenureError, match="size"):
             t.apply("tree/", values)
+
+
+@pytest.mark.parametrize("kind", [HttpUrl, uuid.UUID, datetime.datetime, datetime.timedelta, IPvAnyAddress])
+def test_schema_refuses_what_plainly_lacks_its_format(t: Tenure, kind: Any) -> None:
+    t.set_schema("format/", create_model("Settings", it=(kind, ...)))
+    with pytest.raises(TenureError, match="must match"):
+        t.put("format/it", "not set yet")
+
+
+@pytest.mark.parametrize("case", json.loads((Path(__file__).parents[4] / "tests/document.json").read_bytes()))
+def test_document(member: Member, t: Tenure, tmp_path: Path, case: Any) -> None:
+    prefix = f"document/{uuid.uuid4()}/"
+    for name, (text, kind) in case["keys"].items():
+        item = {"key": prefix + name, "value": text, **({"content_type": kind} if kind else {})}
+        body = json.dumps({"prefix": prefix, "items": [item], "keep_extra": True}).encode()
+        request = urllib.request.Request(
+            f"http://{member.address}/v1/apply", body, {"Content-Type": "application/json"}
+        )
+        urllib.request.urlopen(request).close()
+    file, expected = tmp_path / "saved.json", json.dumps(case["document"], sort_keys=True)
+    assert json.dumps(t.config(prefix, dict, file=file).value, sort_keys=True) == expected
+    model = make_model("Settings", [(name, Any) for name in case["document"]])
+    assert json.dumps(t.config(prefix, model).value.model_dump(), sort_keys=True) == expected
+    # No key is there, so the program starts from its file.
+    assert json.dumps(t.config("nowhere/", model, file=file).value.model_dump(), sort_keys=True) == expected
+
+
+@pytest.mark.parametrize("make", [make_dataclass, make_model])
+def test_applied_file_keeps_its_meaning(member: Member, t: Tenure, tmp_path: Path, make: Any) -> None:
+    fields = [("port", int), ("mode", int), ("word", str), ("none", Optional[str]), ("labels", dict[str, str])]
+    (tmp_path / "a.yaml").write_text("port: '80'\nmode: 0755\nword: True\nnone:\nlabels: {example.org/team: a, b: c}\n")
+    member.run("apply", str(tmp_path / "a.yaml"), "--prefix", "applied/", "--yes")
+    found = vars(t.config("applied/", make("Settings", fields)).value)
+    assert found == {
+        "port": 80,
+        "mode": 493,
+        "word": "True",
+        "none": None,
+        "labels": {"example.org/team": "a", "b": "c"},
+    }

@@ -31,6 +31,7 @@ pub struct Change {
     pub key: Vec<u8>,
     /// The new value, or `None` if the key was deleted or has expired.
     pub value: Option<Vec<u8>>,
+    pub(crate) content_type: Option<String>,
 }
 
 impl Change {
@@ -144,7 +145,11 @@ async fn next_revision(mut follower: Follower) -> Result<Option<(Revision, Follo
             Step::Changes(number, events) => (number, false, events),
             Step::Probed(_) => continue,
         };
-        let to_change = |event: WatchEvent| Change { key: event.key, value: event.is_put.then_some(event.value) };
+        let to_change = |event: WatchEvent| Change {
+            key: event.key,
+            value: event.is_put.then_some(event.value),
+            content_type: event.content_type,
+        };
         let changes = events.into_iter().map(to_change).collect();
         return Ok(Some((Revision { number, is_snapshot, changes }, follower)));
     }

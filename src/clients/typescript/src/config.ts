@@ -8,12 +8,14 @@ import { checkCallback } from './internal/callbacks.js';
 import type { Cluster } from './internal/cluster.js';
 import { isObject, parseJson } from './internal/encoding.js';
 import { platform } from './internal/platform.js';
+import { type Readings, readStoredValue } from './internal/stored-value.js';
 import type { Source } from './live.js';
 import type { ConfigOptions } from './options.js';
 
 /** Deeper keys keep their remaining slashes, so that no key can overflow a parser's stack. */
 const DEPTH_MAX = 32;
-const JSON_STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+/** The saved copy has the content types under this name, which earlier releases skip. */
+const TYPES_NAME = '//';
 
 /** A [Standard Schema](https://standardschema.dev), such as one from zod, Valibot or ArkType. */
 export interface StandardSchema<T> {
@@ -35,31 +37,32 @@ type Validated<T> =
 
 /**
  * A schema, or a function that returns the configuration or throws. In `tree`, numbers, booleans, null, arrays and
- * objects are read as JSON. `texts` has the values as they are stored, by the rest of their keys.
+ * objects are read as JSON, unless `tenure apply` has marked them as strings. `texts` has the values as they are
+ * stored, by the rest of their keys.
  */
 export type Parser<T> =
   StandardSchema<T> | ((tree: Record<string, unknown>, texts: ReadonlyMap<string, string>) => T | Promise<T>);
 
 type Values = ReadonlyMap<string, string>;
 
+/** A key's value, and how it is offered to the parser. */
+interface Setting {
+  path: string[];
+  readonly text: string;
+  readonly readings: Readings;
+  /** Whether it is offered in its other reading. */
+  isFlipped: boolean;
+  /** Whether its last name has a slash, as `example.org/team` does. */
+  isJoined: boolean;
+}
+
 function splitKey(key: string): string[] {
   const parts = key.split('/');
   return [...parts.slice(0, DEPTH_MAX - 1), parts.slice(DEPTH_MAX - 1).join('/')].filter(Boolean);
 }
 
-function quoteIfRounded(token: string): string {
-  return /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${token}"` : token;
-}
-
-/** A whole number that would be rounded stays text, also inside an array or object. */
-function readValue(text: string): unknown {
-  if (parseJson(text) === undefined) return text;
-  const json = parseJson(text.replace(JSON_STRING_OR_NUMBER, quoteIfRounded));
-  return typeof json === 'string' ? text : json;
-}
-
 /** If a key is also a folder, the folder counts. */
-function buildTree(values: Values, textKeys: ReadonlySet<string>): Record<string, unknown> {
+function buildTree(settings: readonly Setting[]): Record<string, unknown> {
   const folders = new Set<unknown>();
   const createFolder = () => {
     const folder = Object.create(null) as Record<string, unknown>;
@@ -68,41 +71,57 @@ function buildTree(values: Values, textKeys: ReadonlySet<string>): Record<string
   };
   // The holder lets the prefix itself be a key, with the whole configuration as JSON.
   const holder = createFolder();
-  for (const [key, text] of [...values].sort(([a], [b]) => (a < b ? -1 : 1))) {
+  for (const { path, readings, isFlipped } of settings) {
     let [folder, name] = [holder, 'root'];
-    for (const part of splitKey(key)) {
+    for (const part of path) {
       if (!folders.has(folder[name])) folder[name] = createFolder();
       [folder, name] = [folder[name] as Record<string, unknown>, part];
     }
-    if (!folders.has(folder[name])) folder[name] = textKeys.has(key) ? text : readValue(text);
+    if (!folders.has(folder[name])) folder[name] = readings[isFlipped ? 1 : 0];
   }
   return isObject(holder.root) ? holder.root : createFolder();
 }
 
+function findField(parsed: unknown, path: readonly string[]): unknown {
+  return path.reduce<unknown>((folder, name) => (isObject(folder) ? folder[name] : undefined), parsed);
+}
+
 /** A field that coerces its input to a string turns `1.10` into `'1.1'`. It gets the text, if it accepts that. */
-async function restoreTexts<T>(
-  schema: StandardSchema<T>,
-  values: Values,
-  textKeys: Set<string>,
-  parsed: T,
-): Promise<T> {
-  for (const [key, text] of values) {
-    const field = splitKey(key).reduce<unknown>(
-      (folder, name) => (isObject(folder) ? folder[name] : undefined),
-      parsed,
-    );
-    if (typeof field !== 'string' || field === text || textKeys.has(key) || field !== String(readValue(text))) continue;
-    const result = await schema['~standard'].validate(buildTree(values, textKeys.add(key)));
-    if (result.issues) textKeys.delete(key);
+async function restoreTexts<T>(schema: StandardSchema<T>, settings: readonly Setting[], parsed: T): Promise<T> {
+  for (const setting of settings) {
+    const { path, text, readings, isFlipped } = setting;
+    const field = findField(parsed, path);
+    if (typeof field !== 'string' || isFlipped || field === text || field === readings[0]) continue;
+    if (field !== String(readings[0])) continue;
+    setting.isFlipped = true;
+    const result = await schema['~standard'].validate(buildTree(settings));
+    if (result.issues) setting.isFlipped = false;
     else parsed = result.value;
   }
   return parsed;
 }
 
-async function parse<T>(prefix: string, parser: Parser<T>, values: Values): Promise<T> {
-  const textKeys = new Set<string>();
+/** A schema does not tell its types, so a value that it refuses is offered in another way. Returns whether it can be. */
+function offerDifferently(setting: Setting, refused: readonly string[]): boolean {
+  const { path } = setting;
+  if (!refused.every((name, at) => name === path[at])) return false;
+  if (refused.length === path.length) return !setting.isFlipped && (setting.isFlipped = true);
+  if (refused.length === 0 || setting.isJoined) return false;
+  setting.path = [...path.slice(0, refused.length - 1), path.slice(refused.length - 1).join('/')];
+  return (setting.isJoined = true);
+}
+
+async function parse<T>(prefix: string, parser: Parser<T>, values: Values, types: Values): Promise<T> {
+  const settings = [...values]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([key, text]): Setting => {
+      const readings = readStoredValue(text, types.get(key));
+      return { path: splitKey(key), text, readings, isFlipped: false, isJoined: false };
+    });
+  const misfit = (path: readonly string[] = []) =>
+    new Invalid(`${prefix}${path.join('/')} is missing, or does not fit its field`);
   for (;;) {
-    const tree = buildTree(values, textKeys);
+    const tree = buildTree(settings);
     let result: Validated<T>;
     try {
       result =
@@ -112,15 +131,18 @@ async function parse<T>(prefix: string, parser: Parser<T>, values: Values): Prom
     } catch (cause) {
       throw new Invalid(`${prefix}: the parser has refused the values`, { cause });
     }
-    if (!result.issues)
-      return '~standard' in parser ? restoreTexts(parser, values, textKeys, result.value) : result.value;
+    if (!result.issues) {
+      const { value } = result;
+      // Only a map takes a name with a slash. An object would drop it.
+      const dropped = settings.find(({ path, isJoined }) => isJoined && findField(value, path) === undefined);
+      if (dropped) throw misfit(dropped.path);
+      return '~standard' in parser ? restoreTexts(parser, settings, value) : value;
+    }
     const paths = result.issues.map(({ path = [] }) =>
-      path.map((part) => String(typeof part === 'object' ? part.key : part)).join('/'),
+      path.map((part) => String(typeof part === 'object' ? part.key : part)),
     );
-    // A schema does not tell its types. A field that refuses a value as JSON may be a string, so it gets the text.
-    const refused = [...values.keys()].filter((key) => !textKeys.has(key) && paths.includes(splitKey(key).join('/')));
-    if (refused.length === 0) throw new Invalid(`${prefix}${paths[0] ?? ''} is missing, or does not fit its field`);
-    for (const key of refused) textKeys.add(key);
+    const changed = settings.filter((setting) => paths.some((path) => offerDifferently(setting, path)));
+    if (changed.length === 0) throw misfit(paths[0]);
   }
 }
 
@@ -141,11 +163,12 @@ export function configSource<T>(
   }
   return {
     prefix,
-    async convert(values) {
-      const value = await parse(prefix, parser, values);
+    async convert(values, types) {
+      const value = await parse(prefix, parser, values, types);
       if (file === undefined) return value;
       try {
-        const text = JSON.stringify(Object.fromEntries(values), null, 2);
+        const typed = types.size > 0 ? { [TYPES_NAME]: JSON.stringify(Object.fromEntries(types)) } : {};
+        const text = JSON.stringify({ ...Object.fromEntries(values), ...typed }, null, 2);
         if (storage) storage.setItem(file, text);
         else await platform.replaceFile(file, text);
       } catch (error) {
@@ -158,7 +181,9 @@ export function configSource<T>(
       try {
         const saved = parseJson(storage ? (storage.getItem(file) ?? '') : platform.readFile(file));
         if (!isObject(saved) || Object.values(saved).some((text) => typeof text !== 'string')) return undefined;
-        return { value: await parse(prefix, parser, new Map(Object.entries(saved as Record<string, string>))) };
+        const { [TYPES_NAME]: typed = '{}', ...texts } = saved as Record<string, string>;
+        const types = new Map(Object.entries(JSON.parse(typed) as Record<string, string>));
+        return { value: await parse(prefix, parser, new Map(Object.entries(texts)), types) };
       } catch {
         // The caller reports why the cluster's values could not be used.
         return undefined;

@@ -9,7 +9,7 @@ import type { Cluster } from './internal/cluster.js';
 import { toBytes, toText } from './internal/encoding.js';
 import { Freshness } from './internal/freshness.js';
 import { ignore, Notifier, now, sleep, Task } from './internal/time.js';
-import { Watch } from './watch.js';
+import { contentTypes, Watch } from './watch.js';
 
 const RETRY_DELAY_MS = 1000;
 /** Extra time for the first value, so that the watch's more precise error can arrive first. */
@@ -18,8 +18,8 @@ const GRACE_MS = 250;
 /** @internal */
 export interface Source<T> {
   prefix: string;
-  /** Gets the values by the rest of their keys. Throws `Invalid` to keep the last result. */
-  convert(values: ReadonlyMap<string, string>): T | Promise<T>;
+  /** Gets the values and content types by the rest of their keys. Throws `Invalid` to keep the last result. */
+  convert(values: ReadonlyMap<string, string>, types: ReadonlyMap<string, string>): T | Promise<T>;
   /** Returns what to start with if the cluster has nothing usable. */
   load?(): Promise<{ value: T } | undefined>;
 }
@@ -58,7 +58,7 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
     const task = new Task([parent, cluster.closing]);
     const freshness = new Freshness(cluster, source.prefix, task.signal);
     const startedAt = now();
-    const values = new Map<string, string>();
+    const [values, types] = [new Map<string, string>(), new Map<string, string>()];
     let watch: Watch | undefined;
     const readNext = async (wait?: number) => {
       const current =
@@ -72,14 +72,16 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
         throw new Unavailable(`cannot read ${source.prefix}: timed out`);
       }
       watch = current;
-      if (revision.isSnapshot) values.clear();
-      for (const { key, text } of revision.changes) {
-        const name = toText(key.subarray(prefix.length));
-        if (text === undefined) values.delete(name);
-        else values.set(name, text);
+      if (revision.isSnapshot) for (const map of [values, types]) map.clear();
+      for (const change of revision.changes) {
+        const [name, type] = [toText(change.key.subarray(prefix.length)), contentTypes.get(change)];
+        if (change.text === undefined) values.delete(name);
+        else values.set(name, change.text);
+        if (type === undefined) types.delete(name);
+        else types.set(name, type);
       }
       freshness.isAccepted = false;
-      const value = await source.convert(values);
+      const value = await source.convert(values, types);
       freshness.isAccepted = true;
       return value;
     };

@@ -52,10 +52,18 @@ export interface Revision {
 
 type Line = Partial<JsonEntry> & { type: string; revision: number; initial?: boolean; partial?: boolean };
 
+/**
+ * The content types of changes, which only `config` needs.
+ * @internal
+ */
+export const contentTypes = new WeakMap<Change, string>();
+
 function decodeChange(line: Line): Change {
   const key = fromJsonField(line.key, line.key_base64);
   const value = line.type === 'put' ? fromJsonField(line.value, line.value_base64) : undefined;
-  return { key, name: line.key ?? toText(key), value, text: value && (line.value ?? toText(value)) };
+  const change = { key, name: line.key ?? toText(key), value, text: value && (line.value ?? toText(value)) };
+  if (value && line.content_type) contentTypes.set(change, line.content_type);
+  return change;
 }
 
 /**

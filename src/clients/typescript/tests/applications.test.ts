@@ -167,6 +167,7 @@ test('an exported schema accepts what config accepts', async () => {
   await using config = await t.config('shop/', schema);
   assert.deepEqual(config.value, { version: '1.10', ratio: '0.5', db: { pool: 4, url: 'http://h/ä' } });
   await assert.rejects(t.put('shop/db/pool', 'many'), /must be an integer/);
+  await assert.rejects(t.put('shop/db/url', 'not set yet'), /must match/);
   const { revision } = await t.apply('shop/', new Map([['db/pool', '5']]), { keepExtra: true });
   assert.equal((await t.apply('shop/', {}, { keepExtra: true })).deleted, 0);
   await assert.rejects(t.apply('shop/', values, { dry_run: true } as never), Invalid);
@@ -277,4 +278,42 @@ test('a test server ignores other variables, and ends with its process', async (
     ),
   );
   await assert.rejects(run('./none'), /set TENURE_BIN/);
+});
+
+test('the keys of a prefix are the document that the manual defines', async () => {
+  const file = process.env.TENURE_DOCUMENT_CASES ?? 'document.json';
+  const cases = JSON.parse(readFileSync(file, 'utf8')) as {
+    keys: Record<string, [string, string]>;
+    document: object;
+  }[];
+  await using member = await new Member().start();
+  const client = new Tenure(member.endpoint, { onWarning: () => undefined });
+  const store = async (prefix: string, keys: Record<string, [string, string?]>) => {
+    const items = Object.entries(keys).map(([name, [value, content_type]]) => ({
+      key: prefix + name,
+      value,
+      content_type,
+    }));
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' } };
+    assert.ok(
+      (await fetch(`http://${member.endpoint}/v1/apply`, { ...request, body: JSON.stringify({ prefix, items }) })).ok,
+    );
+  };
+  const saved = { file: join(member.directory, 'saved.json') };
+  const copy = (tree: object) =>
+    Object.keys(tree).length > 0 ? (JSON.parse(JSON.stringify(tree)) as object) : assert.fail();
+  for (const { keys, document } of cases) {
+    await store('document/', keys);
+    // No key is below the second prefix, so the program starts from its file.
+    for (const prefix of ['document/', 'nowhere/']) {
+      await using config = await client.config(prefix, copy, saved);
+      assert.deepEqual(config.value, document);
+    }
+  }
+  const [string, yaml] = ['text/plain; type=string', 'application/yaml'];
+  await store('typed/', { port: ['80', string], mode: ['0755', yaml], word: ['True', yaml], 'labels/a.org/b': ['1'] });
+  const schema = z.object({ port: z.int(), mode: z.int(), word: z.string(), labels: z.record(z.string(), z.string()) });
+  await using config = await client.config('typed/', schema);
+  assert.deepEqual(config.value, { port: 80, mode: 493, word: 'True', labels: { 'a.org/b': '1' } });
+  await client.close();
 });

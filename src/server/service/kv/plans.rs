@@ -8,6 +8,7 @@ use crate::model::{
     Caller, ChangesOp, DeleteReason, DiffOp, Failure, HistoryItem, KeyPattern, KeyRange, KeyValue, ListOp, Need,
     Rejection, Revert, Reverted, Revision, limits,
 };
+use crate::schema::scalars::is_type_mark;
 use crate::service::{Answer, Context, Past, ReadOptions};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -61,6 +62,17 @@ pub(crate) struct ChangePlan {
     former_bytes: usize,
 }
 
+fn has_wanted_type(stored: &KeyValue, wanted: Option<&str>) -> bool {
+    let is_mark = |content_type| is_type_mark(content_type, &stored.value);
+    match (stored.content_type.as_deref(), wanted) {
+        // Most sources have no content types, so leaving one out is no reason to write a key.
+        (stored, None) => !stored.is_some_and(is_mark),
+        // `get --tree` prints JSON as a string if that is the only way to keep its bytes.
+        (Some("application/json"), Some(wanted)) if is_mark(wanted) => true,
+        (stored, wanted) => stored == wanted,
+    }
+}
+
 impl ChangePlan {
     fn add_change(&mut self, key: Bytes, mut before: Option<KeyValue>, after: Option<TypedValue>) {
         if !self.size.add_change(&key, after.as_ref().map(|(value, _)| value)) {
@@ -77,9 +89,8 @@ impl ChangePlan {
 
     /// Plans one key of an apply.
     fn add_key(&mut self, op: &ApplyOp, key: Bytes, stored: Option<KeyValue>, wanted: Option<TypedValue>) {
-        // Most sources have no content types, so leaving one out is no reason to write a key.
         let is_same = stored.as_ref().zip(wanted.as_ref()).is_some_and(|(stored, (value, content_type))| {
-            stored.value == value && (content_type.is_none() || stored.content_type == *content_type)
+            stored.value == value && has_wanted_type(stored, content_type.as_deref())
         });
         if op.exclude.iter().any(|pattern| pattern.matches(&key)) {
             self.excluded += 1;

@@ -58,9 +58,9 @@ impl Validation {
             if checked > SCHEMAS_PER_WRITE_MAX {
                 return Err(invalid("keys", format!("one write can touch {SCHEMAS_PER_WRITE_MAX} schemas: split it")));
             }
-            match self.cache.compile(&stored.value) {
-                Ok(schema) => violations.append(schema.check(&scope.0, &entries, &mut can_show)),
-                Err(why) => violations.add(scope, &stored.key, format!("must be replaced or removed, because {why}")),
+            // Before release 0.4.0, anything could be stored under a schema's key. `doctor` names such keys.
+            if let Ok(schema) = self.cache.compile(&stored.value) {
+                violations.append(schema.check(&scope.0, &entries, &mut can_show));
             }
         }
         if violations.is_empty() { Ok(()) } else { Err(violations.to_rejection().into()) }

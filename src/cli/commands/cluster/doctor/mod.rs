@@ -8,6 +8,7 @@ pub(super) mod members;
 
 use crate::args::Doctor;
 use crate::client::without_namespace;
+use crate::commands::configuration::stored_schemas::report_false_schemas;
 use crate::exit::{self, CliError};
 use crate::node::doctor::facts::ClusterFacts;
 use crate::node::doctor::{Finding, Level, build_json_report, run_checks};
@@ -15,7 +16,9 @@ use crate::output::{Mode, escape_multiline};
 use crate::session::Session;
 use crate::session::destination::qualify_cluster_commands;
 use owo_colors::Style;
+use std::time::Duration;
 
+const SCHEMAS_TIMEOUT: Duration = Duration::from_secs(5);
 const PERMISSION_HINT: &str = "check that --user names a cluster-wide user with the role `on-call`, `operator` or \
     `root`. Users that belong to a namespace cannot run doctor";
 
@@ -26,7 +29,11 @@ pub(crate) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliE
     let examined = Box::pin(examine_cluster(session))
         .await
         .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;
-    let findings = run_checks(&examined);
+    let mut findings = run_checks(&examined);
+    // This only adds notes, and must not hold up an emergency.
+    if findings.iter().all(|finding| finding.level != Level::Now) {
+        tokio::time::timeout(SCHEMAS_TIMEOUT, Box::pin(report_false_schemas(session, &mut findings))).await.ok();
+    }
     match mode {
         Mode::Human => print_findings(session, &examined, &findings)?,
         Mode::Ndjson => findings.iter().try_for_each(|finding| session.out.print_json_line(finding))?,

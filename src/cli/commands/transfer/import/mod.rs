@@ -61,7 +61,7 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     let from_stdin = args.file == Path::new("-");
     let shown = if from_stdin { "standard input".to_owned() } else { args.file.display().to_string() };
     let named = args.format.from.or_else(|| formats::detect_by_file_name(&args.file));
-    if (args.documents.is_some() || !args.format.profile.is_empty())
+    if (args.format.documents.is_some() || !args.format.profile.is_empty())
         && !matches!(named, Some(Form::Yaml | Form::Properties))
     {
         let problem =
@@ -176,7 +176,7 @@ async fn prepare_upload(
         return Ok(PreparedUpload::from_lines(form, text, Vec::new()));
     }
     let layout =
-        Layout { separator: &args.format.separator, profiles: &args.format.profile, documents: args.documents };
+        Layout { separator: &args.format.separator, profiles: &args.format.profile, documents: args.format.documents };
     let converted = formats::convert(&text, form, layout).map_err(|why| {
         let error = CliError::other(format!("{shown}, read as {}: {why}", form_name(form)));
         if args.format.from.is_some() {

@@ -18,20 +18,15 @@ from decimal import Decimal
 from typing import Any, Literal, TypeVar, Union
 
 from .._errors import Invalid
+from .document import Folder, Leaf, build_tree, read_leaf
 
 T = TypeVar("T")
 
-# Deeper keys keep their remaining slashes, so that no key can overflow the stack.
-DEPTH_MAX = 32
 UNIONS = (Union, getattr(types, "UnionType", Union))
 SEQUENCES = {list: list, set: set, frozenset: frozenset, tuple: tuple, abc.Sequence: list}
 
 
-class Leaf(str):
-    """The value of a key, which has not been read as text or as JSON yet."""
-
-
-class Fraction(Leaf):
+class Fraction(str):
     """A JSON number with all its digits, which a float would lose."""
 
 
@@ -61,42 +56,47 @@ def field_types(kind: Any) -> dict[str, Any]:
         raise Invalid(f"cannot resolve the annotations of {kind.__name__}: {error}") from None
 
 
-def read_tree(schema: type[T], prefix: str, values: dict[str, str]) -> T:
-    root: dict[str, Any] = {}
-    # If a key is also a folder, the folder counts.
-    for key, text in values.items():
-        node, parts = root, [part for part in key.split("/", DEPTH_MAX - 1) if part]
-        for part in parts[:-1]:
-            if not isinstance(node.get(part), dict):
-                node[part] = {}
-            node = node[part]
-        if parts and not isinstance(node.get(parts[-1]), dict):
-            node[parts[-1]] = Leaf(text)
-    return typing.cast(T, convert(schema, root if root or "" not in values else Leaf(values[""]), prefix.rstrip("/")))
+def read_tree(schema: type[T], prefix: str, values: dict[str, str], content_types: dict[str, str]) -> T:
+    return typing.cast(T, convert(schema, build_tree(values, content_types), prefix.rstrip("/")))
 
 
-def to_json(node: Any) -> Any:
+def to_json(leaf: Leaf) -> Any:
+    try:
+        return json.loads(leaf.source or "")
+    except (ValueError, RecursionError):
+        return str(leaf)
+
+
+def to_data(node: Any) -> Any:
+    """Reads a value whose field takes anything."""
     if isinstance(node, dict):
-        return {name: to_json(child) for name, child in node.items()}
+        return {name: to_data(child) for name, child in node.items()}
     if isinstance(node, Leaf):
-        try:
-            return json.loads(node)
-        except (ValueError, RecursionError):
-            return str(node)
+        return str(node) if node.prefers_text else to_json(node)
     return node
+
+
+def list_entries(node: dict[str, Any], kind: Any) -> dict[str, Any]:
+    """In a map of single values, a name such as `example.org/team` keeps its slash."""
+    singles = (str, int, float, bool, type(None), Literal, *SEQUENCES)
+    is_single = all((typing.get_origin(option) or option) in singles for option in list_options(kind))
+    has_folders = any(isinstance(child, Folder) for child in node.values())
+    return node.flat if isinstance(node, Folder) and is_single and has_folders else node
 
 
 def convert(kind: Any, node: Any, path: str) -> Any:
     origin, arguments = typing.get_origin(kind) or kind, typing.get_args(kind)
     wrong = Invalid(f"{path} does not fit its field: expected {getattr(kind, '__name__', kind)}")
     if kind is Any or kind is object:
-        return to_json(node)
+        return to_data(node)
     if hasattr(kind, "__supertype__"):
         return convert(kind.__supertype__, node, path)
     if origin in UNIONS:
-        errors = []
-        # Every value fits `str`, so the other types go first. The text "null" stays text.
-        for option in sorted(arguments, key=lambda option: (option is type(None), option is str)):
+        if isinstance(node, Leaf) and node.is_null and type(None) in arguments:
+            return None
+        errors, prefers_text = [], isinstance(node, Leaf) and node.prefers_text
+        # Every value fits `str`, so the other types go first, unless it is marked as a string. "null" stays text.
+        for option in sorted(arguments, key=lambda option: (option is type(None), (option is str) != prefers_text)):
             try:
                 return convert(option, node, path)
             except Invalid as error:
@@ -120,7 +120,8 @@ def convert(kind: Any, node: Any, path: str) -> Any:
     elif origin in (dict, abc.Mapping):
         if isinstance(value, dict):
             names, items = arguments or (str, Any)
-            return {convert(names, Leaf(n), path): convert(items, v, f"{path}/{n}") for n, v in value.items()}
+            entries = list_entries(value, items).items()
+            return {convert(names, read_leaf(n, ""), path): convert(items, v, f"{path}/{n}") for n, v in entries}
     elif origin in SEQUENCES:
         if isinstance(value, list):
             is_fixed = origin is tuple and arguments and arguments[-1] is not ...
@@ -193,14 +194,17 @@ def prepare_for_model(kind: Any, node: Any) -> Any:
         numeric = next((option for option in options if option in (float, Decimal)), float)
         return numeric(str(node))
     if isinstance(node, Leaf):
+        if node.is_null and (type(None) in options or Any in options):
+            return None
         # In a union without `str`, the first type decides. If pydantic refuses that, it gets the text.
         has_str = typing.get_origin(kind) in UNIONS and str in typing.get_args(kind)
-        if not has_str and not takes_text(options[0], node):
+        if not has_str and not takes_text(options[0], node) and not (node.prefers_text and Any in options):
             with contextlib.suppress(ValueError, RecursionError):
-                return prepare_for_model(kind, json.loads(node, parse_float=Fraction))
+                return prepare_for_model(kind, json.loads(node.source or "", parse_float=Fraction))
         return str(node)
     if isinstance(node, dict):
-        return {name: prepare_for_model(find_child_type(options, name), child) for name, child in node.items()}
+        entries = list_entries(node, find_child_type(options, "/")).items()
+        return {name: prepare_for_model(find_child_type(options, name), child) for name, child in entries}
     if isinstance(node, list):
         return [prepare_for_model(find_child_type(options, index), child) for index, child in enumerate(node)]
     return node

@@ -19,6 +19,20 @@ from .config_schema import SEQUENCES, UNIONS, check_schema, field_types, has_def
 
 SCALARS = {str: "string", pathlib.Path: "string", bool: "boolean", int: "integer", float: "number", type(None): "null"}
 BOOLEAN_WORDS = ["0", "1", "f", "t", "n", "y", "no", "yes", "off", "on", "false", "true"]
+# Pydantic takes more than the standard's formats, such as a time without a zone. These refuse what is plainly none.
+MOMENT = r"^(\d{4}-\d\d-\d\d([Tt _]\d\d:\d\d.*)?|[+-]?[\d.eE]+)$"
+ADDRESS = r"^(\d{1,3}(\.\d{1,3}){3}|[\da-fA-F]*:[\da-fA-F:.]+(%.+)?)(/[\d.]+)?$"
+FORMAT_PATTERNS = {
+    "uri": r"^\s*[A-Za-z][A-Za-z\d+.-]*:",
+    "multi-host-uri": r"^\s*[A-Za-z][A-Za-z\d+.-]*:",
+    "uuid": r"^(urn:uuid:|\{)?[\da-fA-F]{8}(-?[\da-fA-F]{4}){3}-?[\da-fA-F]{12}\}?$",
+    "date": MOMENT,
+    "time": r"^(\d\d:\d\d.*|[\d.]+)$",
+    "duration": r"^[+-]?[Pp\d]",
+    "email": "@",
+    "name-email": "@",
+    "ip": ADDRESS,
+}
 
 
 def export_schema(kind: Any) -> Json:
@@ -83,8 +97,12 @@ def describe_model(kind: Any, at: str) -> Json:
     class Generator(base):  # type: ignore[misc]
         def generate_inner(self, schema: Json) -> Json:
             described: Json = super().generate_inner(schema)
-            # Pydantic takes a time without a zone, a duration in seconds, and duplicates for a set.
-            described.pop("format", None)
+            name = described.pop("format", None)
+            # `uuid4`, `date-time` and `ipvanyaddress` count as the format with which they begin.
+            pattern = next((each for start, each in FORMAT_PATTERNS.items() if str(name).startswith(start)), None)
+            if pattern:
+                described.setdefault("pattern", pattern)
+            # It also takes duplicates for a set.
             described.pop("uniqueItems", None)
             return described
 

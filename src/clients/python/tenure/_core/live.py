@@ -35,6 +35,8 @@ T = TypeVar("T")
 Source = Callable[[Freshness, Transport, Job[T]], Awaitable[None]]
 
 RETRY_DELAY = 1.0
+# The file has the content types under this name, which earlier releases skip.
+TYPES_NAME = "//"
 # How long the first read in a forked child waits for the current value.
 CATCH_UP_TIMEOUT = 2.0
 
@@ -105,19 +107,25 @@ class ConfigSource(Generic[T]):
 
     async def follow(self, freshness: Freshness, transport: Transport, job: Job[T]) -> None:
         values: dict[str, str] = {}
+        types: dict[str, str] = {}
 
         async def deliver(revision: Revision) -> None:
             if revision.is_snapshot:
                 values.clear()
+                types.clear()
             for change in revision.changes:
                 name, text = change.key[len(self._raw_prefix) :].decode(errors="replace"), change.text
                 if text is None:
                     values.pop(name, None)
                 else:
                     values[name] = text
+                types.pop(name, None)
+                if text is not None and change._content_type:
+                    types[name] = change._content_type
             try:
                 # The program's validators and the disk must not delay renewals.
-                publish_if_new(job, await run_blocking(functools.partial(self._read_and_save, dict(values))))
+                read = functools.partial(self._read_and_save, dict(values), dict(types))
+                publish_if_new(job, await run_blocking(read))
                 freshness.is_rejecting = False
             except Invalid as error:
                 freshness.is_rejecting = True
@@ -145,14 +153,15 @@ class ConfigSource(Generic[T]):
         with contextlib.suppress(OSError, Invalid):
             values = parse_object(self._file.read_bytes()) if self._file else None
             if values is not None and all(isinstance(text, str) for text in values.values()):
-                return read_tree(self._schema, self._prefix, values)
+                types = parse_object(values.pop(TYPES_NAME, "{}").encode()) or {}
+                return read_tree(self._schema, self._prefix, values, {name: str(kind) for name, kind in types.items()})
         return None
 
-    def _read_and_save(self, values: dict[str, str]) -> T:
-        value = read_tree(self._schema, self._prefix, values)
+    def _read_and_save(self, values: dict[str, str], types: dict[str, str]) -> T:
+        value = read_tree(self._schema, self._prefix, values, types)
         if self._file:
             try:
-                save(self._file, values)
+                save(self._file, {**values, TYPES_NAME: json.dumps(types)} if types else values)
             except OSError as error:
                 log.warning("cannot save the configuration in %s: %s", self._file, error)
         return value

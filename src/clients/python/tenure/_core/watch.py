@@ -119,7 +119,8 @@ class Follower:
                 line = await stream.read_line()
             self._pause, kind, whole = PAUSE_FIRST, line.get("type"), None
             if kind in ("put", "delete"):
-                change = Change(decode_field("key", line), decode_field("value", line) if kind == "put" else None)
+                value = decode_field("value", line) if kind == "put" else None
+                change = Change(decode_field("key", line), value, line.get("content_type"))
                 (snapshot if line.get("initial") else changes).append(change)
                 if not line.get("initial") and not line.get("partial"):
                     whole, changes = Revision(line["revision"], False, changes), []

@@ -4,6 +4,7 @@
 //! only ever holds such a state, and is replaced as a whole.
 
 mod tree;
+mod value;
 
 use crate::internal::freshness::Freshness;
 use crate::internal::http::random;
@@ -18,11 +19,14 @@ use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::watch;
+use value::Stored;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The values below the prefix, by the rest of their keys.
-type Values = BTreeMap<String, String>;
+type Values = BTreeMap<String, Stored>;
+/// The file has the content types under this name, which earlier releases skip.
+const TYPES_NAME: &str = "//";
 
 impl Tenure {
     /// Reads the keys below a prefix into your type, and keeps the result up to date until you drop it.
@@ -181,7 +185,9 @@ impl Source {
         for change in &revision.changes {
             let name = String::from_utf8_lossy(change.key.get(self.prefix.len()..).unwrap_or_default()).into_owned();
             match change.text() {
-                Some(text) => values.insert(name, text.into_owned()),
+                Some(text) => {
+                    values.insert(name, Stored { text: text.into_owned(), content_type: change.content_type.clone() })
+                }
                 None => values.remove(&name),
             };
         }
@@ -189,16 +195,31 @@ impl Source {
 }
 
 fn load<T: DeserializeOwned>(file: &Path) -> Option<T> {
-    tree::deserialize(&serde_json::from_slice(&std::fs::read(file).ok()?).ok()?).ok()
+    let mut texts: BTreeMap<String, String> = serde_json::from_slice(&std::fs::read(file).ok()?).ok()?;
+    let types = texts.remove(TYPES_NAME).and_then(|types| serde_json::from_str(&types).ok());
+    let mut types: BTreeMap<String, String> = types.unwrap_or_default();
+    let add_type = |(name, text): (String, String)| {
+        let content_type = types.remove(&name);
+        (name, Stored { text, content_type })
+    };
+    tree::deserialize(&texts.into_iter().map(add_type).collect()).ok()
 }
 
 fn save(file: &Path, values: &Values) -> std::io::Result<()> {
+    let mut texts: BTreeMap<&str, String> =
+        values.iter().map(|(name, stored)| (&**name, stored.text.clone())).collect();
+    let types = values.iter().filter_map(|(name, stored)| Some((name, stored.content_type.as_ref()?)));
+    // Earlier releases would not skip the types beside a key that holds the whole configuration.
+    let types: BTreeMap<_, _> = types.filter(|(name, _)| !name.is_empty()).collect();
+    if !types.is_empty() {
+        texts.insert(TYPES_NAME, serde_json::to_string(&types)?);
+    }
     let mut options = std::fs::OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     // Several processes may share the file.
     let temporary = file.with_added_extension(format!("{:x}", random().map_err(std::io::Error::other)?));
     let mut output = options.write(true).create_new(true).open(&temporary)?;
-    let written = output.write_all(&serde_json::to_vec_pretty(values)?).and_then(|()| output.sync_all());
+    let written = output.write_all(&serde_json::to_vec_pretty(&texts)?).and_then(|()| output.sync_all());
     written.and_then(|()| std::fs::rename(&temporary, file)).inspect_err(|_| drop(std::fs::remove_file(&temporary)))
 }

@@ -3,26 +3,35 @@
 //! Invariant: an error names the key but never shows its value, which may be a secret.
 
 use super::Values;
-use serde::de::value::{Error, MapDeserializer};
+use super::value::Reading;
+use serde::de::value::{Error, MapAccessDeserializer, MapDeserializer};
 use serde::de::{DeserializeOwned, Deserializer, Error as _, IntoDeserializer, Visitor};
 use serde_json::Value;
+use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::vec;
 
 /// Deeper keys keep their remaining slashes, so that no key can overflow the stack.
 const DEPTH_MAX: usize = 32;
 
 /// Returns the value, or a message that continues the prefix.
 pub(super) fn deserialize<T: DeserializeOwned>(values: &Values) -> Result<T, String> {
+    let readings: Vec<_> = values.iter().map(|(key, stored)| (key, stored.read())).collect();
     let mut root = Node::default();
-    for (key, text) in values {
-        let parts = key.splitn(DEPTH_MAX, '/').filter(|part| !part.is_empty());
-        let node = parts.fold(&mut root, |node, part| node.children.entry(part).or_default());
-        node.leaf = Some(Leaf { key, text });
+    for (key, value) in &readings {
+        root.insert(key, Leaf { key, value }, DEPTH_MAX);
     }
-    T::deserialize(root).map_err(|error| {
-        let message = error.to_string();
-        message.strip_prefix(KEY_MARK).map_or_else(|| format!(": {message}"), str::to_owned)
-    })
+    loop {
+        let has_joined_names = &Cell::new(false);
+        match T::deserialize(Reader { place: root.to_place(), map: None, has_joined_names }) {
+            Ok(value) => return Ok(value),
+            Err(_) if has_joined_names.get() => {}
+            Err(error) => {
+                let message = error.to_string();
+                return Err(message.strip_prefix(KEY_MARK).map_or_else(|| format!(": {message}"), str::to_owned));
+            }
+        }
+    }
 }
 
 /// Starts a message that begins with a key.
@@ -33,20 +42,19 @@ const KEY_MARK: char = '\0';
 struct Node<'a> {
     leaf: Option<Leaf<'a>>,
     children: BTreeMap<&'a str, Node<'a>>,
+    /// All keys below it, by the rest of their names.
+    descendants: Vec<(&'a str, Leaf<'a>)>,
+    /// Whether it has turned out to be a map of single values, whose names keep their slashes.
+    is_flat: Cell<bool>,
 }
 
 #[derive(Clone, Copy)]
 struct Leaf<'a> {
     key: &'a str,
-    text: &'a str,
+    value: &'a Reading,
 }
 
 impl Leaf<'_> {
-    /// Returns the value as JSON, or as a string if it is not JSON.
-    fn to_json(self) -> Value {
-        serde_json::from_str(self.text).unwrap_or_else(|_| self.text.into())
-    }
-
     fn read<T>(self, value: Value, read: impl FnOnce(Value) -> serde_json::Result<T>) -> Result<T, Error> {
         read(value).map_err(|error| {
             let message = error.to_string();
@@ -57,12 +65,64 @@ impl Leaf<'_> {
 }
 
 impl<'a> Node<'a> {
-    fn as_leaf(&self) -> Option<Leaf<'a>> {
-        self.leaf.filter(|_| self.children.is_empty())
+    fn insert(&mut self, rest: &'a str, leaf: Leaf<'a>, depth_left: usize) {
+        let trimmed = rest.trim_start_matches('/');
+        if trimmed.is_empty() {
+            return self.leaf = Some(leaf);
+        }
+        self.descendants.push((rest, leaf));
+        let (name, after) = trimmed.split_once('/').filter(|_| depth_left > 1).unwrap_or((trimmed, ""));
+        self.children.entry(name).or_default().insert(after, leaf, depth_left - 1);
+    }
+
+    fn to_place(&'a self) -> Place<'a> {
+        self.leaf.filter(|_| self.children.is_empty()).map_or(Place::Folder(self), Place::Key)
     }
 }
 
-impl<'de> IntoDeserializer<'de> for Node<'_> {
+#[derive(Clone, Copy)]
+enum Place<'a> {
+    Key(Leaf<'a>),
+    Folder(&'a Node<'a>),
+}
+
+#[derive(Clone, Copy)]
+struct Reader<'a> {
+    place: Place<'a>,
+    /// The folder above, if it is read as a map.
+    map: Option<&'a Node<'a>>,
+    has_joined_names: &'a Cell<bool>,
+}
+
+impl<'a> Reader<'a> {
+    fn read_folder<'de>(
+        self,
+        node: &'a Node<'a>,
+        is_map: bool,
+    ) -> MapDeserializer<'de, vec::IntoIter<(&'a str, Self)>, Error> {
+        let below = |place| Self { place, map: is_map.then_some(node), ..self };
+        let entries: Vec<_> = if node.is_flat.get() {
+            node.descendants.iter().map(|(name, leaf)| (*name, below(Place::Key(*leaf)))).collect()
+        } else {
+            node.children.iter().map(|(name, child)| (*name, below(child.to_place()))).collect()
+        };
+        MapDeserializer::new(entries.into_iter())
+    }
+
+    /// Reads a field that cannot be a folder. If a map has one there, that is a name such as `example.org/team`.
+    fn read_single<'de, V: Visitor<'de>>(self, to_json: fn(&Reading) -> Value, visitor: V) -> Result<V::Value, Error> {
+        match (self.place, self.map) {
+            (Place::Key(leaf), _) => leaf.read(to_json(leaf.value), |json| json.deserialize_any(visitor)),
+            (Place::Folder(_), Some(map)) if !map.is_flat.replace(true) => {
+                self.has_joined_names.set(true);
+                Err(Error::custom("a name has a slash"))
+            }
+            (Place::Folder(_), _) => self.deserialize_any(visitor),
+        }
+    }
+}
+
+impl<'de> IntoDeserializer<'de> for Reader<'_> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
@@ -70,33 +130,67 @@ impl<'de> IntoDeserializer<'de> for Node<'_> {
     }
 }
 
-impl<'de> Deserializer<'de> for Node<'_> {
+macro_rules! read_single {
+    ($to_json:expr => $($method:ident)*) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            self.read_single($to_json, visitor)
+        }
+    )*};
+}
+
+impl<'de> Deserializer<'de> for Reader<'_> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.as_leaf() {
-            Some(leaf) => leaf.read(leaf.to_json(), |json| json.deserialize_any(visitor)),
-            None => MapDeserializer::new(self.children.into_iter()).deserialize_any(visitor),
+        match self.place {
+            Place::Key(leaf) if leaf.value.prefers_text => self.deserialize_str(visitor),
+            Place::Key(_) => self.deserialize_seq(visitor),
+            Place::Folder(node) => self.read_folder(node, false).deserialize_any(visitor),
         }
     }
 
-    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.as_leaf() {
-            Some(leaf) => leaf.read(leaf.text.into(), |text| text.deserialize_any(visitor)),
-            None => self.deserialize_any(visitor),
+    read_single!(|value| value.text.as_str().into() => deserialize_str deserialize_string deserialize_char);
+    read_single!(|value| value.json.clone() => deserialize_bool deserialize_f32 deserialize_f64 deserialize_seq
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 deserialize_unit);
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.place {
+            Place::Key(_) => self.deserialize_seq(visitor),
+            Place::Folder(node) => self.read_folder(node, true).deserialize_any(visitor),
         }
     }
 
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_str(visitor)
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        match self.place {
+            Place::Key(_) => self.deserialize_seq(visitor),
+            Place::Folder(_) => self.deserialize_any(visitor),
+        }
     }
 
-    fn deserialize_char<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_str(visitor)
+    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_seq(visitor)
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        _: usize,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.deserialize_seq(visitor)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_some(self)
+        match self.place {
+            Place::Key(leaf) if leaf.value.is_null => visitor.visit_none(),
+            _ => visitor.visit_some(self),
+        }
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Error> {
@@ -109,22 +203,22 @@ impl<'de> Deserializer<'de> for Node<'_> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        match self.as_leaf() {
-            Some(leaf) => leaf.read(leaf.to_json(), |json| json.deserialize_enum(name, variants, visitor)),
-            None => visitor.visit_enum(serde::de::value::MapAccessDeserializer::new(MapDeserializer::new(
-                self.children.into_iter(),
-            ))),
+        match self.place {
+            Place::Key(leaf) => {
+                let Reading { text, json, .. } = leaf.value;
+                let json = if variants.contains(&text.as_str()) { text.as_str().into() } else { json.clone() };
+                leaf.read(json, |json| json.deserialize_enum(name, variants, visitor))
+            }
+            Place::Folder(node) => visitor.visit_enum(MapAccessDeserializer::new(self.read_folder(node, false))),
         }
     }
 
-    serde::forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 bytes byte_buf unit unit_struct seq tuple tuple_struct map
-        struct identifier ignored_any
-    }
+    serde::forward_to_deserialize_any! { bytes byte_buf unit_struct identifier ignored_any }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::value::Stored;
     use super::*;
     use serde::Deserialize;
 
@@ -149,7 +243,29 @@ mod tests {
     }
 
     fn read(values: &[(&str, &str)]) -> Result<Settings, String> {
-        deserialize(&values.iter().map(|(key, text)| ((*key).to_owned(), (*text).to_owned())).collect())
+        deserialize(&values.iter().map(|(key, text)| store(key, text, None)).collect())
+    }
+
+    fn store(key: &str, text: &str, content_type: Option<&str>) -> (String, Stored) {
+        (key.to_owned(), Stored { text: text.to_owned(), content_type: content_type.map(str::to_owned) })
+    }
+
+    #[test]
+    fn the_type_overrides_a_mark_and_keeps_slashes_in_names() {
+        #[derive(Debug, PartialEq)]
+        struct Marked(u16, u16, String, Option<String>);
+        let (yaml, string) = (Some("application/yaml"), Some("text/plain; type=string"));
+        let read_one = |text, content_type| Values::from([store("", text, content_type)]);
+        let found = Marked(
+            deserialize(&read_one("8080", string)).unwrap(),
+            deserialize(&read_one("0755", yaml)).unwrap(),
+            deserialize(&read_one("True", yaml)).unwrap(),
+            deserialize(&read_one("", yaml)).unwrap(),
+        );
+        assert_eq!(found, Marked(8080, 493, "True".to_owned(), None));
+        let labels = Values::from([store("a", "1", None), store("example.org/team", "2", None)]);
+        let labels: BTreeMap<String, u8> = deserialize(&labels).unwrap();
+        assert_eq!(labels, [("a".to_owned(), 1), ("example.org/team".to_owned(), 2)].into());
     }
 
     #[test]

@@ -1,7 +1,19 @@
 // Exports a configuration's type as a JSON Schema. It must not import a schema library.
 
 import { Invalid } from '../errors.js';
-import { describeError } from './encoding.js';
+import { describeError, isObject } from './encoding.js';
+
+/** The cluster enforces formats more strictly than the libraries do. These refuse only what is plainly none. */
+const FORMAT_PATTERNS = new Map([
+  ['uri', '^\\s*[A-Za-z][A-Za-z0-9+.-]*:'],
+  ['uuid', '^[0-9a-fA-F-]{32,36}$'],
+  ['date', '^\\d{4}'],
+  ['date-time', '^\\d{4}'],
+  ['time', '^\\d\\d'],
+  ['email', '@'],
+  ['ipv4', '^[0-9.]+$'],
+  ['ipv6', ':'],
+]);
 
 interface Exportable {
   readonly '~standard'?: { readonly jsonSchema?: { input(options: object): unknown } };
@@ -15,10 +27,10 @@ export function formatSchema(schema: Exportable): string {
   if (!converter) throw new Invalid('`schema` cannot be exported: pass a JSON Schema as an object');
   try {
     const exported = converter.input({ target: 'draft-2020-12', libraryOptions: { unrepresentable: 'any' } });
-    // The cluster enforces formats such as `uri` more strictly than the libraries do.
-    return JSON.stringify(exported, (name, value: unknown) =>
-      name === 'format' && typeof value === 'string' ? undefined : value,
-    );
+    return JSON.stringify(exported, (_, value: unknown) => {
+      if (!isObject(value) || typeof value.format !== 'string') return value;
+      return { pattern: FORMAT_PATTERNS.get(value.format), ...value, format: undefined };
+    });
   } catch (cause) {
     throw new Invalid(`\`schema\` cannot be exported: ${describeError(cause)}`, { cause });
   }

@@ -25,6 +25,7 @@ pub struct WatchEvent {
     pub revision: i64,
     pub key: Vec<u8>,
     pub value: Vec<u8>,
+    pub(crate) content_type: Option<String>,
     /// The reason for a delete.
     pub reason: Option<String>,
     pub previous: Option<Entry>,
@@ -53,6 +54,7 @@ struct Line {
     key_base64: Option<String>,
     value: Option<String>,
     value_base64: Option<String>,
+    content_type: Option<String>,
     reason: Option<String>,
     previous: Option<Entry>,
     initial: bool,
@@ -67,6 +69,7 @@ impl Line {
             revision: self.revision,
             key: TextOrBase64 { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.to_bytes(),
             value: TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes(),
+            content_type: self.content_type,
             reason: self.reason,
             previous: self.previous,
             initial: self.initial,

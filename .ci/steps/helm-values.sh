@@ -1,0 +1,10 @@
+# shellcheck shell=bash
+# Generated files are merged by `tenure apply` and by Helm, and must give the same document.
+
+prepare() {
+    install_helm
+}
+
+check() {
+    PATH=$TOOLS/helm-binary/bin:$PATH cargo test --locked --test it -- --ignored generated_layers_merge_as_in_helm
+}
