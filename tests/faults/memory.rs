@@ -118,7 +118,7 @@ fn idle_member_returns_the_memory_of_deleted_keys() {
 }
 
 #[test]
-#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn member_survives_being_filled_under_ulimit() {
     // The program's own pages count too, and a debug build is large.
     let program_bytes = std::fs::metadata(tenure_test_support::process::binary_path()).unwrap().len();
@@ -151,7 +151,7 @@ impl Drop for Cgroup {
 }
 
 #[test]
-#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn member_survives_being_filled_in_a_cgroup() {
     match Cgroup::create(256 * MIB) {
         Ok(cgroup) => fill_restart_delete_and_write(format!("echo $$ >{}/cgroup.procs", cgroup.0.display())),

@@ -260,7 +260,7 @@ async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, mut request: 
         Continuation::remove_from(request.headers_mut());
     }
     let admit = || LongRequest::admit(&api.state.service);
-    let long = match may_last_long(operation, request.uri()).then(admit).transpose() {
+    let long = match is_long(operation, request.uri()).then(admit).transpose() {
         Ok(long) => long,
         Err(failure) => {
             api.state.http.observe(operation.index(), StatusCode::TOO_MANY_REQUESTS.as_u16(), None);
@@ -270,8 +270,9 @@ async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, mut request: 
             return response;
         }
     };
-    // A long request may outlast the time in which the cluster has only one group.
-    let response = if is_relayed || long.is_none() && !api.state.service.groups().has_others() {
+    // A long request may outlast the time in which the cluster has only one group. A claim's wait may be in its body.
+    let may_last_long = long.is_some() || operation.def().waits_for_claim;
+    let response = if is_relayed || !may_last_long && !api.state.service.groups().has_others() {
         answer_rest_request(api, found, request).await
     } else {
         answer_and_follow_moves(api, operation, rest, request).await
@@ -294,11 +295,13 @@ async fn answer_and_follow_moves(api: Arc<RestApi>, operation: Operation, rest: 
     })
 }
 
-fn may_last_long(operation: Operation, uri: &Uri) -> bool {
-    use Operation::{ElectionObserve, KvImport, LeaseHold, WatchGet};
-    matches!(operation, WatchGet | ElectionObserve | LeaseHold | KvImport)
-        || operation.def().waits_for_claim
-        || has_wait_param(uri)
+/// A claim's renewal does not wait, and must get through while waiters fill their share of the memory.
+fn is_long(operation: Operation, uri: &Uri) -> bool {
+    use Operation::{ElectionHold, ElectionObserve, KvImport, LeaseHold, LockHold, SemaphoreHold, WatchGet};
+    let waits =
+        |pair: &str| pair.strip_prefix("wait=").is_some_and(|wait| wait.bytes().any(|b| matches!(b, b'1'..=b'9')));
+    matches!(operation, WatchGet | ElectionObserve | LeaseHold | LockHold | SemaphoreHold | ElectionHold | KvImport)
+        || uri.query().is_some_and(|query| query.split('&').any(waits))
 }
 
 fn has_wait_param(uri: &Uri) -> bool {

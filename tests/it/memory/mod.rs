@@ -199,7 +199,13 @@ async fn member_survives_ten_times_its_connections_and_requests() {
         ("waiting reads", "GET /v1/kv/missing?wait=10m"),
         ("waiters for a lock", "POST /v1/locks/l?ttl=10m&wait=10m"),
     ] {
-        member.refuse(line, 100_000, stall_over_http_1(address, 9_100, &format_request(request, ""))).await;
+        let load = async {
+            let stalled = stall_over_http_1(address, 9_100, &format_request(request, "")).await;
+            let renewed = member.client().request("PUT", "/v1/locks/held/claims/h?ttl=10m&wait=0s", &[], b"").unwrap();
+            assert!(renewed.status < 300, "VIOLATION: a lock cannot be renewed beside {line}");
+            stalled
+        };
+        member.refuse(line, 100_000, load).await;
     }
     let one_watch = call_watch(encode_watch("quiet/", 0));
     member.refuse("streams", 100_000, stall_over_grpc(address, 40, 250, &one_watch)).await;

@@ -1,5 +1,5 @@
-//! Finds the messages in a request's body as it arrives, and charges each to the byte budget before the decoder makes room
-//! for it. This module must not know what the messages contain.
+//! Finds the messages in a request's body as it arrives, and charges each to the byte budget before the decoder makes
+//! room for it. This module must not know what the messages contain.
 
 use super::ByGateway;
 use super::chunked_response::FRAME_HEADER_BYTES;

@@ -85,8 +85,8 @@ impl Memory<'_> {
         }
         self.core.parts().metrics.admission_refused.inc();
         Err(RejectionKind::TooLargeForMemory.with_problem(format!(
-            "this request needs more than the {} MiB of memory that this member can spare for one. Use a limit or a \
-             narrower range, or raise the member's memory limit",
+            "this request needs more than the {} MiB of memory that this member can spare for one. Ask for fewer keys \
+             or no previous values, or raise the member's memory limit",
             largest_bytes >> 20
         )))
     }

@@ -11,7 +11,7 @@ use crate::api::relay::ResumePoint;
 use crate::api::rest::codec::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
 use crate::env::Clock;
 use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
-use crate::model::{Failure, Rejection};
+use crate::model::{Failure, Rejection, Why};
 use crate::service::{Context, WatchRequest, WatchStep, WatchStream, attach_guard};
 use bytes::Bytes;
 use futures_util::{Stream, stream};
@@ -141,7 +141,14 @@ impl OpenWatch {
                     Failure::Rejected(Rejection::Compacted { current, .. }) => *current,
                     _ => self.stream.progress().unwrap_or(self.stream.start_revision()),
                 };
-                lines.write_problem(&Problem::from(failure), revision, &self.request_id);
+                let is_starved = matches!(failure, Failure::Unavailable { why: Why::Overloaded, .. });
+                let mut problem = Problem::from(failure);
+                if is_starved {
+                    let detail = "watchers that do not read have filled this member's watch buffers".to_owned();
+                    problem =
+                        problem.with_detail(detail).with_hint("resume the watch, or raise the member's memory limit");
+                }
+                lines.write_problem(&problem, revision, &self.request_id);
             }
         }
         lines.into_bytes()
