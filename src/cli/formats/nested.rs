@@ -8,7 +8,7 @@ use super::render::{YAML_NAME_CHARS_MAX, escape_for_yaml, quote_for_yaml};
 use super::{Form, Layout, convert};
 use crate::client::Entry;
 use crate::exit::CliError;
-use crate::internal::{is_type_mark, to_json_literal};
+use crate::internal::{is_type_mark, read_ambiguous_number, to_json_literal};
 use crate::output::escape_bytes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -145,7 +145,8 @@ fn format_bare(entry: &Entry, text: &str, is_text: bool, form: Form) -> Option<S
     if entry.content_type.as_deref().is_some_and(|kind| kind.ends_with("yaml") && is_type_mark(kind, text.as_bytes())) {
         return match to_json_literal(word) {
             // A word such as `0755` is a number to some readers of the file, so it is written as it was.
-            None => (form == Form::Yaml).then(|| word.to_owned()),
+            None if form == Form::Yaml => Some(word.to_owned()),
+            None => read_ambiguous_number(word).filter(|_| !is_text).map(|number| number.to_string()),
             Some(json) => (!is_text).then(|| if form == Form::Yaml { word.to_owned() } else { json }),
         };
     }

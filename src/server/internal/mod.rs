@@ -14,7 +14,7 @@ pub use crate::node::config::settings::Settings;
 pub use crate::node::recovery::backup_diff::KeyDifferences;
 pub use crate::node::recovery::contents::{Comparison, NamespaceContents, RebuiltState, StoreContents};
 pub use crate::node::start::backup_tasks::{BackupTarget, start_backup_tasks};
-pub use crate::schema::scalars::{choose_type_mark, is_type_mark, to_json_literal};
+pub use crate::schema::scalars::{choose_type_mark, is_type_mark, read_ambiguous_number, to_json_literal};
 pub use crate::schema::tree::{Member, ReadError, Tree, check_depth};
 pub use crate::schema::yaml::{YamlDocument, YamlReader};
 pub use crate::schema::{PrefixDocument, Schema, Violations};

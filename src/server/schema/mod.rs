@@ -1,8 +1,8 @@
 //! Checks a tree of keys against a JSON Schema (rank 1).
 //!
 //! The `jsonschema` crate decides what is valid. `outline` tells which subschemas apply where, `document` uses that to
-//! turn keys into JSON (with `names`, `scalars` and `yaml`),
-//! `cost` bounds the validator's work, and `findings` and `violation` word its errors.
+//! turn keys into JSON (with `names`, `scalars` and `yaml`), `cost` bounds the validator's work, and `findings` and
+//! `violation` word its errors.
 //!
 //! Invariants: nothing is fetched. Time, memory and stack depth are bounded by the limits in `model::limits`. A violation
 //! shows a value only if the caller allows it and the schema does not call it secret. This module must not know the

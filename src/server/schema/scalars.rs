@@ -82,7 +82,8 @@ pub fn to_json_literal(text: &str) -> Option<String> {
 }
 
 /// Reads `0755`, `0b11` and `1_000` as Helm does.
-pub(super) fn read_ambiguous_number(text: &str) -> Option<Value> {
+#[must_use]
+pub fn read_ambiguous_number(text: &str) -> Option<Value> {
     let (sign, digits) = (if text.starts_with('-') { "-" } else { "" }, text.strip_prefix(['+', '-']).unwrap_or(text));
     if !digits.starts_with(|first: char| first.is_ascii_digit()) || digits.contains(['+', '-']) {
         return None;

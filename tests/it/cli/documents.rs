@@ -159,7 +159,7 @@ fn keys_without_marks_pass_a_check_and_get_them_from_the_next_apply() {
     write_file(&shell, "app.yaml", "tag: '1.10'\npassword:\nflag: True\n");
     // This stores what an apply of release 0.4.0 did.
     run(&shell, "import app.yaml --prefix app/ && $TENURE secret add app/password", 0);
-    assert!(run(&shell, "apply app.yaml --prefix app/ --check", 0).contains("lack the type"));
+    assert!(run(&shell, "apply app.yaml --prefix app/ --check", 0).contains("without the files' types"));
     run(&shell, "apply app.yaml --prefix app/ --yes", 0);
     assert_eq!(run(&shell, "get --prefix app/ --tree", 0), "flag: True\npassword: null\ntag: \"1.10\"\n");
     write_file(&shell, "flags.j2", "{{ config('app/').flag }} {{ tree('app/').flag }} {{ 'false' | bool }}");
@@ -169,6 +169,12 @@ fn keys_without_marks_pass_a_check_and_get_them_from_the_next_apply() {
         run(&shell, "apply app.yaml --prefix app/ --check", 4);
     }
     assert!(run(&shell, "put app/tag 2", 0).contains("--content-type 'text/plain; type=string'"));
+    // Other keys have their marks, so this one has lost its own.
+    write_file(&shell, "app.yaml", "tag: '2'\npassword:\nflag: True\n");
+    run(&shell, "apply app.yaml --prefix app/ --check", 4);
+    write_file(&shell, "app.yaml", "a: {b: 1}\n---\na: null\n");
+    let plan = run(&shell, "apply app.yaml --prefix new/ --documents merge --dry-run", 0);
+    assert!(plan.contains("+ new/a    null") && plan.contains("new/a is hidden"), "{plan}");
 }
 
 #[test]

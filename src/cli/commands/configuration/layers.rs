@@ -96,6 +96,22 @@ pub(super) fn warn_about_dotted_names(all: &Layer, separator: &str) -> Vec<Strin
         .collect()
 }
 
+/// Warns where the documents of one file make a key both a value and a map. They do not merge as trees, because one file
+/// must give the keys that it always has.
+pub(super) fn warn_about_hidden_keys(all: &Layer, separator: &str) -> Vec<String> {
+    let is_hidden = |(key, setting): &(&Vec<u8>, &Setting)| {
+        let mut below =
+            iter_below(all, [key, separator.as_bytes()].concat()).filter(|(_, inner)| inner.folders.is_some());
+        setting.folders.is_some()
+            && !setting.is_empty_map()
+            && below.any(|(inner, its)| its.is_in_folder(inner, key, separator.as_bytes()))
+    };
+    let warn = |(key, _): (&Vec<u8>, _)| {
+        format!("{} is hidden by the keys below it: to replace a map, use a separate file", escape_bytes(key))
+    };
+    all.iter().filter(is_hidden).map(warn).take(NAMED_KEYS_MAX).collect()
+}
+
 /// Returns the paths below `prefix` that have a slash in one of their names.
 pub(super) fn list_names_with_slashes(all: &Layer, prefix: &[u8], separator: &str) -> Vec<Vec<String>> {
     let list_names = |(key, setting): (&Vec<u8>, &Setting)| {
@@ -119,5 +135,5 @@ pub(super) fn warn_about_slashes(paths: &[Vec<String>], schema: &PrefixSchema) -
     };
     let named = Vec::from_iter(names.into_iter().take(NAMED_KEYS_MAX)).join(", ");
     (!named.is_empty())
-        .then(|| format!("a slash in a name makes a folder, unless a schema describes the name: {named}{more}"))
+        .then(|| format!("a slash in a name makes a folder, which hides a key of its name, unless a schema describes the name: {named}{more}"))
 }

@@ -9,7 +9,7 @@ mod sources;
 pub(crate) mod stored_schemas;
 
 use crate::args::{Apply, Approval, Global, Undo};
-use crate::client::{Answer, Method, Request, quote};
+use crate::client::{Answer, Entry, Method, Request, quote};
 use crate::commands::history::changes::Done;
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, print_response};
@@ -68,7 +68,7 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         && let Some(without_marks) = plan_without_marks(session, args, prefix, &sources, &body, &answer).await?
     {
         print_note(
-            "note: some keys lack the type that they have in the files. The next apply adds it, and changes no value",
+            "note: the keys were stored without the files' types. The next apply adds them: --dry-run shows where",
         );
         answer = without_marks;
     }
@@ -127,8 +127,8 @@ async fn warn_about_slashes(
     Ok(())
 }
 
-/// Release 0.4.0 stored no marks, and `--check` must still pass for its keys. Returns an empty plan if only marks are
-/// missing. The member has to compare the values, because the plan does not show the secret ones.
+/// Release 0.4.0 stored no marks, and `--check` must still pass for its keys. Returns an empty plan if no stored key has
+/// a mark, and nothing else differs. The member has to compare the values, because a plan does not show the secret ones.
 async fn plan_without_marks(
     session: &Session,
     args: &Apply,
@@ -137,13 +137,12 @@ async fn plan_without_marks(
     body: &Value,
     answer: &Answer,
 ) -> Result<Option<Answer>, CliError> {
-    let (plan, mut keys) = (answer.json::<Plan>()?, sources.keys.clone());
-    let mut remove_mark = |key: Vec<u8>| {
-        let entry = keys.get_mut(&key)?;
+    let mut keys = sources.keys.clone();
+    let remove_mark = |entry: &mut Entry| {
         let value = entry.value_bytes();
         entry.content_type.take_if(|content_type| is_type_mark(content_type, &value))
     };
-    if plan.items.is_empty() || !plan.list_keys().all(|key| remove_mark(key).is_some()) {
+    if answer.json::<Plan>()?.items.is_empty() || keys.values_mut().filter_map(remove_mark).count() == 0 {
         return Ok(None);
     }
     let mut body = body.clone();

@@ -7,6 +7,7 @@ use crate::commands::keys::write::{ask_confirmation, can_prompt};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{MASK, MarkedEntry, mask_change, note_unmarked_copy};
 use crate::exit::{self, CliError};
+use crate::internal::is_type_mark;
 use crate::output::units::format_size;
 use crate::output::{Printer, escape_bytes};
 use crate::session::print_note;
@@ -79,7 +80,12 @@ fn format_inline(entry: &Entry, is_terminal: bool) -> Option<String> {
     if value.len() > INLINE_VALUE_BYTES_MAX || value.trim_ascii_end().contains(&b'\n') {
         return None;
     }
-    let needs_quotes = value.is_empty() || value.trim_ascii() != value;
+    let mark = entry.content_type.as_deref().filter(|content_type| is_type_mark(content_type, &value));
+    if mark.is_some() && value.is_empty() {
+        return Some("null".to_owned());
+    }
+    let needs_quotes =
+        value.is_empty() || mark.is_some_and(|mark| mark.starts_with("text/")) || value.trim_ascii() != value;
     Some(if needs_quotes { format!("\"{}\"", escape_bytes(&value)) } else { escape_bytes(&value) })
 }
 
@@ -115,10 +121,6 @@ impl Change {
 }
 
 impl Plan {
-    pub(super) fn list_keys(&self) -> impl Iterator<Item = Vec<u8>> {
-        self.items.iter().map(|change| change.name.key_bytes())
-    }
-
     pub(super) fn print_changes(&self, out: &mut Printer) -> Result<(), CliError> {
         let widths = self.items.iter().map(|change| escape_bytes(&change.name.key_bytes()).chars().count());
         let width = widths.max().unwrap_or(0).min(KEY_COLUMN_CHARS_MAX);

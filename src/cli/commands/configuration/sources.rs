@@ -98,7 +98,8 @@ pub(super) fn merge_files(
     if let Some(problem) = unknown_profiles.and_then(|unknown| unknown.into_values().next()) {
         return Err(CliError::other(problem));
     }
-    for warning in layers::warn_about_dotted_names(&all, &format.separator) {
+    let warnings = [layers::warn_about_dotted_names, layers::warn_about_hidden_keys];
+    for warning in warnings.into_iter().flat_map(|warn| warn(&all, &format.separator)) {
         print_note(&format!("warning: {warning}"));
     }
     let paths_with_slashes = layers::list_names_with_slashes(&all, prefix, &format.separator);

@@ -69,7 +69,8 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
     {
         session.out.flush()?;
         print_note(&format!(
-            "warning: the key has lost its content type, so programs may read it differently. To keep it, put it again with --content-type {}",
+            "warning: the key has lost its content type, so programs may read it differently. To keep it, put it \
+             again with --content-type {}",
             client::quote(dropped.as_bytes())
         ));
     }

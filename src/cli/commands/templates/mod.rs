@@ -133,7 +133,11 @@ fn render_as_data(
 ) -> Result<String, Error> {
     let intended =
         if mask.is_empty() { BTreeSet::new() } else { render_masked(source, build_context(Some(&mask)), &mask)? };
-    environment.add_filter("quote", quote);
+    for (name, filter) in [("quote", quote as fn(String) -> Value), ("safe", filters::safe)] {
+        environment.add_filter(name, move |state: &mut State<'_, '_>, value: &Value| {
+            Ok::<_, Error>(filter(filters::string(state, &spell_as_json(value))?.to_string()))
+        });
+    }
     environment.set_formatter(move |out, state, value| {
         let text = value.to_string();
         let is_escaped = value.is_safe() || !matches!(state.auto_escape(), AutoEscape::None);
