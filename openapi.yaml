@@ -10508,7 +10508,10 @@ components:
           maximum: 9007199254740991
       additionalProperties: false
     ApplyItem:
-      description: A whole key, including the prefix, and its value. Without `content_type`, a key with this value counts as unchanged.
+      description: |
+        A whole key, including the prefix, and its value. Without `content_type`, a key with this value counts as
+        unchanged, unless its stored content type is one with which `tenure apply` marks a single value:
+        `text/plain; type=string`, or `application/yaml` for null, a boolean or a number.
       type: object
       properties:
         key: { type: string, minLength: 1, maxLength: 4096 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 /// Bounds the validator's recursion.
 const DEPTH_MAX: usize = 128;
-const BYTES_PER_STEP: usize = 32;
+pub(super) const BYTES_PER_STEP: usize = 32;
 const PARTIAL_MATCHES_PER_STEP: usize = 256;
 const STEPS_PER_BACKTRACKING_MATCH: usize = 200;
 /// The size of an error, without what it copies.

@@ -2,6 +2,7 @@
 //!
 //! Invariant: joining the names with slashes gives the key. This module must not know any value.
 
+use super::cost::BYTES_PER_STEP;
 use super::outline::{Field, Outline};
 use jsonschema::JsonType;
 
@@ -9,14 +10,14 @@ use jsonschema::JsonType;
 const DEPTH_MAX: usize = 32;
 /// How many slashes the name of a map may have.
 const SLASHES_MAX: usize = 8;
-const BYTES_PER_STEP: usize = 32;
 
 /// Splits at every slash.
 pub(super) fn split_plainly(key: &str) -> impl Iterator<Item = &str> {
     key.splitn(DEPTH_MAX, '/').filter(|name| !name.is_empty())
 }
 
-/// Some names may be empty. Once `steps_left` are used up, every slash ends a name.
+/// Splits a key as the schema needs it. Two slashes in a row give an empty name. `steps_left` bounds the work of looking
+/// at the schema: once it is 0, the rest is split at every slash.
 pub(super) fn split_key<'k>(outline: &Outline, key: &'k str, steps_left: &mut usize) -> Vec<&'k str> {
     let (mut names, mut rest, mut field) = (Vec::new(), key, outline.root_field());
     while let Some(slash) = rest.find('/').filter(|_| names.len() + 1 < DEPTH_MAX) {

@@ -103,7 +103,8 @@ fn check_backtracking(pattern: &str) -> Result<bool, &'static str> {
     Ok(can_backtrack)
 }
 
-/// Counts the characters of a pattern with its repetitions written out. It is 0 for one that reads only a text's start.
+/// Counts the characters of a pattern with its repetitions written out, so `a{100}` has 100. A pattern such as
+/// `^a{1,100}` counts 0, because it stops early however long the text is.
 fn measure_width(pattern: &str) -> usize {
     // For each open group, the width before it.
     let (mut groups, mut total, mut last) = (Vec::new(), 0_usize, 0_usize);

@@ -118,7 +118,7 @@ impl Member {
         };
         let load = async {
             let (before, stalled) = (count_refusals(), load.await);
-            // A busy member may refuse a request only after its client has stopped listening.
+            // The clients wait only briefly for a response, so a late refusal shows only in the metric.
             eventually(&format!("{line} reach their share"), TIMEOUT, async || {
                 stalled.refused > 0 || count_refusals() != before
             })

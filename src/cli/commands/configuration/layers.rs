@@ -18,7 +18,7 @@ pub(super) type Layer = BTreeMap<Vec<u8>, Setting>;
 #[derive(Debug)]
 pub(super) struct Setting {
     pub(super) entry: Entry,
-    /// As in `formats::Pair`.
+    /// Where the name of each map around the value ends, counted from the key's end. `None` if its source has no maps.
     pub(super) folders: Option<Vec<usize>>,
     /// Whether a name such as `hosts[0]` is an item of a list, as it is in a settings file.
     pub(super) may_be_item: bool,

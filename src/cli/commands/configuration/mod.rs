@@ -127,8 +127,9 @@ async fn warn_about_slashes(
     Ok(())
 }
 
-/// Release 0.4.0 stored no marks, and `--check` must still pass for its keys. Returns an empty plan if no stored key has
-/// a mark, and nothing else differs. The member has to compare the values, because a plan does not show the secret ones.
+/// Asks for the plan again, without the content types that mark strings and nulls, and returns it if it is empty. Release
+/// 0.4.0 stored no such types, and `--check` must still pass for its keys. The first plan cannot show that only types
+/// differ, because it leaves secret values out.
 async fn plan_without_marks(
     session: &Session,
     args: &Apply,

@@ -1,4 +1,5 @@
-//! Fetches schemas from the cluster, to read keys as they do, and to find those that are none.
+//! Fetches schemas from the cluster, for readers of a prefix's document and for `doctor`. This module must not know
+//! what a schema says.
 
 use crate::client::{Method, Request, quote};
 use crate::commands::keys::pages::Pager;
@@ -63,7 +64,10 @@ pub(crate) async fn report_false_schemas(session: &mut Session, findings: &mut V
                 level: Level::Note,
                 check: "not-a-schema",
                 members: Vec::new(),
-                problem: format!("the key {} in the namespace {name} is no schema, because {why}", escape_bytes(&key)),
+                problem: format!(
+                    "the key {} in the namespace {name} is not a schema, because {why}",
+                    escape_bytes(&key)
+                ),
                 advice: "it checks nothing, but the values that it would cover are masked. Move it, or delete it:"
                     .to_owned(),
                 command: format!("tenure --ns {name} del {}", quote(&key)),

@@ -102,7 +102,7 @@ def describe_model(kind: Any, at: str) -> Json:
             pattern = next((each for start, each in FORMAT_PATTERNS.items() if str(name).startswith(start)), None)
             if pattern:
                 described.setdefault("pattern", pattern)
-            # It also takes duplicates for a set.
+            # Pydantic takes a list with duplicates for a set.
             described.pop("uniqueItems", None)
             return described
 
