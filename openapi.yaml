@@ -3493,8 +3493,8 @@ paths:
         - name: prefix
           in: query
           description: |
-            Alone, it selects the newest revision that changed this prefix, and all of that revision is reversed. With
-            `revision`, only the changes under this prefix are.
+            Alone, it selects the newest revision that changed this prefix or its schema, and all of that revision is
+            reversed. With `revision`, only the changes under this prefix are.
           schema: { type: string }
         - name: dry_run
           in: query
@@ -10430,9 +10430,17 @@ components:
         all: { type: boolean }
         to: { $ref: '#/components/schemas/Point' }
         unchanged_since: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
+        exclude: { $ref: '#/components/schemas/Exclude' }
         leased: { type: boolean }
         dry_run: { type: boolean }
       additionalProperties: false
+    Exclude:
+      description: |
+        Keys that match one of these patterns are neither written nor deleted, and may have changed since
+        `unchanged_since`. `*` is any text, and `?` one character.
+      type: array
+      maxItems: 256
+      items: { type: string, minLength: 1, maxLength: 127 }
     RevertResult:
       type: object
       required: [to, written, deleted, left_alone]
@@ -10478,11 +10486,7 @@ components:
         items:
           type: array
           items: { $ref: '#/components/schemas/ApplyItem' }
-        exclude:
-          description: Keys that match one of these patterns are neither written nor deleted. `*` is any text, and `?` one character.
-          type: array
-          maxItems: 256
-          items: { type: string, minLength: 1, maxLength: 127 }
+        exclude: { $ref: '#/components/schemas/Exclude' }
         keep_extra:
           description: Keep the keys under `prefix` that are not among the items.
           type: boolean
@@ -10579,6 +10583,13 @@ components:
         change: { type: string, enum: [added, removed, changed] }
         before: { $ref: '#/components/schemas/State' }
         after: { $ref: '#/components/schemas/State' }
+        revision:
+          description: The revision that wrote `before`. The fields below describe that write too.
+          $ref: '#/components/schemas/Revision'
+        at: { type: string, format: date-time }
+        by: { type: string }
+        by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
+        message: { $ref: '#/components/schemas/RevisionMessage' }
       additionalProperties: false
     DiffResult:
       type: object

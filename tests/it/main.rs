@@ -23,4 +23,5 @@ mod openapi;
 mod released;
 mod rest;
 mod support;
+mod sweeps;
 mod watch;

@@ -144,6 +144,30 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
 const ENV_ONLY: &[&str] =
     &["tokio::spawn", "task::spawn", "spawn_blocking", "spawn_local", "Instant::now", "SystemTime::now"];
 
+/// Names through which a stored value can reach a response without a check whether it is secret, each with the paths that
+/// may use it. New code goes through `SecretFilter` or `Kv::read_for_caller` instead.
+const UNCHECKED_VALUES: &[(&str, &[&str])] = &[
+    // The service audits what transactions and watches return.
+    ("ValueDisplay::Shown", &["src/server/api/rest/codec/", "src/server/api/rest/txn/"]),
+    ("from_keys_only", &["src/server/api/rest/codec/", "src/server/api/rest/txn/", "src/server/api/rest/watch/"]),
+    ("view.get", UNAUDITED_READERS),
+    ("view().get", UNAUDITED_READERS),
+    ("view.range", UNAUDITED_READERS),
+    ("view().range", UNAUDITED_READERS),
+];
+/// Each audits what it reads, or reads only hidden keys, or returns no value.
+const UNAUDITED_READERS: &[&str] = &[
+    "src/server/service/claims/election.rs",
+    "src/server/service/claims/queue.rs",
+    "src/server/service/claims/queue_position.rs",
+    "src/server/service/claims/release.rs",
+    "src/server/service/kv/mod.rs",
+    "src/server/service/kv/plans.rs",
+    "src/server/service/leases/mod.rs",
+    "src/server/service/leases/renew_on_put.rs",
+    "src/server/service/rules/secrets.rs",
+];
+
 /// Identifiers that would make applying an entry depend on more than the log, or that need an async runtime.
 const NOT_DETERMINISTIC: &[&str] = &[
     "async",
@@ -562,6 +586,21 @@ fn check_clocks_and_spawns_are_in_env(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
+fn check_values_pass_the_secret_check(sources: &[Source]) -> Vec<String> {
+    let is_in = |source: &Source, paths: &[&str]| paths.iter().any(|path| source.path.starts_with(path));
+    let mut complaints = Vec::new();
+    for source in sources.iter().filter(|source| is_in(source, &["src/server/api/", "src/server/service/"])) {
+        for (name, _) in UNCHECKED_VALUES.iter().filter(|(_, allowed)| !is_in(source, allowed)) {
+            for at in find_whole_words(&source.non_test_code, name) {
+                let line = line_number_at(&source.non_test_code, at);
+                complaints
+                    .push(format!("{}:{line}: `{name}` may give out a secret unmasked and unaudited", source.path));
+            }
+        }
+    }
+    complaints
+}
+
 fn check_core_is_deterministic(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in
@@ -891,6 +930,7 @@ fn sources_follow_all_structure_rules() {
         ("every module has a rank", check_modules_are_ranked),
         ("each foreign library has one home", check_library_locations),
         ("clocks and spawning live in env", check_clocks_and_spawns_are_in_env),
+        ("values pass the check for secrets", check_values_pass_the_secret_check),
         ("the core is deterministic", check_core_is_deterministic),
         ("every file says what it is", check_module_docs),
         ("names have meaning", check_banned_file_names),
@@ -1056,6 +1096,18 @@ mod self_tests {
                 ("src/server/raft/a.rs", "tokio::task::spawn_blocking(f);"),
             ],
             &[("src/server/env/clock.rs", "Instant::now();"), ("src/server/raft/a.rs", "tasks.spawn(\"x\", f);")],
+        );
+    }
+
+    #[test]
+    fn values_that_bypass_the_secret_check_are_detected() {
+        assert_rule_flags_only_bad_input(
+            check_values_pass_the_secret_check,
+            &[
+                ("src/server/service/claims/etcd_queues.rs", "view.get(caller, key, 0)"),
+                ("src/server/api/rest/list.rs", "write_entry(json, kv, ValueDisplay::Shown);"),
+            ],
+            &[("src/server/service/kv/mod.rs", "view.range(caller, op)")],
         );
     }
 

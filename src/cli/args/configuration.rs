@@ -1,6 +1,6 @@
 //! The arguments of `apply`, `undo`, `schema`, `secret` and `render`.
 
-use super::shared::{RawBytes, Retry, Reveal, parse_signal_name, raw_bytes_parser};
+use super::shared::{Exclusions, RawBytes, Retry, Reveal, parse_signal_name, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::formats::{Documents, Form, parse_encoding};
 use crate::model::KeyPattern;
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const APPLY_HELP: &str = "\
 Keys that differ from the sources are written, and keys that the sources lack are deleted, all at one revision or not \
-at all. Unchanged keys are not written, and keys on leases are left alone. One apply can change up to 10,000 keys or \
+at all. Unchanged keys are not written, and excluded keys and keys on leases are left alone. One apply can change up to 10,000 keys or \
 8 MiB.
 
 Exit codes: 4 if somebody has changed the prefix since the plan was made, or if --check finds a difference.";
@@ -41,10 +41,11 @@ pub(crate) struct Apply {
     /// Take the keys under the same prefix in this context's cluster as the first source
     #[arg(long, value_name = "CONTEXT", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) from_context: Option<String>,
-    /// Neither write nor delete these keys: a key, a folder, or a pattern with * and ?. You can leave out
-    /// the prefix, and repeat the option
-    #[arg(long, value_name = "PATTERN", value_parser = NonEmptyStringValueParser::new())]
-    pub(crate) exclude: Vec<String>,
+    /// Read --from-ns or --from-context at this revision, which an earlier --dry-run has printed
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
+    pub(crate) from_revision: Option<i64>,
+    #[command(flatten)]
+    pub(crate) exclusions: Exclusions,
     /// Keep the keys that the sources lack, so that nothing is deleted
     #[arg(long)]
     pub(crate) keep_extra: bool,
@@ -111,7 +112,7 @@ pub(crate) struct Undo {
     /// The revision whose changes to reverse, as `tenure log` shows it
     #[arg(value_name = "REVISION", required_unless_present = "prefix", value_parser = clap::value_parser!(i64).range(2..))]
     pub(crate) revision: Option<i64>,
-    /// Undo the newest revision that changed this prefix. With REVISION, undo only its changes under this prefix
+    /// Undo the newest revision that changed this prefix or its schema. With REVISION, undo only its changes under this prefix
     #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX")]
     pub(crate) prefix: Option<RawBytes>,
     #[command(flatten)]

@@ -59,6 +59,58 @@ const LOCAL_COMMANDS: &[&str] = &[
     "backup status",
     "recover",
 ];
+/// The commands that change nothing, so that there is nothing to keep a message with.
+const READING_COMMANDS: &[&str] = &[
+    "get",
+    "ls",
+    "watch",
+    "history",
+    "log",
+    "diff",
+    "run",
+    "render",
+    "export",
+    "discover",
+    "status",
+    "health",
+    "doctor",
+    "top",
+    "hash",
+    "whoami",
+    "can",
+    "schema show",
+    "schema ls",
+    "schema history",
+    "secret ls",
+    "lock ls",
+    "lock status",
+    "elect ls",
+    "elect status",
+    "sem ls",
+    "sem status",
+    "lease ls",
+    "lease show",
+    "member ls",
+    "leader",
+    "leader show",
+    "namespace ls",
+    "namespace show",
+    "group ls",
+    "autopilot status",
+    "autopilot plan",
+    "config show",
+    "auth status",
+    "auth can-i",
+    "user ls",
+    "user show",
+    "role ls",
+    "role show",
+    "guest ls",
+    "guest show",
+    "token ls",
+    "backup verify",
+    "snapshot save",
+];
 const CLAIM_COMMANDS: &[&str] = &["lock", "sem", "elect"];
 const CANDIDATE_OPTIONS: &[&str] =
     &["--try", "--wait", "--ttl", "--grace", "--owner", "--conflict-exit-code", "--once", "COMMAND"];
@@ -80,6 +132,42 @@ const MACHINE_OUTPUT: Condition = Values("--output", |mode| mode != "human", "wi
 /// If several rules match an option, the first one gives the reason.
 const RULES: &[Rule] = &[
     rule(LOCAL_COMMANDS, &[ALL_CLIENT_OPTIONS], &[]),
+    rule(READING_COMMANDS, &["--message"], &[]),
+    rule(
+        &[
+            "lease keepalive",
+            "bench put",
+            "bench mixed",
+            "bench watch",
+            "bench cas",
+            "bench lock",
+            "bench lease",
+            "bench replay",
+        ],
+        &["--message"],
+        &[],
+    ),
+    rule(READ_BENCHES, &["--message"], &[]),
+    rule(&["guard"], &["--message"], &[Without("PREFIX")]),
+    rule(
+        &["context ls", "context show"],
+        &[
+            "--endpoints",
+            "--ns",
+            "--user",
+            "--password-file",
+            "--token",
+            "--ca",
+            "--cert",
+            "--key",
+            "--timeout",
+            "--message",
+            "--curl",
+            "--verbose",
+        ],
+        &[],
+    ),
+    rule(&["import"], &["--message"], &[With("--from-etcd")]),
     rule(&["context set"], &["--context", "--message", "--curl", "--verbose"], &[]),
     rule(&["snapshot restore"], &[ALL_CLIENT_OPTIONS, "--lost-namespace"], &[With("--data-dir")]),
     rule(&["config show"], &[ALL_CLIENT_OPTIONS], &[Without("--running"), Without("--endpoints")]),
@@ -202,7 +290,8 @@ impl TypedCommand<'_> {
             Without(name) => !is_typed(name),
             Values(name, test, _) => find_argument(self.definition, name)
                 .map(|arg| arg.get_id().as_str())
-                .filter(|id| self.matches.value_source(id) != Some(ValueSource::EnvVariable))
+                // A typed context overrides the environment.
+                .filter(|id| self.matches.value_source(id) != Some(ValueSource::EnvVariable) || !is_typed("--context"))
                 .and_then(|id| self.matches.get_raw(id))
                 .is_some_and(|mut values| values.all(|value| test(&value.to_string_lossy()))),
         }

@@ -1,6 +1,6 @@
 //! The arguments of the commands that read and write keys.
 
-use super::shared::{RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
+use super::shared::{Exclusions, RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::model::KeyPattern;
 use crate::node::config::parse;
@@ -36,6 +36,8 @@ pub(crate) struct Get {
     /// With --prefix: print nested YAML, or JSON with -o json, which `tenure apply` reads back
     #[arg(long, requires = "prefix", conflicts_with_all = ["meta", "wait"])]
     pub(crate) tree: bool,
+    #[command(flatten)]
+    pub(crate) exclusions: Exclusions,
 }
 
 #[derive(Debug, Args)]

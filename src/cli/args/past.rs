@@ -1,6 +1,6 @@
 //! The arguments of the commands that show and undo changes.
 
-use super::shared::{RawBytes, Retry, Reveal, raw_bytes_parser};
+use super::shared::{Exclusions, RawBytes, Retry, Reveal, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::parse_time::RevisionOrTime;
 use crate::session::fence::Fence;
@@ -86,6 +86,8 @@ pub(crate) struct Revert {
     /// Revision or time to revert to, such as 1h (ago) or 'yesterday 9:00'
     #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
     pub(crate) to: RevisionOrTime,
+    #[command(flatten)]
+    pub(crate) exclusions: Exclusions,
     /// Also revert keys that are attached to leases, such as those of locks and services
     #[arg(long)]
     pub(crate) leased: bool,

@@ -5,7 +5,8 @@
 //! This module must not know the patterns of secrets.
 
 use crate::args::Reveal;
-use crate::client::{Entry, Error, Method, Problem, Request};
+use crate::client::{Answer, Entry, Error, Method, Problem, Request, TextOrBase64, quote};
+use crate::commands::listing::array_items;
 use crate::exit::CliError;
 use crate::internal::Violations;
 use crate::output::{Printer, escape_bytes};
@@ -17,6 +18,7 @@ pub(super) const MASK: &str = "(secret)";
 pub(super) const TENURE_SECRETS: &str = "Tenure-Secrets";
 /// Each takes a request.
 const COPIES_CHECKED_MAX: usize = 100;
+const HIDDEN_VALUE_BYTES_MIN: usize = 4;
 
 /// Asks the member to leave secret values out.
 pub(super) fn mask_secrets(request: Request) -> Request {
@@ -45,6 +47,49 @@ pub(super) struct MarkedEntry {
     pub(super) entry: Entry,
     #[serde(rename = "secret")]
     pub(super) is_secret: bool,
+}
+
+/// The secret values that a plan would replace, delete or write, by their keys.
+#[derive(Debug, Default)]
+pub(super) struct TouchedSecrets {
+    pub(super) replaced: Vec<Vec<u8>>,
+    pub(super) deleted: Vec<Vec<u8>>,
+    pub(super) written: Vec<Vec<u8>>,
+}
+
+impl Reveal {
+    /// `answer` is the plan that `trial` has returned. With `--reveal` it has no marks, so it is fetched again.
+    pub(super) async fn find_touched_secrets(
+        self,
+        session: &Session,
+        trial: &Request,
+        answer: &Answer,
+    ) -> Result<TouchedSecrets, CliError> {
+        let plan: Value = if self.reveal {
+            session.client.send(&mask_secrets(trial.clone())).await?.json()?
+        } else {
+            answer.json()?
+        };
+        let mut found = TouchedSecrets::default();
+        for item in array_items(&plan["items"]) {
+            let key = TextOrBase64 { text: item["key"].as_str(), base64: item["key_base64"].as_str() }.to_bytes();
+            found.written.extend((item["after"]["secret"] == true).then(|| key.clone()));
+            if item["before"]["secret"] == true {
+                if item["after"].is_null() { found.deleted.push(key) } else { found.replaced.push(key) }
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Takes the values of secret keys out of an error that another library has worded.
+pub(super) fn hide_values(error: CliError, values: &[String]) -> CliError {
+    // Replacing a very short value would garble the message, and reveal the value by the gaps.
+    let values = values.iter().map(|value| value.trim()).filter(|value| value.len() >= HIDDEN_VALUE_BYTES_MIN);
+    let message = values.fold(error.message(), |message, value| {
+        message.replace(value, MASK).replace(&value.escape_debug().to_string(), MASK)
+    });
+    if message == error.message() { error } else { CliError::new(error.exit_code(), message) }
 }
 
 /// Masks both sides of an item of a diff or a plan, as a member would.
@@ -88,7 +133,8 @@ pub(super) async fn warn_about_unmarked_copy(session: &mut Session, copies: impl
 
 pub(super) fn note_unmarked_copy(key: &[u8]) {
     print_note(&format!(
-        "warning: {} is not secret, but its source is; mark it as secret with `tenure secret add`",
-        escape_bytes(key)
+        "warning: {} is not secret, but its source is; mark it as secret with `tenure secret add {}`",
+        escape_bytes(key),
+        quote(key)
     ));
 }

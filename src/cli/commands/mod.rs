@@ -8,6 +8,7 @@ pub(crate) mod configuration;
 pub(super) mod contexts;
 pub(crate) mod coordination;
 pub(super) mod dev;
+mod exclusions;
 mod folder_hints;
 pub(crate) mod history;
 pub(crate) mod keys;

@@ -47,8 +47,20 @@ pub(crate) fn convert_layer(text: &str, form: Form, layout: Layout<'_>) -> Resul
     Ok(converted)
 }
 
+/// The line-based formats would take git's markers for names, or for a value that goes on.
+fn reject_conflict_markers(text: &str) -> Result<(), String> {
+    let is_marker = |line: &str| matches!(line.split(' ').next(), Some("<<<<<<<" | "|||||||" | "=======" | ">>>>>>>"));
+    match line_numbers::normalize_line_endings(text).lines().position(is_marker) {
+        Some(at) => Err(format!("line {}: this is a conflict marker from git; finish the merge", at + 1)),
+        None => Ok(()),
+    }
+}
+
 fn convert_any(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
     let (separator, first_line) = (layout.separator, line_numbers::first_content_line(text));
+    if matches!(form, Form::Env | Form::Ini | Form::Properties) {
+        reject_conflict_markers(text)?;
+    }
     let converted = match form {
         Form::Ndjson => return Err("NDJSON needs no conversion".to_owned()),
         Form::Json => match json_comments::blank_comments(text) {

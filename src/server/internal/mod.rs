@@ -33,6 +33,10 @@ use bytes::Bytes;
 use std::path::Path;
 use std::sync::Arc;
 
+pub const APPLY_BODY_BYTES_MAX: usize = crate::model::limits::APPLY_BODY_BYTES_MAX;
+/// What `--confirm` takes for a whole cluster, besides its id.
+pub const CLUSTER_NAME: &str = crate::api::CLUSTER_NAME;
+
 /// Runs one member until it is told to stop. `reread` is called on every SIGHUP.
 ///
 /// # Errors

@@ -109,6 +109,27 @@ async fn a_waiter_that_loses_its_right_does_not_get_the_lock() {
 }
 
 #[tokio::test]
+async fn guests_leases_belong_to_the_account_and_not_to_its_name() {
+    let (_node, _door, shell) = start_node_with_auth(&[]).await;
+    shell
+        .assert_commands(&[
+            ("ns add team", 0, ""),
+            ("--ns team role add dev --take-lock d", 0, ""),
+            ("user add ann:a", 0, ""),
+            ("--ns team guest set ann dev", 0, ""),
+            ("--ns team --user ann:a lease grant 1h --id a1", 0, ""),
+            ("user passwd ann:b", 0, ""),
+            ("--ns team --user ann:b lease show a1", 0, ""),
+            ("user rm ann", 0, ""),
+            ("user add ann:a", 0, ""),
+            ("--ns team guest set ann dev", 0, ""),
+            ("--ns team --user ann:a lease revoke a1", EXIT_DENIED, ""),
+            ("--ns team guest remove ann --all", 0, "revoked lease 00000000000000a1"),
+        ])
+        .await;
+}
+
+#[tokio::test]
 async fn recreated_user_does_not_inherit_the_deleted_users_leases() {
     let (_node, door, shell) = start_node_with_auth(&[]).await;
     shell

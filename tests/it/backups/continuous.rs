@@ -181,6 +181,36 @@ async fn running_cluster_namespace_or_prefix_is_restored_to_a_past_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn prefix_is_restored_at_one_revision_and_only_if_confirmed() {
+    let dir = TempDir::new().unwrap();
+    let from = dir.path().display().to_string();
+    let node = Node::start_with(&TempDataDir::new(), &["--backup-to", &from]).await;
+    let client = Api::new(&node.url());
+    let items: Vec<_> = (0..300).map(|at| serde_json::json!({"key": format!("app/{at}"), "value": "1"})).collect();
+    client
+        .expect_status(200, "POST /v1/apply", &serde_json::json!({"prefix": "app/", "items": items}).to_string())
+        .await;
+    let before = client.mark_log_time().await;
+    client.expect_status(200, "DELETE /v1/kv?prefix=app/1", "").await;
+    client.expect_status(200, "DELETE /v1/kv?prefix=app/2", "").await;
+    client.put("app/extra", "1").await;
+    wait_until_backed_up(&from, &client.mark_log_time().await).await;
+
+    let restore = |confirm| {
+        run_tenure(
+            &node.url(),
+            &["restore", "--from", &from, "--at", &before, "--prefix", "app/", "--confirm", confirm],
+        )
+    };
+    let revision = client.read_revision().await.as_i64().unwrap();
+    assert!(restore("yes").assert_exit_code(4).stderr.contains("--confirm tenure"));
+    assert!(restore("tenure").assert_exit_code(0).stdout.contains("wrote 222 keys, deleted 1 key"));
+    assert_eq!(client.read_revision().await, revision + 1);
+    assert_eq!(client.get("/v1/kv?prefix=app/&count_only").await["count"], 300);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespace_is_not_restored_from_before_it_existed() {
     let dir = TempDir::new().unwrap();
     let [from, file, unused] =

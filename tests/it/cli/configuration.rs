@@ -33,7 +33,10 @@ fn apply_shows_a_plan_and_carries_out_exactly_that() {
     let apply = |options: &str, code| run(&shell, &format!("apply new.yaml prod.toml --prefix shop/ {options}"), code);
     let plan = "+ shop/cache/ttl  30s\n~ shop/db/pool    20 → 25\n- shop/legacy\nWould make 3 changes to shop/, as of \
                 revision 3. 2 keys are unchanged, and 1 key is skipped because of a TTL or a lease.\n";
-    assert_eq!(apply("--check", 4), plan);
+    let checked = apply("--check", 4);
+    let is_last_write = |line: &&str| line.starts_with("    last changed at revision 2, 20");
+    let (last_writes, rest): (Vec<_>, Vec<_>) = checked.split_inclusive('\n').partition(is_last_write);
+    assert_eq!((last_writes.len(), rest.concat().as_str()), (2, plan));
     assert!(apply("", 2).contains("--yes"));
     assert!(apply("--dry-run", 0).contains("--unchanged-since 3"));
     shell.put("shop/db/host", "by hand");
@@ -94,6 +97,32 @@ fn configuration_is_promoted_between_namespaces_and_clusters() {
     let line = "mkdir tenure && mv contexts.toml tenure/config.toml && XDG_CONFIG_HOME=$PWD $TENURE apply --from-context first --prefix shop/ -y";
     shell.run_script(line).assert_success();
     assert_eq!(run(&shell, "get shop/db/host", 0), "prod-db");
+}
+
+#[test]
+fn promotion_applies_the_source_that_was_reviewed() {
+    let (_node, shell) = start_shop();
+    run(&shell, "ns add prod", 0);
+    let promote = "--ns prod apply --from-ns default --prefix shop/";
+    let plan = run(&shell, &format!("{promote} --dry-run"), 0);
+    let options = plan.split_once("--dry-run with ").unwrap().1.trim_end_matches(['.', '\n']);
+    shell.put("shop/db/pool", "100");
+    assert!(run(&shell, &format!("{promote} --yes {options}"), 0).contains("keys in prod, revision"));
+    assert_eq!(run(&shell, "--ns prod get shop/db/pool", 0), "20");
+    assert!(run(&shell, &format!("{promote} --dry-run -o json"), 0).contains(r#""from_revision":3"#));
+}
+
+#[test]
+fn import_keeps_its_message_and_refuses_conflict_markers() {
+    let (_node, shell) = start_shop();
+    run(&shell, "import base.yaml --prefix other/ -m 'From the old store'", 0);
+    assert!(run(&shell, "log other/", 0).contains("From the old store"));
+    for name in ["a.properties", "a.ini", "a.env"] {
+        write_file(&shell, name, "a=1\r\n<<<<<<< HEAD\r\nb=2\r\n=======\r\nb=3\r\n>>>>>>> topic\r\n");
+        assert!(
+            run(&shell, &format!("apply {name} --prefix shop/ --yes"), 1).contains("line 2: this is a conflict marker")
+        );
+    }
 }
 
 #[test]

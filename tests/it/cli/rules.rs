@@ -79,5 +79,73 @@ fn commands_that_only_display_a_secret_mask_it() {
     }
     assert!(run(&shell, "cp shop/ copy/", 0).contains("warning: copy/db/password is not secret"));
     run(&shell, "secret rm 'shop/*password*'", 0);
-    assert!(run(&shell, "log shop/", 0).contains("canary1"));
+    run(&shell, "put shop/db/password public", 0);
+    let log = run(&shell, "log shop/", 0);
+    assert!(log.contains("public") && !log.contains("canary"), "{log}");
+}
+
+#[test]
+fn version_that_was_secret_stays_masked() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "schema.json", r#"{"properties":{"password":{"writeOnly":true}}}"#);
+    write_file(&shell, "app.yaml", "password: canary\n");
+    run(&shell, "apply app.yaml --prefix app/ --schema schema.json --yes", 0);
+    run(&shell, "undo --prefix app/ --yes", 0);
+    run(&shell, "secret add shop/pin", 0);
+    shell.put("shop/pin", "canary");
+    run(&shell, "secret remove shop/pin", 0);
+    for key in ["app/password", "shop/pin"] {
+        shell.put(key, "public");
+        for line in [format!("history {key}"), format!("log {key}"), format!("history {key} --diff")] {
+            assert!(!run(&shell, &line, 0).contains("canary"), "{line}");
+        }
+        assert!(run(&shell, &format!("history {key}"), 0).contains("public"));
+        assert!(!run(&shell, &format!("undo --prefix {key} --dry-run"), 0).contains("canary"));
+    }
+    let plan = run(&shell, "undo --prefix shop/pin --dry-run", 0);
+    assert!(plan.contains("shop/pin is not secret, but its source is"), "{plan}");
+}
+
+#[test]
+fn secret_beside_configuration_is_named_and_can_be_excluded() {
+    let (_node, shell) = start_shop();
+    run(&shell, "secret add 'shop/*password'", 0);
+    let before = shell.put("shop/db/password", "first");
+    run(&shell, "put shop/db/pool 99 -m Hotfix", 0);
+    shell.put("shop/db/password", "second");
+    let revert = format!("revert shop/ --to {before} --dry-run");
+    for line in ["apply base.yaml --prefix shop/ --dry-run", &revert, "get --prefix shop/ --tree"] {
+        assert!(run(&shell, line, 0).contains("the secret shop/db/password;"), "{line}");
+        assert!(!run(&shell, &format!("{line} --exclude db/password"), 0).contains("password"), "{line}");
+    }
+    assert!(run(&shell, &format!("{revert} --reveal"), 0).contains("the secret shop/db/password;"));
+    assert!(run(&shell, "apply base.yaml --prefix shop/ --check", 4).contains(": Hotfix\n"));
+
+    for exclude in ["db/password", "'*pass*'"] {
+        let reviewed = shell.put("shop/db/pool", "99");
+        shell.put("shop/db/password", exclude);
+        let apply = format!("apply base.yaml --prefix shop/ --yes --exclude {exclude} --unchanged-since {reviewed}");
+        run(&shell, &apply, 0);
+        assert_eq!(run(&shell, "get shop/db/password", 0), exclude);
+        // The keys around an excluded one are still guarded.
+        let reviewed = shell.put("shop/db/pool", "98");
+        shell.put("shop/db/pool2", "new");
+        run(
+            &shell,
+            &format!("apply base.yaml --prefix shop/ --yes --exclude {exclude} --unchanged-since {reviewed}"),
+            4,
+        );
+    }
+    run(&shell, &format!("revert shop/ --to {before} --exclude db/password --yes"), 0);
+    assert_eq!(run(&shell, "get --prefix shop/db/p -o value", 0), "'*pass*'\n20\n");
+}
+
+#[test]
+fn undo_of_a_prefix_reverses_a_change_of_only_its_schema() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "schema.json", "{}");
+    run(&shell, "apply base.yaml --prefix shop/ --schema schema.json --yes", 0);
+    run(&shell, "undo --prefix shop/ --yes", 0);
+    run(&shell, "schema show shop/", 3);
+    assert_eq!(run(&shell, "get shop/db/pool", 0), "20");
 }

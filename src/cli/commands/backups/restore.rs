@@ -11,8 +11,9 @@ use crate::client::{Method, Request};
 use crate::commands::access::tokens::fetch_or_null;
 use crate::commands::keys::write::format_key_count;
 use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
-use crate::exit::CliError;
-use crate::internal::{RestoreRequest, RestoreSummary, TimelineChoice};
+use crate::exit::{CONDITION_FAILED, CliError};
+use crate::internal::{CLUSTER_NAME, RestoreRequest, RestoreSummary, TimelineChoice};
+use crate::model::namespace::DEFAULT_NAME;
 use crate::node::backups::{Place, RebuildRequest, list_cluster_ids};
 use crate::node::restore::Outcome;
 use crate::output::progress::Progress;
@@ -103,6 +104,24 @@ async fn fetch_cluster_id(session: &mut Session) -> Result<u64, CliError> {
     parse_cluster_id(status["cluster_id"].as_str().unwrap_or_default()).map_err(CliError::other)
 }
 
+/// The member checks `--confirm` only for a whole restore. It gets the keys of a prefix as ordinary writes.
+async fn require_confirmation(session: &mut Session, confirmed: &str) -> Result<(), CliError> {
+    let namespace = session.client.namespace().filter(|name| *name != DEFAULT_NAME).map(str::to_owned);
+    if confirmed == CLUSTER_NAME || namespace.as_deref() == Some(confirmed) {
+        return Ok(());
+    }
+    let id = fetch_cluster_id(session).await?;
+    if parse_cluster_id(confirmed) == Ok(id) {
+        return Ok(());
+    }
+    let place = namespace.as_ref().map(|name| format!("the namespace {name} of ")).unwrap_or_default();
+    Err(CliError::Failed {
+        message: format!("nothing was restored: this is {place}cluster {CLUSTER_NAME} ({id:016x}), not {confirmed}"),
+        hint: Some(format!("to proceed, use --confirm {}", namespace.as_deref().unwrap_or(CLUSTER_NAME))),
+        code: CONDITION_FAILED,
+    })
+}
+
 fn add_fields(mut object: Value, fields: Map<String, Value>) -> Value {
     object.as_object_mut().into_iter().for_each(|object| object.extend(fields.clone()));
     object
@@ -129,6 +148,9 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
 pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, global: &Global) -> Result<(), CliError> {
     session.reject_curl("restoring into a running cluster")?;
     let mode = session.mode.require_one_of(Mode::BASIC)?;
+    if args.prefix.is_some() {
+        require_confirmation(session, args.target.confirm.as_deref().unwrap_or_default()).await?;
+    }
     let (scratch, tasks) = (TempDirGuard::new("restore"), TaskSet::new());
     let dir = scratch.path();
     let mut wanted = choose_backup(args, global).await?;

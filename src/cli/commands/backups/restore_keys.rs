@@ -1,17 +1,23 @@
 //! `restore --prefix`: makes the keys under a prefix in a running cluster match a backup exactly.
 //!
-//! Changes are sent in transactions, each of which succeeds only if its keys have not changed in the meantime. Keys
-//! attached to leases are left alone, both in the cluster and in the backup, because a backup must not grant ownership.
+//! The restore is atomic if it fits into one transaction or one apply. Otherwise it takes several transactions, each of
+//! which succeeds only if its keys have not changed in the meantime. Keys attached to leases are left alone, both in the
+//! cluster and in the backup, because a backup must not grant ownership.
 
-use crate::client::{Entry, Lines, Method, Request, bytes_to_json_field};
+use crate::client::{Entry, Error, Lines, Method, Request, bytes_to_json_field};
+use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::exit::{CONDITION_FAILED, CliError};
+use crate::internal::APPLY_BODY_BYTES_MAX;
 use crate::model::KeyValue;
 use crate::model::limits::TXN_OPS_MAX;
 use crate::node::backups::{KeyAction, KeyContent};
 use crate::output::escape_bytes;
-use crate::session::Session;
+use crate::session::{Session, print_note};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Well below the default limit of a request.
+const BATCH_BYTES: usize = 1 << 20;
 
 /// The number of keys that the restore wrote, deleted and skipped.
 #[derive(Debug, Default)]
@@ -81,6 +87,14 @@ fn choose_action(before: Option<&Entry>, after: Option<&KeyValue>) -> KeyAction 
     KeyAction::choose(current, after.map(KeyContent::from))
 }
 
+fn build_put(key: &[u8], entry: &KeyValue) -> Value {
+    let mut put = key_json_field(key);
+    let (name, text) = bytes_to_json_field("value", &entry.value);
+    put.insert(name, text.into());
+    put.extend(entry.content_type.clone().map(|declared| ("content_type".to_owned(), declared.into())));
+    put.into()
+}
+
 /// Returns the change that restores a key which differs from the backup.
 fn plan_key_change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Change {
     let mut compare = key_json_field(key);
@@ -89,13 +103,7 @@ fn plan_key_change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>)
         None => compare.insert("exists".to_owned(), false.into()),
     };
     let op = match after {
-        Some(after) => {
-            let mut put = key_json_field(key);
-            let (name, text) = bytes_to_json_field("value", &after.value);
-            put.insert(name, text.into());
-            put.extend(after.content_type.clone().map(|declared| ("content_type".to_owned(), declared.into())));
-            json!({ "put": put })
-        }
+        Some(after) => json!({ "put": build_put(key, after) }),
         None => json!({ "delete": key_json_field(key) }),
     };
     Change { compare: compare.into(), op }
@@ -109,7 +117,9 @@ pub(super) async fn restore_prefix(
     let (now, lost) = fetch_current_entries(session, prefix).await?;
     let then: BTreeMap<Vec<u8>, KeyValue> = then.into_iter().map(|entry| (entry.key.to_vec(), entry)).collect();
     let mut done = RestoreCounts::default();
-    let mut changes = Vec::new();
+    let (mut changes, mut items) = (Vec::new(), Vec::new());
+    // An apply cannot read a lost value.
+    let mut can_apply = lost.is_empty();
     let keys = now.keys().chain(then.keys().filter(|key| !now.contains_key(*key)));
     for key in keys {
         let (before, after) = (now.get(key), then.get(key));
@@ -126,8 +136,58 @@ pub(super) async fn restore_prefix(
         if matches!(action, KeyAction::Write | KeyAction::Delete) {
             changes.push(plan_key_change(key, before, after));
         }
+        match (action, before, after) {
+            (KeyAction::Write, _, Some(after)) => {
+                // An apply does not write a key only to remove its content type.
+                can_apply &=
+                    after.content_type.is_some() || before.is_none_or(|kept| kept.value_bytes() != after.value);
+                items.push(build_put(key, after));
+            }
+            (KeyAction::Keep | KeyAction::SkipLeased, Some(kept), _) if kept.lease.is_none() => {
+                items.push(build_item(key, kept));
+            }
+            _ => {}
+        }
+    }
+    let batches = split_into_batches(&changes).len();
+    if batches > 1 {
+        if can_apply && try_apply(session, prefix, items).await? {
+            return Ok(done);
+        }
+        print_note(&format!("warning: this restore does not fit into one apply, so it is made in {batches} steps"));
     }
     send_changes(session, &changes).await.map(|()| done)
+}
+
+/// Makes the prefix equal to `items` at one revision. Returns false if transactions may succeed where this cannot.
+async fn try_apply(session: &mut Session, prefix: &[u8], items: Vec<Value>) -> Result<bool, CliError> {
+    let body = json!({ "items": items, "allow_empty": true, "all": prefix.is_empty() });
+    let body = if prefix.is_empty() { body } else { with_bytes(body, "prefix", prefix) };
+    if body.to_string().len() > APPLY_BODY_BYTES_MAX {
+        return Ok(false);
+    }
+    // Transactions also take long and hidden keys, work with older members, and need fewer rights.
+    let is_limit =
+        |error: &Error| error.problem().is_some_and(|problem| matches!(problem.status, 400 | 403 | 404 | 413 | 414));
+    match session.client.send(&Request::new(Method::Post, "/v1/apply").with_json_body(&body)).await {
+        Err(error) if is_limit(&error) => Ok(false),
+        answer => Ok(answer.map(|_| true)?),
+    }
+}
+
+/// Splits changes into runs that fit into one transaction each.
+fn split_into_batches(changes: &[Change]) -> Vec<&[Change]> {
+    let (mut batches, mut start, mut bytes) = (Vec::new(), 0, 0);
+    for (at, change) in changes.iter().enumerate() {
+        let size = change.compare.to_string().len() + change.op.to_string().len();
+        if at - start == TXN_OPS_MAX || (at > start && bytes + size > BATCH_BYTES) {
+            batches.push(&changes[start..at]);
+            (start, bytes) = (at, 0);
+        }
+        bytes += size;
+    }
+    batches.extend(Some(&changes[start..]).filter(|rest| !rest.is_empty()));
+    batches
 }
 
 /// Writes the lost values under `prefix` again. An older value is never put in the place of one.
@@ -163,7 +223,7 @@ pub(super) async fn restore_lost_values(
 }
 
 async fn send_changes(session: &mut Session, changes: &[Change]) -> Result<(), CliError> {
-    for part in changes.chunks(TXN_OPS_MAX) {
+    for part in split_into_batches(changes) {
         let (compares, ops): (Vec<&Value>, Vec<&Value>) =
             part.iter().map(|change| (&change.compare, &change.op)).unzip();
         let request = Request::new(Method::Post, "/v1/txn").with_json_body(&json!({ "if": compares, "then": ops }));

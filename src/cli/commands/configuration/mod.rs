@@ -10,10 +10,11 @@ pub(crate) mod stored_schemas;
 
 use crate::args::{Apply, Approval, Global, Undo};
 use crate::client::{Answer, Entry, Method, Request, quote};
+use crate::commands::exclusions::warn_about_secrets;
 use crate::commands::history::changes::Done;
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::commands::keys::write::{Summary, print_response};
-use crate::commands::masking::hide_copied_values;
+use crate::commands::masking::{hide_copied_values, warn_about_unmarked_copy};
 use crate::exit::{CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::internal::is_type_mark;
@@ -32,6 +33,11 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     }
     if args.from_ns.is_some() || args.from_context.is_some() {
         session.reject_curl("apply with --from-ns or --from-context")?;
+        if args.unchanged_since.is_some() && args.from_revision.is_none() {
+            print_note("warning: the source may have changed since the review; add the plan's --from-revision");
+        }
+    } else if args.from_revision.is_some() {
+        return Err(CliError::Usage("--from-revision needs --from-ns or --from-context".to_owned()));
     }
     if prefix.last().is_some_and(u8::is_ascii_alphanumeric) && !args.keep_extra {
         let shown = escape_bytes(prefix);
@@ -49,7 +55,7 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     let (approval, is_preview) = (&args.approval, args.approval.dry_run || args.check);
     let request = approval.fence.add_to_request(Request::new(Method::Post, "/v1/apply"));
     let trial = request.clone().with_json_body(&body).flag(if args.check { "plan_only" } else { "dry_run" }, true);
-    let trial = approval.secrets.mask_unless_set(trial);
+    let mut trial = approval.secrets.mask_unless_set(trial);
     let request = with_idempotency_key(request, &approval.retry);
     if session.is_curl_mode() {
         return session.print_if_curl(&if is_preview { trial } else { request.with_json_body(&body) }).map(drop);
@@ -58,8 +64,11 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     let mut answer = match session.client.send(&trial).await.map_err(hide) {
         // A pipeline that shows plans in pull requests should need neither the right to write nor a guard's lock.
         Err(error) if approval.dry_run && (error.exit_code() == DENIED || needs_fence(&error)) => {
-            let answer = session.client.send(&trial.flag("plan_only", true)).await.map_err(hide)?;
-            print_note(&format!("warning: applying this plan would be refused: {}", error.message()));
+            trial = trial.flag("plan_only", true);
+            let answer = session.client.send(&trial).await.map_err(hide)?;
+            if needs_fence(&error) {
+                print_note(&format!("warning: applying this plan would be refused: {}", error.message()));
+            }
             answer
         }
         answer => answer.map_err(explain_failed_apply)?,
@@ -72,9 +81,11 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         );
         answer = without_marks;
     }
-    plan::mask_promoted_secrets(&mut answer, &sources.secret_keys)?;
+    let secrets = approval.secrets.find_touched_secrets(session, &trial, &answer).await?;
+    plan::describe_promotion(&mut answer, &sources)?;
     let plan = show_plan(session, mode, &answer, is_preview)?;
     warn_about_plan(args, prefix, &plan);
+    warn_about_secrets("this deletes", secrets.deleted.into_iter());
     let mut place = if prefix.is_empty() { "all keys".to_owned() } else { escape_bytes(prefix) };
     place.extend(session.client.namespace().map(|name| format!(" in {name}")));
     if mode == Mode::Human && (is_preview || plan.items.is_empty()) {
@@ -93,8 +104,10 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
     if is_preview || (mode == Mode::Human && plan.items.is_empty()) {
         if mode == Mode::Human && !plan.items.is_empty() {
             let (revision, preview) = (plan.unchanged_since, if args.check { "--check" } else { "--dry-run" });
+            let source = sources.revision.map(|at| format!(" --from-revision {at}")).unwrap_or_default();
             print_note(&format!(
-                "To apply this plan only if the keys have not changed, replace {preview} with --unchanged-since {revision}."
+                "To apply this plan only if the keys have not changed, replace {preview} with --unchanged-since \
+                 {revision}{source}."
             ));
         }
         return Ok(());
@@ -168,26 +181,13 @@ fn warn_about_plan(args: &Apply, prefix: &[u8], plan: &Plan) {
         let key = escape_bytes(key.as_bytes());
         print_note(&format!("warning: {key} differs from the sources, but is skipped because it has a TTL or a lease"));
     }
-    let is_unused =
-        |typed: &&String| to_patterns(typed, prefix).iter().all(|pattern| plan.unused_exclude.contains(pattern));
-    args.exclude
-        .iter()
-        .filter(is_unused)
-        .for_each(|typed| print_note(&format!("warning: --exclude {typed} matches no key")));
-}
-
-/// It is safer to exclude too much, so a name counts as a key and as a folder, both as it is and below the prefix.
-fn to_patterns(typed: &str, prefix: &[u8]) -> Vec<String> {
-    let start = String::from_utf8_lossy(prefix);
-    let below = (!typed.starts_with(&*start)).then(|| format!("{start}{typed}"));
-    let names = below.into_iter().chain([typed.to_owned()]);
-    names.flat_map(|name| [format!("{}/*", name.trim_end_matches('/')), name]).collect()
+    args.exclusions.warn_about_unused(prefix, &plan.unused_exclude);
 }
 
 fn build_apply(args: &Apply, prefix: &[u8], keys: &sources::Keys) -> Value {
     let body = json!({
         "items": keys.iter().map(|(key, entry)| build_item(key, entry)).collect::<Vec<_>>(),
-        "exclude": args.exclude.iter().flat_map(|typed| to_patterns(typed, prefix)).collect::<Vec<_>>(),
+        "exclude": args.exclusions.to_patterns(prefix),
         "keep_extra": args.keep_extra,
         "allow_empty": args.allow_empty,
         "unchanged_since": args.unchanged_since,
@@ -214,7 +214,7 @@ fn print_result(session: &mut Session, mode: Mode, answer: &Answer) -> Result<()
             "an earlier command already used this idempotency key; showing its result without changing anything",
         );
     }
-    print_response(session, mode, answer, Done::summarize)
+    Done::print(session, mode, answer)
 }
 
 /// Returns the key whose change made a plan fail, and the revision of that change.
@@ -252,8 +252,11 @@ pub(crate) async fn undo(session: &mut Session, args: &Undo) -> Result<(), CliEr
     }
     // A retry with an idempotency key skips the plan, which would conflict with the first attempt's changes.
     if approval.dry_run || !is_repeatable(approval) {
-        let answer = session.send(&request.clone().flag("dry_run", true)).await.map_err(explain_failed_undo)?;
+        let trial = request.clone().flag("dry_run", true);
+        let answer = session.send(&trial).await.map_err(explain_failed_undo)?;
         let plan = show_plan(session, mode, &answer, approval.dry_run)?;
+        let secrets = approval.secrets.find_touched_secrets(session, &trial, &answer).await?;
+        warn_about_unmarked_copy(session, secrets.written.into_iter()).await;
         let mut name = format!("revision {}", plan.undoes.revision);
         name.extend(
             plan.undoes.message.as_ref().and_then(|text| text.lines().next()).map(|line| format!(" ({line:?})")),

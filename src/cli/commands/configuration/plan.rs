@@ -1,5 +1,6 @@
 //! Shows the plan of an apply or an undo, and asks whether to carry it out.
 
+use super::sources::Sources;
 use crate::args::Approval;
 use crate::client::{Answer, Entry};
 use crate::commands::history::versions::print_diff;
@@ -14,7 +15,6 @@ use crate::session::print_note;
 use owo_colors::Style;
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::BTreeSet;
 
 /// A longer value is shown as a diff below its key.
 const INLINE_VALUE_BYTES_MAX: usize = 60;
@@ -52,14 +52,18 @@ pub(super) struct Change {
     name: Entry,
     before: Option<MarkedEntry>,
     after: Option<MarkedEntry>,
+    /// This field and those below describe the write of `before`.
+    revision: Option<i64>,
+    at: Option<String>,
+    by: Option<String>,
+    message: Option<String>,
 }
 
-/// Masks the keys of a plan that are secret only where they come from, and warns about each.
-pub(super) fn mask_promoted_secrets(answer: &mut Answer, secret_keys: &BTreeSet<Vec<u8>>) -> Result<(), CliError> {
-    if secret_keys.is_empty() {
-        return Ok(());
-    }
+/// Adds the revision of a promotion's source to its plan. Masks the keys that are secret only there, and warns about each.
+pub(super) fn describe_promotion(answer: &mut Answer, sources: &Sources) -> Result<(), CliError> {
+    let Sources { revision: Some(revision), secret_keys, .. } = sources else { return Ok(()) };
     let (plan, mut json) = (answer.json::<Plan>()?, answer.json::<Value>()?);
+    json["from_revision"] = (*revision).into();
     for (change, item) in plan.items.iter().zip(json["items"].as_array_mut().into_iter().flatten()) {
         let key = change.name.key_bytes();
         if secret_keys.contains(&key) && change.after.as_ref().is_some_and(|after| !after.is_secret) {
@@ -118,13 +122,30 @@ impl Change {
         let [before, after] = [before, after].map(|entry| entry.map(Entry::value_bytes));
         print_diff(out, &before.unwrap_or_default(), &after.unwrap_or_default())
     }
+
+    /// Says whose write would be lost, because it may be a hotfix that the files lack.
+    fn print_last_write(&self, out: &mut Printer) -> Result<(), CliError> {
+        let Some(revision) = self.revision else { return Ok(()) };
+        let mut line = format!("    last changed at revision {revision}");
+        line.extend(self.at.iter().map(|at| format!(", {at}")));
+        line.extend(self.by.iter().map(|by| format!(", by {by}")));
+        line.extend(self.message.iter().filter_map(|text| text.lines().next()).map(|first| format!(": {first}")));
+        let line = out.colourize(&escape_bytes(line.as_bytes()), Style::new().dimmed());
+        out.print_raw_line(line)
+    }
 }
 
 impl Plan {
     pub(super) fn print_changes(&self, out: &mut Printer) -> Result<(), CliError> {
         let widths = self.items.iter().map(|change| escape_bytes(&change.name.key_bytes()).chars().count());
         let width = widths.max().unwrap_or(0).min(KEY_COLUMN_CHARS_MAX);
-        self.items.iter().try_for_each(|change| change.print(out, width))?;
+        for change in &self.items {
+            change.print(out, width)?;
+            // An undo replaces only the writes of the revision that it names.
+            if self.undoes.revision == 0 {
+                change.print_last_write(out)?;
+            }
+        }
         out.flush()
     }
 

@@ -8,6 +8,7 @@ use crate::args::Render;
 use crate::client::{Method, Request};
 use crate::commands::keys::follow::{RETRY_DELAY, wait_for_changes_to_settle};
 use crate::commands::keys::pages::Pager;
+use crate::commands::masking::{hide_values, mark_secrets};
 use crate::commands::templates::target::{notify_program, replace_file};
 use crate::commands::templates::{KeyData, KeyRendering, Lookup, render_keys};
 use crate::exit::CliError;
@@ -26,7 +27,7 @@ const NOTIFY_DELAY_MAX: Duration = Duration::from_secs(60);
 
 pub(crate) async fn render(session: &mut Session, args: &Render) -> Result<(), CliError> {
     session.reject_curl("render")?;
-    let mut renderer = Renderer { session, args, data: KeyData::new(), revision: None };
+    let mut renderer = Renderer { session, args, data: KeyData::new(), secret_values: Vec::new(), revision: None };
     let Some(file) = &args.to else {
         let text = renderer.render().await?;
         return session.out.print_value(text.as_bytes());
@@ -67,13 +68,18 @@ struct Renderer<'a> {
     args: &'a Render,
     /// What the last rendering has read, even if it failed.
     data: KeyData,
+    secret_values: Vec<String>,
     /// The revision of `data`. `None` if a read failed.
     revision: Option<i64>,
 }
 
 impl Renderer<'_> {
     async fn render(&mut self) -> Result<String, CliError> {
-        (self.data, self.revision) = (KeyData::new(), None);
+        (self.data, self.secret_values, self.revision) = (KeyData::new(), Vec::new(), None);
+        self.read_until_rendered().await.map_err(|error| hide_values(error, &self.secret_values))
+    }
+
+    async fn read_until_rendered(&mut self) -> Result<String, CliError> {
         loop {
             let needed = match render_keys(&self.args.template, &self.data)? {
                 KeyRendering::Done(text) => return Ok(text),
@@ -94,7 +100,9 @@ impl Renderer<'_> {
             Lookup::Key(key) => request.with("start", key).with("end", format!("{key}\0")),
             Lookup::Tree(prefix) | Lookup::Config(prefix) => request.with("prefix", prefix),
         };
-        let page = Pager::new(request).read_all(self.session).await?;
+        let page = Pager::new(mark_secrets(request)).read_all(self.session).await?;
+        let secrets = page.items.iter().filter(|entry| page.secret_keys.contains(&entry.key_bytes()));
+        self.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
         let value = match (&lookup, page.items.first()) {
             (_, None) => None,
             (Lookup::Key(_), Some(entry)) => Some(require_text(entry)?.into()),

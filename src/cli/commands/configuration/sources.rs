@@ -32,6 +32,8 @@ pub(super) struct Sources {
     pub(super) keys: Keys,
     /// The keys that are secret in the namespace or cluster that they come from.
     pub(super) secret_keys: BTreeSet<Vec<u8>>,
+    /// The revision at which that namespace or cluster was read.
+    pub(super) revision: Option<i64>,
     /// The paths that have a slash in one of their names.
     pub(super) paths_with_slashes: Vec<Vec<String>>,
 }
@@ -47,7 +49,7 @@ pub(super) async fn read_sources(
     global: &Global,
     prefix: &[u8],
 ) -> Result<Sources, CliError> {
-    let (mut promoted, mut secret_keys) = (Layer::new(), BTreeSet::new());
+    let (mut promoted, mut secret_keys, mut revision) = (Layer::new(), BTreeSet::new(), None);
     let check = |shown: &str, keys: &Layer| {
         if keys.is_empty() && !args.allow_empty {
             let error = CliError::other(format!("{shown} has no keys, so nothing was changed"));
@@ -65,11 +67,11 @@ pub(super) async fn read_sources(
             let message = format!("cannot read {shown}: {}", error.message());
             error.with_message(message)
         })?;
-        secret_keys = page.secret_keys;
+        (secret_keys, revision) = (page.secret_keys, args.from_revision.or(Some(page.revision)));
         promoted = page.items.into_iter().map(|entry| (entry.key_bytes(), entry.into())).collect();
         check(&shown, &promoted)?;
     }
-    Ok(Sources { secret_keys, ..merge_files(promoted, &args.sources, &args.format, prefix, check)? })
+    Ok(Sources { secret_keys, revision, ..merge_files(promoted, &args.sources, &args.format, prefix, check)? })
 }
 
 fn show_path(path: &Path) -> String {
@@ -126,7 +128,8 @@ async fn read_other_store(
     global: &Global,
     prefix: &[u8],
 ) -> Result<Page, CliError> {
-    let request = args.approval.secrets.mark_unless_set(Request::new(Method::Get, "/v1/kv").with("prefix", prefix));
+    let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
+    let request = args.approval.secrets.mark_unless_set(request.with_optional_param("revision", args.from_revision));
     let mut page = match (&args.from_context, args.from_ns.as_deref()) {
         (Some(context), namespace) => {
             Pager::new(request).read_all(&mut Session::open(&global.for_other_context(context, namespace))?).await?

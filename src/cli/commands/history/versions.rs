@@ -12,6 +12,7 @@ use owo_colors::Style;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use similar::TextDiff;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const PAGE_MAX: u64 = 1000;
@@ -143,10 +144,12 @@ pub(crate) async fn show_history(session: &mut Session, args: &History) -> Resul
     }
 }
 
-/// Notes which revisions were written by users of the cluster rather than of this namespace. The `BY` column has only
-/// names, because scripts parse it.
+/// Notes which revisions were written by a user of the cluster, if the list also has a user of this namespace with the
+/// same name. The `BY` column has only names, because scripts parse it.
 pub(super) fn note_cluster_user_writes(items: &[Value]) {
-    let visits = items.iter().filter(|item| item["by_namespace"].is_string());
+    let (visits, own): (Vec<_>, Vec<_>) = items.iter().partition(|item| item["by_namespace"].is_string());
+    let own: BTreeSet<_> = own.iter().map(|item| item["by"].as_str()).collect();
+    let visits = visits.iter().filter(|item| own.contains(&item["by"].as_str()));
     let mut revisions: Vec<String> = visits.map(|item| item["revision"].to_string()).collect();
     revisions.dedup();
     if !revisions.is_empty() {

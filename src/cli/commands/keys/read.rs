@@ -7,8 +7,10 @@ use crate::client::{
     Answer, Client, Entry, Error, Kind, Method, ReconnectingWatch, Request, WatchUpdate, format_api_duration, quote,
 };
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
+use crate::commands::exclusions::warn_about_secrets;
 use crate::commands::folder_hints::folder_hint;
 use crate::commands::listing::is_unknown_parameter;
+use crate::commands::masking::mark_secrets;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND};
@@ -41,9 +43,12 @@ const RECONNECT_AFTER: Duration = Duration::from_millis(200);
 const WAIT_MARGIN: Duration = Duration::from_secs(1);
 
 pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliError> {
+    if !args.tree && !args.exclusions.exclude.is_empty() {
+        return Err(CliError::Usage("--exclude needs --tree".to_owned()));
+    }
     match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
         KeyOrPrefix::Key(key) => get_key(session, args, key).await,
-        KeyOrPrefix::Prefix(prefix) if args.tree => get_tree(session, &args.read, prefix).await,
+        KeyOrPrefix::Prefix(prefix) if args.tree => get_tree(session, args, prefix).await,
         KeyOrPrefix::Prefix(prefix) => get_prefix(session, &args.read, prefix).await,
     }
 }
@@ -184,15 +189,18 @@ async fn get_prefix(session: &mut Session, read: &ReadFrom, prefix: &[u8]) -> Re
     }
 }
 
-async fn get_tree(session: &mut Session, read: &ReadFrom, prefix: &[u8]) -> Result<(), CliError> {
+async fn get_tree(session: &mut Session, Get { read, exclusions, .. }: &Get, prefix: &[u8]) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(&[Mode::Human, Mode::Yaml, Mode::Json])?;
     let request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), read);
     if session.print_if_curl(&request)? {
         return Ok(());
     }
-    let mut page = Pager::new(request).read_all(session).await?;
+    let mut page = Pager::new(mark_secrets(request)).read_all(session).await?;
     note_resolved_revision(read, page.revision);
+    exclusions.remove_entries(prefix, &mut page.items)?;
     page.drop_leased_items();
+    let keys = page.items.iter().map(Entry::key_bytes);
+    warn_about_secrets("the output contains", keys.filter(|key| page.secret_keys.contains(key)));
     let schema = fetch_prefix_schema(session, prefix, read.stale).await?;
     let tree = Nested::from_entries(&page.items, prefix, &schema)?;
     let text = if mode == Mode::Json { tree.to_json_text()? } else { tree.to_yaml() };

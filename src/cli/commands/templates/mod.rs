@@ -142,9 +142,9 @@ fn render_as_data(
         let text = value.to_string();
         let is_escaped = value.is_safe() || !matches!(state.auto_escape(), AutoEscape::None);
         if !is_escaped && mask.has_special_chars(&text) && !intended.contains(&text) {
-            let problem = format!(
-                "{text:?} needs quoting: add `| quote`, `| tojson` for JSON, or `| safe` to insert it unchanged"
-            );
+            // The text may be made from a secret, so it is not quoted.
+            let problem =
+                "a value needs quoting: add `| quote`, `| tojson` for JSON, or `| safe` to insert it unchanged";
             return Err(Error::new(ErrorKind::InvalidOperation, problem));
         }
         escape_formatter(out, state, &spell_as_json(value))

@@ -7,16 +7,17 @@ use super::codec::fields::{Fields, QueryOrBodyParams};
 use super::codec::idempotency;
 use super::codec::message::{TENURE_MESSAGE, write_message};
 use super::codec::query::AllowedParams;
+use super::codec::response::write_time_and_author;
 use super::codec::secrets::SecretPolicy;
 use super::revert::write_counts;
 use super::txn::parse_content_type;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
 use crate::api::errors::problem::Problem;
 use crate::api::errors::status::Code;
-use crate::api::json::{Value, Writer};
+use crate::api::json::Writer;
 use crate::api::receive;
 use crate::model::limits::APPLY_BODY_BYTES_MAX;
-use crate::model::{HIDDEN_PREFIX, Idempotency, KeyPattern, KeyRange};
+use crate::model::{HIDDEN_PREFIX, Idempotency, KeyPattern};
 use crate::service::{Answer, ApplyOp, ChangePlan, Context, PlannedChange, TypedValue};
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -25,8 +26,6 @@ use std::collections::BTreeMap;
 const APPLY: AllowedParams = AllowedParams { allowed: &[&["plan_only"], WRITE, NAMESPACE, ALWAYS] };
 const UNDO: AllowedParams = AllowedParams { allowed: &[&["revision", "prefix"], WRITE, NAMESPACE, ALWAYS] };
 const PARSED_VALUE_BYTES: usize = 200;
-/// Every key is matched against every pattern.
-const EXCLUDE_PATTERNS_MAX: usize = 256;
 
 pub(crate) async fn apply(call: &mut Call) -> Outcome {
     let query = call.parse_query(&APPLY)?;
@@ -79,9 +78,7 @@ pub(crate) async fn undo(call: &mut Call) -> Outcome {
     let (revision, prefix) = match (revision, prefix) {
         (Some(..2), _) => return Err(Problem::invalid_parameter("revision", "`revision` must be 2 or more")),
         (Some(revision), prefix) => (revision, prefix.unwrap_or_default()),
-        (None, Some(prefix)) => {
-            (call.service.past().find_newest_change(&context, KeyRange::prefix(prefix)).await?, Bytes::new())
-        }
+        (None, Some(prefix)) => (call.service.past().find_newest_change(&context, prefix).await?, Bytes::new()),
         (None, None) => return Err(Problem::invalid_parameter("revision", "give `revision`, `prefix`, or both")),
     };
     let _memory = call.service.memory().admit_plan(&context, 0).await?;
@@ -141,7 +138,8 @@ fn write_plan(
     write_counts(json, written, plan.changes.len() as u64 - written, plan.left_alone);
     json.write_field_name("items");
     json.begin_array();
-    for PlannedChange { key, before, after } in &plan.changes {
+    let mut stamps = BTreeMap::new();
+    for PlannedChange { key, before, after, written_at } in &plan.changes {
         json.begin_object();
         json.write_store_key(key);
         let change = match (before, after) {
@@ -151,17 +149,23 @@ fn write_plan(
         };
         json.write_string("change", change);
         if let Some(before) = before {
+            let revision = before.mod_revision;
+            json.write_i64("revision", revision);
+            // Most keys were written together, and a stamp is read from the history.
+            let stamp = stamps.entry(revision).or_insert_with(|| call.service.past().find_stamp(before));
+            stamp.iter().for_each(|stamp| write_time_and_author(json, stamp));
+            write_message(json, &call.service, revision);
             json.write_field_name("before");
             write_value_object(
                 json,
                 before,
-                secrets.choose_display(key, before.value.len() as u64 != before.value_size),
+                secrets.choose_display(key, *written_at, before.value.len() as u64 != before.value_size),
             );
         }
         if let Some((value, content_type)) = after {
             json.write_field_name("after");
             json.begin_object();
-            secrets.choose_display(key, false).write_value(json, value, value.len() as u64);
+            secrets.choose_display(key, *written_at, false).write_value(json, value, value.len() as u64);
             content_type.iter().for_each(|content_type| json.write_string("content_type", content_type));
             json.end_object();
         }
@@ -200,7 +204,7 @@ fn parse_apply(body: &[u8]) -> Result<ApplyOp, Problem> {
     if delete_prefix.as_ref().is_some_and(|other| other.starts_with(&prefix) || prefix.starts_with(other)) {
         return Err(fields.invalid_field_error("delete_prefix", "outside `prefix`: the two must not overlap"));
     }
-    let (items, exclude) = (take_items(&mut fields, &prefix)?, take_patterns(&mut fields)?);
+    let (items, exclude) = (take_items(&mut fields, &prefix)?, fields.take_exclude_patterns()?);
     let seen = fields.take_int("unchanged_since")?;
     if seen.is_some_and(|seen| seen < 1) {
         return Err(fields.invalid_field_error("unchanged_since", "a revision"));
@@ -247,20 +251,4 @@ fn take_items(fields: &mut Fields<'_>, prefix: &Bytes) -> Result<BTreeMap<Bytes,
         item.reject_unknown_fields()?;
     }
     Ok(items)
-}
-
-fn take_patterns(fields: &mut Fields<'_>) -> Result<Vec<KeyPattern>, Problem> {
-    let nodes = fields.take_array("exclude")?;
-    if nodes.len() > EXCLUDE_PATTERNS_MAX {
-        return Err(
-            fields.invalid_field_error("exclude", &format!("a list of at most {EXCLUDE_PATTERNS_MAX} patterns"))
-        );
-    }
-    let parse = |value: Value<'_>| match value {
-        Value::String(text) => {
-            KeyPattern::parse(text.as_bytes()).map_err(|why| Problem::invalid_parameter("exclude", why))
-        }
-        _ => Err(fields.invalid_field_error("exclude", "a list of strings")),
-    };
-    nodes.into_iter().map(|node| parse(node.value)).collect()
 }

@@ -129,7 +129,7 @@ pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
     for Changed { key, item } in &page.items {
         json.begin_object();
         json.write_store_key(key);
-        write_item(&mut json, item, || secrets.choose_display(key, keys_only));
+        write_item(&mut json, item, |written_at| secrets.choose_display(key, Some(written_at), keys_only));
         write_message(&mut json, &call.service, item_revision(item));
         json.end_object();
     }
@@ -209,10 +209,11 @@ pub(super) fn write_differences(
             _ => "changed",
         };
         json.write_string("change", change);
+        let written_at = before.iter().chain(after).map(|kv| kv.mod_revision).min();
         for (name, state) in [("before", before), ("after", after)] {
             if let Some(kv) = state {
                 json.write_field_name(name);
-                write_value_object(json, kv, secrets.choose_display(key, keys_only));
+                write_value_object(json, kv, secrets.choose_display(key, written_at, keys_only));
             }
         }
         json.write_i64("revision", *revision);

@@ -35,8 +35,9 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let Some(page) = answer.body else { return Err(key_not_found_error(&key).with_header(answer.header)) };
     let mut json = Writer::with_capacity(512 + estimate_json_size(&page.items));
     let write_more = |json: &mut Writer, item: &HistoryItem| write_message(json, &call.service, item_revision(item));
-    let values = policy.build_filter(&call.service).choose_display(&key, keys_only);
-    write_page(&mut json, answer.header.revision, &key, &page, values, write_more);
+    let mut secrets = policy.build_filter(&call.service);
+    let choose_display = |written_at| secrets.choose_display(&key, Some(written_at), keys_only);
+    write_page(&mut json, answer.header.revision, &key, &page, choose_display, write_more);
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
@@ -90,7 +91,7 @@ fn write_page(
     revision: Revision,
     key: &[u8],
     page: &HistoryPage,
-    values: ValueDisplay,
+    mut choose_display: impl FnMut(Revision) -> ValueDisplay,
     write_more: impl Fn(&mut Writer, &HistoryItem),
 ) {
     json.begin_object();
@@ -101,7 +102,7 @@ fn write_page(
     json.begin_array();
     for item in &page.items {
         json.begin_object();
-        write_item(json, item, || values);
+        write_item(json, item, &mut choose_display);
         write_more(json, item);
         json.end_object();
     }
@@ -120,10 +121,10 @@ pub(super) fn item_revision(item: &HistoryItem) -> Revision {
     }
 }
 
-pub(super) fn write_item(json: &mut Writer, item: &HistoryItem, choose_display: impl FnOnce() -> ValueDisplay) {
+pub(super) fn write_item(json: &mut Writer, item: &HistoryItem, choose_display: impl FnOnce(Revision) -> ValueDisplay) {
     match item {
         HistoryItem::Put(kv, stamp) => {
-            write_put(json, kv, choose_display());
+            write_put(json, kv, choose_display(kv.mod_revision));
             response::write_time_and_author(json, stamp);
         }
         HistoryItem::Delete { revision, reason, stamp } => {
@@ -168,7 +169,7 @@ mod tests {
         let items = vec![expired, HistoryItem::Put(kv, stamp)];
         let page = HistoryPage { compacted_revision: 1, items, more: true };
         let mut json = Writer::default();
-        write_page(&mut json, 9, b"a", &page, ValueDisplay::Shown, |_, _| ());
+        write_page(&mut json, 9, b"a", &page, |_| ValueDisplay::Shown, |_, _| ());
         let expected = concat!(
             r#"{"revision":9,"key":"a","compacted_before":1,"items":["#,
             r#"{"type":"delete","revision":5,"version":0,"reason":"expired"},"#,

@@ -110,7 +110,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
         (false, Format::Raw) => raw_value_response(call, header, &mut kv)?,
         (false, Format::Json) => {
             let mut json = Writer::with_capacity(kv.value.len() + kv.key.len() + 160);
-            let values = policy.build_filter(&call.service).choose_display(&key, false);
+            let values = policy.build_filter(&call.service).choose_display(&key, Some(kv.mod_revision), false);
             response::write_entry_with_ttl(&mut json, &kv, values, ttl_ms);
             call.json_response(StatusCode::OK, Some(header), json)?
         }
@@ -380,8 +380,10 @@ impl ConditionalWrite {
         let detail = self.conditions.describe_failure(&self.key, current.as_ref(), failed_if);
         let problem = Problem::new(Code::PreconditionFailed, detail);
         match current {
-            Some(kv) => problem
-                .with_json_field("current", &response::entry_to_json(&kv, secrets.choose_display(&kv.key, false))),
+            Some(kv) => problem.with_json_field(
+                "current",
+                &response::entry_to_json(&kv, secrets.choose_display(&kv.key, Some(kv.mod_revision), false)),
+            ),
             None => problem,
         }
     }

@@ -34,6 +34,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let range = parse_revert_range(&mut scalars)?;
     let (to, seen) = (scalars.take_revision_or_time("to")?, scalars.take_non_negative_int("unchanged_since")?);
     let (leased, dry_run) = (scalars.take_flag("leased")?, scalars.take_flag("dry_run")?);
+    let exclude = scalars.take_exclude_patterns()?;
     scalars.reject_unknown_fields()?;
     let to = to.ok_or_else(|| Problem::invalid_parameter("to", "`to` is missing: give a revision or a time"))?;
     let to = call.resolve_revision(&context, ReadOptions::default(), Some(to)).await?;
@@ -41,14 +42,15 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     call.dry_run = None;
     context.dry_run = dry_run.then(Arc::default);
     let _memory = call.service.memory().admit_plan(&context, 0).await?;
-    let planned = call.service.past().plan_revert(&context, RevertOp { range, to, seen, leased }).await?;
+    let planned =
+        call.service.past().plan_revert_except(&context, RevertOp { range, to, seen, leased }, &exclude).await?;
     let plan = planned.body;
     let (seen, left) = (plan.seen, plan.left);
     let mut json = Writer::with_capacity(256);
     json.begin_object();
     if let Some(dry_run) = context.dry_run.clone() {
         // Run the revert as a dry run, to find out whether it would be refused.
-        call.service.past().revert(&context, plan.clone(), None).await?;
+        call.service.past().revert_except(&context, plan.clone(), &exclude, None).await?;
         let tried = dry_run.take().unwrap_or_default();
         json.write_bool("dry_run", true);
         json.write_i64("unchanged_since", seen);
@@ -59,7 +61,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         json.end_object();
         return call.json_response(StatusCode::OK, Some(planned.header), json);
     }
-    let answer = call.service.past().revert(&context, plan, idempotency).await?;
+    let answer = call.service.past().revert_except(&context, plan, &exclude, idempotency).await?;
     json.write_i64("revision", answer.body.revision);
     call.write_revision_with_time(&mut json, "to", to);
     write_counts(&mut json, answer.body.written, answer.body.deleted, left);

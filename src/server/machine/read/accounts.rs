@@ -11,7 +11,7 @@ use crate::machine::state::auth::{AuthState, User};
 use crate::machine::state::cluster::NamespaceScope;
 use crate::model::auth::ON_CALL;
 use crate::model::auth::guest::Guest;
-use crate::model::auth::qualified_names::{SEPARATOR, format_deleted_owner};
+use crate::model::auth::qualified_names::{SEPARATOR, format_deleted_owner, is_same_owner, strip_account_revision};
 use crate::model::auth::rule::{Action, CLAIM_KINDS, Rule, Target, list_rules};
 use crate::model::log::AuthCommand;
 use crate::model::{Access, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, NamedTokenId, Need, ROOT, TokenHash};
@@ -196,12 +196,14 @@ impl View {
     }
 
     pub(crate) fn is_lease_owner(&self, caller: &Caller, id: LeaseId) -> bool {
-        self.authorizer().resolve_author_name(caller).is_some_and(|author| self.root.leases.owner(id) == Some(&author))
+        let name = self.authorizer().resolve_author_name(caller);
+        name.zip(self.root.leases.owner(id)).is_some_and(|(name, owner)| is_same_owner(owner, &name))
     }
 
     pub(crate) fn list_user_resources(&self, user: &str) -> UserResources {
         let former = format_deleted_owner(user);
-        let owned = self.root.leases.owners().filter(|(_, owner)| [user, &former].contains(&&***owner));
+        let owned =
+            self.root.leases.owners().filter(|(_, owner)| [user, &former].contains(&strip_account_revision(owner)));
         let leases: Vec<LeaseId> = owned.map(|(id, _)| id).collect();
         let keys = leases.iter().flat_map(|id| self.root.attached.keys(*id));
         let claims = keys.filter_map(|key| CLAIM_KINDS.into_iter().find_map(|kind| ClaimName::parse_key(kind, key)));

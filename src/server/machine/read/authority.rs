@@ -8,8 +8,8 @@ use super::rights::{NarrowRight, UserRights};
 use crate::machine::state::auth::{AuthState, User};
 use crate::machine::state::cluster::{ClusterState, NamespaceScope};
 use crate::machine::state::root::Root;
-use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
-use crate::model::auth::qualified_names::{SEPARATOR, qualify_name};
+use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_5, OWNERS_FEATURE_LEVEL};
+use crate::model::auth::qualified_names::{SEPARATOR, add_account_revision, qualify_name};
 use crate::model::log::{AuthCommand, Command, Op, SchemaCheck, Txn};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::{
@@ -269,7 +269,7 @@ impl<'a> Authorizer<'a> {
                 if roles.is_empty() {
                     return Err(Rejection::PermissionDenied(Need::Namespace(*namespace)));
                 }
-                (qualify_name(name, DEFAULT_NAME).into(), Cow::Owned(User::from_external_roles(&roles)))
+                (self.name_visitor(caller, name).into(), Cow::Owned(User::from_external_roles(&roles)))
             }
         };
         Ok(if user.is_root() {
@@ -314,7 +314,17 @@ impl<'a> Authorizer<'a> {
             return self.own.auth.shared_user_name(account.name);
         }
         let is_visitor = self.scope.is_some() && self.own.numbers.feature_level >= FEATURE_LEVEL_0_3;
-        caller.name().map(|name| if is_visitor { qualify_name(name, DEFAULT_NAME).into() } else { name.into() })
+        caller.name().map(|name| if is_visitor { self.name_visitor(caller, name).into() } else { name.into() })
+    }
+
+    /// Returns the name under which a user of the cluster acts in another namespace. Removing the user cannot orphan its
+    /// leases there, because they may be in another Raft group. So the name says which account is meant.
+    fn name_visitor(self, caller: &Caller, name: &str) -> String {
+        let qualified = qualify_name(name, DEFAULT_NAME);
+        if self.own.numbers.feature_level < FEATURE_LEVEL_0_5 {
+            return qualified;
+        }
+        add_account_revision(&qualified, self.find_creation_revision(caller))
     }
 }
 

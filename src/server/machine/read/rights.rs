@@ -8,6 +8,7 @@ use crate::machine::state::auth::User;
 use crate::machine::state::index::Direction;
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4};
+use crate::model::auth::qualified_names::is_same_owner;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::REVISION_KEY;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_ruled_range};
@@ -143,7 +144,7 @@ impl UserRights<'_> {
     }
 
     fn owns_lease(&self, id: LeaseId) -> bool {
-        self.root.leases.owner(id).is_some_and(|owner| **owner == *self.name)
+        self.root.leases.owner(id).is_some_and(|owner| is_same_owner(owner, &self.name))
     }
 
     /// Returns a key's lease, 0 if it has no lease, or `None` if the key does not exist.

@@ -4,10 +4,12 @@
 
 use super::{ReadSource, View, current_key_value, iter_live_keys};
 use crate::machine::state::index::Direction;
+use crate::machine::state::rules::find_covering_scopes;
 use crate::model::key::rules::{Scope, is_rule_key};
 use crate::model::limits::{CHECKED_BYTES_MAX, CHECKED_KEYS_MAX};
 use crate::model::log::{Command, Op, Txn};
 use crate::model::{Fault, KeyPattern, KeyRange, KeyValue, PutOp, Revision};
+use bytes::Bytes;
 use std::collections::BTreeSet;
 
 /// The rules that a command may touch, whichever branches it takes.
@@ -78,6 +80,11 @@ impl ReadSource<'_> {
     }
 }
 
+fn find_overlapping_scopes<'a>(scopes: &'a [Scope], range: &KeyRange) -> impl Iterator<Item = &'a Scope> {
+    let later = &scopes[scopes.partition_point(|scope| scope.0 <= range.start)..];
+    find_covering_scopes(scopes, &range.start).chain(later.iter().take_while(|scope| range.contains(&scope.0)))
+}
+
 impl View {
     pub(crate) fn list_scopes(&self) -> &[Scope] {
         self.root.list_scopes()
@@ -90,9 +97,7 @@ impl View {
 
     /// Returns the scopes that cover a part of a range.
     pub(crate) fn find_scopes_in<'a>(&'a self, range: &KeyRange) -> impl Iterator<Item = &'a Scope> {
-        let all = self.list_scopes();
-        let later = &all[all.partition_point(|scope| scope.0 <= range.start)..];
-        self.find_scopes(&range.start).chain(later.iter().take_while(|scope| range.contains(&scope.0)))
+        find_overlapping_scopes(self.list_scopes(), range)
     }
 
     pub(crate) fn find_rules_in_reach(&self, command: &Command) -> RulesInReach {
@@ -114,16 +119,43 @@ impl View {
         self.root.index.get(key).map(|key| key.head.main)
     }
 
-    /// For a deleted key whose last value can still be read, returns a revision with the schema that applied to that value.
-    pub(crate) fn find_former_schema(&self, scope: &Scope, key: &[u8]) -> Option<Revision> {
-        let compacted = self.compacted_revision();
-        let deleted = self.root.index.get(key).filter(|key| !key.head.is_live() && key.head.main > compacted)?;
-        let version = self.root.index.get(&scope.to_schema_key())?.version_at(deleted.head.main - 1)?;
-        (!version.tombstone).then_some(version.main.max(compacted))
+    /// Like `find_scopes_in`, but with the scopes of removed schemas.
+    pub(crate) fn find_known_scopes_in<'a>(&'a self, range: &KeyRange) -> impl Iterator<Item = &'a Scope> {
+        find_overlapping_scopes(self.root.list_known_scopes(), range)
     }
 
-    pub(crate) fn list_secret_patterns(&self) -> &[KeyPattern] {
-        self.root.list_secret_patterns()
+    /// Like `find_scopes`, but with the scopes of removed schemas.
+    pub(crate) fn find_known_scopes<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Scope> {
+        find_covering_scopes(self.root.list_known_scopes(), key)
+    }
+
+    /// For each schema that the scope has had since a revision, returns a revision at which it can be read, newest first.
+    pub(crate) fn list_schema_revisions(&self, scope: &Scope, since: Revision) -> Vec<Revision> {
+        let (mut found, mut ended_at) = (Vec::new(), Revision::MAX);
+        for version in self.root.index.get(&scope.to_schema_key()).into_iter().flat_map(|key| key.versions()) {
+            if !self.has_lasted_until(ended_at, since) {
+                break;
+            }
+            found.extend((!version.tombstone).then_some(version.main.max(self.compacted_revision())));
+            ended_at = version.main;
+        }
+        found
+    }
+
+    /// Returns the secret patterns that have existed since a revision.
+    pub(crate) fn list_secret_patterns(&self, since: Revision) -> impl Iterator<Item = &KeyPattern> {
+        let patterns = self.root.list_secret_patterns().iter();
+        patterns.take_while(move |rule| self.has_lasted_until(rule.removed_at, since)).map(|rule| &rule.pattern)
+    }
+
+    /// The revision that ends a rule still counts, because an undo writes back old values as it removes their schema.
+    fn has_lasted_until(&self, ended_at: Revision, revision: Revision) -> bool {
+        ended_at >= revision && ended_at > self.compacted_revision()
+    }
+
+    /// Returns the keys in a range that were written or deleted after a revision.
+    pub(crate) fn list_keys_changed_after(&self, range: &KeyRange, revision: Revision) -> impl Iterator<Item = &Bytes> {
+        self.root.index.iter(range, Direction::Forward, revision).map(|key| &key.key)
     }
 
     /// Whether no writer that has lost an earlier race for these scopes is still waiting to retry.

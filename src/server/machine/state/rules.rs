@@ -5,11 +5,12 @@
 //!
 //! This module must not know what a schema says.
 
-use super::index::{Direction, Index};
+use super::index::{Direction, Head, Index};
 use super::root::Root;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
-use crate::model::limits::{SCHEMA_QUEUE_MAX, SCHEMA_TURN_MS};
-use crate::model::{KeyPattern, KeyRange};
+use crate::model::limits::{SCHEMA_QUEUE_MAX, SCHEMA_TURN_MS, SECRET_PATTERNS_MAX};
+use crate::model::{KeyPattern, KeyRange, Revision};
+use std::cmp::Reverse;
 use std::sync::{Arc, OnceLock};
 
 /// The names of the rules, so that a write outside them needs no lookup in the index of all keys. It is filled on first
@@ -17,36 +18,64 @@ use std::sync::{Arc, OnceLock};
 #[derive(Debug, Default)]
 pub(crate) struct RuleIndex {
     scopes: OnceLock<Vec<Scope>>,
-    secrets: OnceLock<Vec<KeyPattern>>,
+    /// Also has the scopes whose schema was removed. It may outlast their compaction.
+    known_scopes: OnceLock<Vec<Scope>>,
+    secrets: OnceLock<Vec<SecretPattern>>,
 }
 
-fn iter_names<'a>(index: &'a Index, prefix: &'static str) -> impl Iterator<Item = &'a [u8]> {
-    let keys = index.iter(&KeyRange::prefix(prefix), Direction::Forward, 0);
-    keys.filter(|key| key.head.is_live()).map(|key| &key.key[prefix.len()..])
+#[derive(Debug)]
+pub(crate) struct SecretPattern {
+    pub(crate) pattern: KeyPattern,
+    /// `Revision::MAX` if the pattern still exists.
+    pub(crate) removed_at: Revision,
+}
+
+fn iter_rules<'a>(index: &'a Index, prefix: &'static str) -> impl Iterator<Item = (&'a [u8], &'a Head)> {
+    index.iter(&KeyRange::prefix(prefix), Direction::Forward, 0).map(|key| (&key.key[prefix.len()..], &key.head))
+}
+
+fn collect_scopes(index: &Index, is_wanted: impl Fn(&Head) -> bool) -> Vec<Scope> {
+    let rules = iter_rules(index, SCHEMA_PREFIX).filter(|(_, head)| is_wanted(head));
+    rules.map(|(name, _)| Scope(name.to_vec().into())).filter(Scope::is_valid).collect()
+}
+
+/// Returns those of the sorted `scopes` that cover a key, outermost first.
+pub(crate) fn find_covering_scopes<'a>(scopes: &'a [Scope], key: &[u8]) -> impl Iterator<Item = &'a Scope> {
+    let longest = if scopes.is_empty() { 0 } else { key.len() };
+    let ends = (1..=longest).filter(move |end| *end == key.len() || key[end - 1] == b'/');
+    ends.filter_map(move |end| Some(&scopes[scopes.binary_search_by(|scope| scope.0[..].cmp(&key[..end])).ok()?]))
 }
 
 impl Root {
     /// Returns the scopes of all schemas, in order.
     pub(crate) fn list_scopes(&self) -> &[Scope] {
-        self.rules.scopes.get_or_init(|| {
-            iter_names(&self.index, SCHEMA_PREFIX)
-                .map(|name| Scope(name.to_vec().into()))
-                .filter(Scope::is_valid)
-                .collect()
-        })
+        self.rules.scopes.get_or_init(|| collect_scopes(&self.index, Head::is_live))
+    }
+
+    /// Like `list_scopes`, but with those of removed schemas.
+    pub(crate) fn list_known_scopes(&self) -> &[Scope] {
+        self.rules.known_scopes.get_or_init(|| collect_scopes(&self.index, |_| true))
     }
 
     /// Returns the scopes that cover a key, outermost first.
     pub(crate) fn find_scopes<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Scope> {
-        let scopes = self.list_scopes();
-        let longest = if scopes.is_empty() { 0 } else { key.len() };
-        let ends = (1..=longest).filter(move |end| *end == key.len() || key[end - 1] == b'/');
-        ends.filter_map(move |end| Some(&scopes[scopes.binary_search_by(|scope| scope.0[..].cmp(&key[..end])).ok()?]))
+        find_covering_scopes(self.list_scopes(), key)
     }
 
-    pub(crate) fn list_secret_patterns(&self) -> &[KeyPattern] {
-        let parse = |name| KeyPattern::parse(name).ok();
-        self.rules.secrets.get_or_init(|| iter_names(&self.index, SECRET_PREFIX).filter_map(parse).collect())
+    /// Returns the patterns that exist, followed by those that were removed last.
+    pub(crate) fn list_secret_patterns(&self) -> &[SecretPattern] {
+        self.rules.secrets.get_or_init(|| {
+            let find_end = |head: &Head| if head.is_live() { Revision::MAX } else { head.main };
+            let rules = iter_rules(&self.index, SECRET_PREFIX);
+            let mut names: Vec<_> = rules.map(|(name, head)| (Reverse(find_end(head)), name)).collect();
+            names.sort_unstable();
+            let existing = names.partition_point(|(end, _)| end.0 == Revision::MAX);
+            let parse = |(Reverse(removed_at), name)| {
+                KeyPattern::parse(name).ok().map(|pattern| SecretPattern { pattern, removed_at })
+            };
+            // A parsed pattern takes 8 KiB, and nothing limits how many were removed.
+            names.into_iter().take(existing + SECRET_PATTERNS_MAX).filter_map(parse).collect()
+        })
     }
 }
 

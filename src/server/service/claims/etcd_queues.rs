@@ -11,8 +11,8 @@ use super::{ClaimPlace, ensure_watch_open, txns};
 use crate::machine::{QueueOrder, View};
 use crate::model::log::{Op, OpReply, Reply, Txn};
 use crate::model::{
-    Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, RangeOp, Rejection,
-    Revision, Why,
+    Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, RangeOp, Rejection, Revision,
+    Why,
 };
 use crate::service::{Answer, Context, Header, LeaseGrant, Queues, Service, mark_outcome_unknown};
 use crate::watch::{Kinds, WatchSpec, Watcher};
@@ -205,7 +205,8 @@ impl Queues<'_> {
         };
         loop {
             let view = self.core.view();
-            let there = view.get(&context.caller, &entry.key, 0)?;
+            let own_key = RangeOp { keys_only: true, ..RangeOp::at_latest_revision(KeyRange::key(entry.key.clone())) };
+            let there = self.service.kv().read_for_caller(&view, context, &own_key)?.kvs.pop();
             if there.is_none_or(|kv| kv.create_revision != entry.token) {
                 return Err(entry_gone_error(entry));
             }
@@ -276,15 +277,27 @@ impl Queues<'_> {
 
     pub async fn get_first(self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
         self.core.read_barrier(context).await?;
-        let view = self.core.view();
-        let first = self.read_first(&view, &context.caller, &queue_key_range(&name))?;
+        let (view, range) = (self.core.view(), queue_key_range(&name));
+        context.audit_read(&range);
+        let first = self.read_first(&view, context, &range, None)?;
         Ok(Answer::new(self.core.header_at(view.revision()), first))
     }
 
-    fn read_first(self, view: &View, caller: &Caller, range: &KeyRange) -> Result<Option<KeyValue>, Failure> {
-        let front = |order: &QueueOrder| order.entries().front().cloned();
-        let first = self.service.claim().with_queue_order(view, caller, range, view.revision(), front)?;
-        first.map_or(Ok(None), |first| view.get(caller, &first.key, 0))
+    /// Returns the first entry, unless its key and mod revision are the `known` ones.
+    fn read_first(
+        self,
+        view: &View,
+        context: &Context,
+        range: &KeyRange,
+        known: Option<&(Bytes, Revision)>,
+    ) -> Result<Option<KeyValue>, Failure> {
+        let front = |order: &QueueOrder| order.entries().front().map(|first| first.key.clone());
+        let first = self.service.claim().with_queue_order(view, &context.caller, range, view.revision(), front)?;
+        let is_known =
+            |key: &Bytes| known.is_some_and(|(was, at)| was == key && view.find_last_change(key) == Some(*at));
+        let Some(key) = first.filter(|key| !is_known(key)) else { return Ok(None) };
+        let op = RangeOp::at_latest_revision(KeyRange::key(key));
+        Ok(self.service.kv().read_for_caller(view, context, &op)?.kvs.pop())
     }
 
     /// Follows the first entry. One that came and went between two reads may be skipped, but the last state never is.
@@ -316,15 +329,13 @@ impl QueueObserver {
         }
         loop {
             let view = self.service.core.view();
-            let first = self.service.queue().read_first(&view, &self.context.caller, &self.range)?;
+            let first =
+                self.service.queue().read_first(&view, &self.context, &self.range, self.last_reported.as_ref())?;
             let revision = view.revision();
             drop(view);
             if let Some(kv) = first {
-                let at = (kv.key.clone(), kv.mod_revision);
-                if self.last_reported.as_ref() != Some(&at) {
-                    self.last_reported = Some(at);
-                    return Ok((self.service.core.header_at(revision), kv));
-                }
+                self.last_reported = Some((kv.key.clone(), kv.mod_revision));
+                return Ok((self.service.core.header_at(revision), kv));
             }
             ensure_watch_open(&self.watcher.next().await)?;
         }

@@ -1,11 +1,12 @@
 //! The history of keys: finds the revision at a given time, lists changes, reverts them, and compacts.
 
+use super::exclusions::{build_reverts, list_guarded_ranges};
 use crate::machine::{FEATURE_LEVEL_0_4, OWNERS_FEATURE_LEVEL};
 use crate::model::failure::TooMany;
 use crate::model::log::{Command, Reply};
 use crate::model::{
-    Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency, KeyRange,
-    KeyValue, Rejection, Revert, Reverted, Revision, limits,
+    Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency, KeyPattern,
+    KeyRange, KeyValue, Rejection, Revert, Reverted, Revision, limits,
 };
 use crate::service::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, to_millis};
 use bytes::Bytes;
@@ -198,6 +199,15 @@ impl Past<'_> {
     /// # Errors
     /// `TooManyOps` or `TooLarge` if that is more than one revert may change.
     pub async fn plan_revert(self, context: &Context, op: RevertOp) -> Result<Answer<RevertPlan>, Failure> {
+        self.plan_revert_except(context, op, &[]).await
+    }
+
+    pub(crate) async fn plan_revert_except(
+        self,
+        context: &Context,
+        op: RevertOp,
+        exclude: &[KeyPattern],
+    ) -> Result<Answer<RevertPlan>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let seen = op.seen.unwrap_or(view.revision());
         drop(view);
@@ -215,7 +225,8 @@ impl Past<'_> {
         let largest_bytes = self.service.memory().find_largest_bytes();
         loop {
             let page = self.diff(context, STALE_READ, diff.clone()).await?.body;
-            for difference in page.items {
+            let is_included = |difference: &Difference| !exclude.iter().any(|pattern| pattern.matches(&difference.key));
+            for difference in page.items.into_iter().filter(is_included) {
                 if !leased && is_attached_to_lease(&difference) {
                     plan.left += 1;
                 } else if size.add_change(&difference.key, difference.after.as_ref().map(|kv| &kv.value)) {
@@ -244,13 +255,25 @@ impl Past<'_> {
         plan: RevertPlan,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<RevertReply>, Failure> {
+        self.revert_except(context, plan, &[], idempotency).await
+    }
+
+    /// Applies a plan that was made with `exclude`.
+    pub(crate) async fn revert_except(
+        self,
+        context: &Context,
+        plan: RevertPlan,
+        exclude: &[KeyPattern],
+        idempotency: Option<Idempotency>,
+    ) -> Result<Answer<RevertReply>, Failure> {
         let RevertPlan { range, seen, leased, changes, .. } = plan;
         let reverted = |change: Difference| Reverted {
             key: change.key,
             value: change.after.map(|KeyValue { value, content_type, .. }| (value, content_type)),
         };
-        let changes = changes.into_iter().map(reverted).collect();
-        self.propose_reverts(context, vec![Revert { range, seen, leased, changes }], idempotency).await
+        let ranges = list_guarded_ranges(&self.core.view(), &range, exclude, seen);
+        let reverts = build_reverts(&ranges, changes.into_iter().map(reverted), seen, leased);
+        self.propose_reverts(context, reverts, idempotency).await
     }
 
     pub(crate) async fn propose_reverts(

@@ -2,12 +2,13 @@
 
 pub mod compactor;
 pub(super) mod dry_run;
+mod exclusions;
 pub(super) mod history;
 pub(super) mod plans;
 pub(super) mod ratelimits;
 
 use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};
-use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4};
+use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, View};
 use crate::model::claim::is_valid_name;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::rules::is_rule_key;
@@ -43,7 +44,8 @@ impl Kv<'_> {
         let answer = if may_be_read && let Some(answer) = self.try_txn_as_read(context, &command).await? {
             answer
         } else {
-            self.core.propose(context, command, idempotency).await?
+            let proposed = self.core.propose(context, command, idempotency).await;
+            proposed.inspect_err(|failure| self.service.rules().audit_failure(context, failure))?
         };
         if let Reply::Txn(reply) = &answer.body {
             self.service.rules().audit_txn_reply(context, reply);
@@ -85,9 +87,19 @@ impl Kv<'_> {
         let is_unbounded = range.bytes_max == 0 && range.range.single_key().is_none();
         let _reply_memory =
             is_unbounded.then(|| self.service.memory().admit_range_reply(context, &range)).transpose()?;
-        let answer = self.core.read(context, read, |view| view.range(&context.caller, &range)).await?;
-        self.service.rules().audit_entries(context, &answer.body.kvs);
-        Ok(answer)
+        self.core.read(context, read, |view| self.read_for_caller(view, context, &range)).await
+    }
+
+    /// Reads entries whose values go to the caller as they are, and audits the secret ones.
+    pub(super) fn read_for_caller(
+        self,
+        view: &View,
+        context: &Context,
+        range: &RangeOp,
+    ) -> Result<RangeReply, Failure> {
+        let reply = view.range(&context.caller, range)?;
+        self.service.rules().audit_entries(context, &reply.kvs);
+        Ok(reply)
     }
 
     /// Reads one page of a listing.

@@ -2,11 +2,12 @@
 //!
 //! Invariants: a plan reads at one revision and changes nothing. Its memory is bounded by the limits of a revert.
 
+use super::exclusions::{build_reverts, list_guarded_ranges};
 use super::history::{PlanSize, STALE_READ, is_attached_to_lease};
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
 use crate::model::{
-    Caller, ChangesOp, DeleteReason, DiffOp, Failure, HistoryItem, KeyPattern, KeyRange, KeyValue, ListOp, Need,
-    Rejection, Revert, Reverted, Revision, limits,
+    Caller, ChangesOp, DeleteReason, DiffOp, Difference, Failure, HistoryItem, HistoryOp, KeyPattern, KeyRange,
+    KeyValue, ListOp, Need, Rejection, Revert, Reverted, Revision, Stamp, limits,
 };
 use crate::schema::scalars::is_type_mark;
 use crate::service::{Answer, Context, Past, ReadOptions};
@@ -40,6 +41,14 @@ pub(crate) struct PlannedChange {
     /// Once the plan holds too many bytes of former values, the others have only their size.
     pub(crate) before: Option<KeyValue>,
     pub(crate) after: Option<TypedValue>,
+    /// The revision that wrote the older of the two values, if one is stored.
+    pub(crate) written_at: Option<Revision>,
+}
+
+impl PlannedChange {
+    fn new(key: Bytes, before: Option<KeyValue>, after: Option<TypedValue>) -> Self {
+        Self { key, written_at: before.as_ref().map(|kv| kv.mod_revision), before, after }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -74,17 +83,17 @@ fn has_wanted_type(stored: &KeyValue, wanted: Option<&str>) -> bool {
 }
 
 impl ChangePlan {
-    fn add_change(&mut self, key: Bytes, mut before: Option<KeyValue>, after: Option<TypedValue>) {
-        if !self.size.add_change(&key, after.as_ref().map(|(value, _)| value)) {
+    fn add_change(&mut self, mut change: PlannedChange) {
+        if !self.size.add_change(&change.key, change.after.as_ref().map(|(value, _)| value)) {
             return;
         }
-        if let Some(before) = &mut before {
+        if let Some(before) = &mut change.before {
             self.former_bytes += before.value.len();
             if self.former_bytes > limits::REVERT_BYTES_MAX {
                 before.value = Bytes::new();
             }
         }
-        self.changes.push(PlannedChange { key, before, after });
+        self.changes.push(change);
     }
 
     /// Plans one key of an apply.
@@ -101,19 +110,14 @@ impl ChangePlan {
             self.left_alone += 1;
             self.blocked_keys.extend(wanted.map(|_| key));
         } else {
-            self.add_change(key, stored, wanted);
+            self.add_change(PlannedChange::new(key, stored, wanted));
         }
     }
 
     pub(crate) fn to_reverts(&self) -> Vec<Revert> {
-        let mut changes = self.changes.iter().peekable();
-        let to_revert = |range: &KeyRange| {
-            let inside = std::iter::from_fn(|| changes.next_if(|change| range.contains(&change.key)));
-            let changes =
-                inside.map(|change| Reverted { key: change.key.clone(), value: change.after.clone() }).collect();
-            Revert { range: range.clone(), seen: self.seen, leased: self.includes_leased, changes }
-        };
-        self.ranges.iter().map(to_revert).collect()
+        let changes =
+            self.changes.iter().map(|change| Reverted { key: change.key.clone(), value: change.after.clone() });
+        build_reverts(&self.ranges, changes, self.seen, self.includes_leased)
     }
 }
 
@@ -129,7 +133,7 @@ impl Past<'_> {
             unused_patterns: op.exclude.clone(),
             ..ChangePlan::default()
         };
-        let mut ranges: Vec<_> = op.delete_prefix.iter().chain([&op.prefix]).cloned().map(KeyRange::prefix).collect();
+        let ranges: Vec<_> = op.delete_prefix.iter().chain([&op.prefix]).cloned().map(KeyRange::prefix).collect();
         let mut schema_range = None;
         if let Some(schema) = op.schema.take() {
             let key = Scope(op.prefix.clone()).to_schema_key();
@@ -137,7 +141,7 @@ impl Past<'_> {
             // An unchanged schema is left out, so that it needs no right to write.
             if stored.as_ref().is_none_or(|stored| stored.value != schema) {
                 schema_range = Some(KeyRange::key(key.clone()));
-                plan.add_change(key, stored, Some((schema, Some("application/json".to_owned()))));
+                plan.add_change(PlannedChange::new(key, stored, Some((schema, Some("application/json".to_owned())))));
             } else if let Some(revision) = view.find_last_change(&key).filter(|revision| *revision > seen) {
                 return Err(Rejection::ChangedMeanwhile { key, revision }.into());
             }
@@ -164,13 +168,34 @@ impl Past<'_> {
         }
         plan.size.check()?;
         plan.changes.sort_by(|one, other| one.key.cmp(&other.key));
-        ranges.extend(schema_range);
-        ranges.sort();
-        Ok(Answer::new(header, ChangePlan { ranges, ..plan }))
+        let view = self.core.view();
+        let guarded = ranges.iter().flat_map(|range| list_guarded_ranges(&view, range, &op.exclude, seen));
+        plan.ranges = guarded.chain(schema_range).collect();
+        plan.ranges.sort();
+        Ok(Answer::new(header, plan))
     }
 
-    /// Returns the newest revision that changed the range, other than through leases.
-    pub(crate) async fn find_newest_change(self, context: &Context, range: KeyRange) -> Result<Revision, Failure> {
+    /// Returns when and by whom a version was written, unless it has been compacted or lost. It checks no rights.
+    pub(crate) fn find_stamp(self, KeyValue { key, mod_revision, .. }: &KeyValue) -> Option<Stamp> {
+        let op = HistoryOp { key: key.clone(), limit: 1, before: Some(mod_revision + 1), keys_only: true };
+        let (HistoryItem::Put(_, stamp) | HistoryItem::Delete { stamp, .. }) =
+            self.core.view().history(&Caller::System, &op).ok()??.items.pop()?;
+        Some(stamp)
+    }
+
+    /// Returns the newest revision that changed a prefix or one of its schemas, other than through leases.
+    pub(crate) async fn find_newest_change(self, context: &Context, prefix: Bytes) -> Result<Revision, Failure> {
+        let schemas = KeyRange::prefix([SCHEMA_PREFIX.as_bytes(), &prefix].concat());
+        let of_keys = self.find_newest_change_in(context, KeyRange::prefix(prefix)).await?;
+        // A caller who may read a prefix may read its schemas, but only one at a time.
+        let of_schemas = self.find_newest_change_in(&Context::system(context.timeout), schemas).await?;
+        of_keys.max(of_schemas).ok_or_else(|| {
+            let problem = "the history has no change under this prefix".to_owned();
+            Rejection::Invalid { field: "prefix".to_owned(), problem }.into()
+        })
+    }
+
+    async fn find_newest_change_in(self, context: &Context, range: KeyRange) -> Result<Option<Revision>, Failure> {
         let mut op = ChangesOp { range, before: None, limit: limits::HISTORY_PAGE_MAX, keys_only: true };
         loop {
             let page = self.list_changes(context, ReadOptions::default(), op.clone()).await?.body;
@@ -178,14 +203,10 @@ impl Past<'_> {
                 HistoryItem::Put(kv, _) => (kv.lease == 0).then_some(kv.mod_revision),
                 HistoryItem::Delete { revision, reason, .. } => (*reason == DeleteReason::Deleted).then_some(*revision),
             });
-            match (newest, page.next) {
-                (Some(revision), _) => return Ok(revision),
-                (None, next @ Some(_)) => op.before = next,
-                (None, None) => {
-                    let problem = "the history has no change under this prefix".to_owned();
-                    return Err(Rejection::Invalid { field: "prefix".to_owned(), problem }.into());
-                }
+            if newest.is_some() || page.next.is_none() {
+                return Ok(newest);
             }
+            op.before = page.next;
         }
     }
 
@@ -218,8 +239,10 @@ impl Past<'_> {
                     if is_attached_to_lease(&difference) {
                         plan.left_alone += 1;
                     } else {
-                        let after = difference.after.map(|kv| (kv.value, kv.content_type));
-                        plan.add_change(difference.key, difference.before, after);
+                        let Difference { key, before, after, .. } = difference;
+                        let written_at = after.as_ref().or(before.as_ref()).map(|kv| kv.mod_revision);
+                        let after = after.map(|kv| (kv.value, kv.content_type));
+                        plan.add_change(PlannedChange { key, before, after, written_at });
                     }
                 }
                 diff.resume = page.next;

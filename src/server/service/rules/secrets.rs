@@ -1,8 +1,7 @@
 //! Tells which keys are secret, and audits the reads that return their values.
 //!
-//! Invariants: today's rules decide, also for the history. A deleted key also stays secret by the schema that it last had,
-//! or renaming a password would show it. Being secret changes no right and no value.
-//! Without an audit log, a read does not look at the rules.
+//! Invariants: a version is secret if any rule since its write has marked its key, until that rule's removal is compacted.
+//! Being secret changes no right and no value. Without an audit log, a read does not look at the rules.
 //!
 //! This module must not know how a value is masked.
 
@@ -10,7 +9,7 @@ use super::cache::SchemaCache;
 use crate::machine::View;
 use crate::model::key::rules::{SECRET_PREFIX, Scope, find_pattern_range};
 use crate::model::log::{OpReply, TxnReply};
-use crate::model::{Caller, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Revision};
+use crate::model::{Caller, Failure, HIDDEN_PREFIX, KeyPattern, KeyRange, KeyValue, Rejection, Revision};
 use crate::schema::Schema;
 use crate::service::audit::Trail;
 use crate::service::{Context, Rules};
@@ -35,17 +34,13 @@ struct StoredSchemas {
 }
 
 impl StoredSchemas {
-    /// If a schema cannot be read, all its keys count as secret.
-    fn test(
-        &mut self,
-        view: &View,
-        scope: &Scope,
-        revision: Revision,
-        is_secret: impl FnOnce(&Schema) -> bool,
-    ) -> bool {
-        let load =
-            || self.cache.compile(&view.get(&Caller::System, &scope.to_schema_key(), revision).ok()??.value).ok();
-        self.loaded.entry((scope.clone(), revision)).or_insert_with(load).as_deref().is_none_or(is_secret)
+    /// Tests each schema that the scope has had since a revision. If one cannot be read, all its keys count as secret.
+    fn test(&mut self, view: &View, scope: &Scope, since: Revision, is_secret: impl Fn(&Schema) -> bool) -> bool {
+        view.list_schema_revisions(scope, since).into_iter().any(|revision| {
+            let read = || view.get(&Caller::System, &scope.to_schema_key(), revision).ok().flatten();
+            let load = || self.cache.compile(&read()?.value).ok();
+            self.loaded.entry((scope.clone(), revision)).or_insert_with(load).as_deref().is_none_or(&is_secret)
+        })
     }
 }
 
@@ -64,30 +59,32 @@ impl Secrets {
         }
     }
 
+    /// Whether the key's newest version, or the next one, is secret.
     pub(crate) fn contains(&mut self, key: &[u8]) -> bool {
+        self.contains_version(key, self.view.find_last_change(key).unwrap_or(Revision::MAX))
+    }
+
+    pub(crate) fn contains_version(&mut self, key: &[u8], written_at: Revision) -> bool {
         if key.starts_with(HIDDEN_PREFIX) {
             return false;
         }
         let Self { view, schemas, planned_schemas, planned_patterns } = self;
         let is_secret =
             |scope: &Scope, schema: &Schema| scope.strip_from(key).is_some_and(|rest| schema.is_secret(rest));
-        view.list_secret_patterns().iter().chain(&*planned_patterns).any(|pattern| pattern.matches(key))
-            || view.find_scopes(key).any(|scope| {
-                let mut revisions = [view.revision()].into_iter().chain(view.find_former_schema(scope, key));
-                revisions.any(|revision| schemas.test(view, scope, revision, |schema| is_secret(scope, schema)))
-            })
+        view.list_secret_patterns(written_at).chain(&*planned_patterns).any(|pattern| pattern.matches(key))
+            || view.find_known_scopes(key).any(|scope| schemas.test(view, scope, written_at, |of| is_secret(scope, of)))
             || planned_schemas.iter().any(|(scope, schema)| is_secret(scope, schema))
     }
 
-    /// Whether a secret key could ever be in the range.
+    /// Whether the range could have a secret version, in the history or in the future.
     fn may_overlap(&mut self, range: &KeyRange) -> bool {
         if let Some(key) = range.single_key() {
-            return self.contains(key);
+            return self.contains_version(key, 0);
         }
         let Self { view, schemas, .. } = self;
         let overlaps = |other: KeyRange| other.contains_visible(&range.start) || range.contains(&other.start);
-        view.list_secret_patterns().iter().any(|pattern| overlaps(find_pattern_range(pattern.as_bytes())))
-            || view.find_scopes_in(range).any(|scope| schemas.test(view, scope, view.revision(), Schema::has_secrets))
+        view.list_secret_patterns(0).any(|pattern| overlaps(find_pattern_range(pattern.as_bytes())))
+            || view.find_known_scopes_in(range).any(|scope| schemas.test(view, scope, 0, Schema::has_secrets))
     }
 }
 
@@ -95,21 +92,26 @@ fn find_auditing_trail(context: &Context) -> Option<&Trail> {
     context.trail.as_deref().filter(|trail| trail.is_auditing_secrets())
 }
 
+/// The key of a value in a reply, and the revision that wrote the value.
+type ReturnedVersion<'a> = (&'a Bytes, Revision);
+
 /// An entry that was read without its value still has the value's size.
-fn iter_keys_with_values(entries: &[KeyValue]) -> impl Iterator<Item = &Bytes> {
-    entries.iter().filter(|entry| entry.value.len() as u64 == entry.value_size).map(|entry| &entry.key)
+fn iter_versions_with_values(entries: &[KeyValue]) -> impl Iterator<Item = ReturnedVersion<'_>> {
+    let whole = entries.iter().filter(|entry| entry.value.len() as u64 == entry.value_size);
+    whole.map(|entry| (&entry.key, entry.mod_revision))
 }
 
-fn list_returned_keys<'a>(reply: &'a TxnReply, keys: &mut Vec<&'a Bytes>) {
+fn list_returned_versions<'a>(reply: &'a TxnReply, versions: &mut Vec<ReturnedVersion<'a>>) {
     for result in &reply.results {
         match result {
             OpReply::Put { prev, .. } | OpReply::MergePatch { prev, .. } => {
-                keys.extend(iter_keys_with_values(prev.as_slice()))
+                versions.extend(iter_versions_with_values(prev.as_slice()))
             }
-            OpReply::Delete { prev, .. } => keys.extend(iter_keys_with_values(prev)),
-            OpReply::Range(range) => keys.extend(iter_keys_with_values(&range.kvs)),
-            OpReply::Add { key, .. } => keys.push(key),
-            OpReply::Txn(inner) => list_returned_keys(inner, keys),
+            OpReply::Delete { prev, .. } => versions.extend(iter_versions_with_values(prev)),
+            OpReply::Range(range) => versions.extend(iter_versions_with_values(&range.kvs)),
+            // The reply has the counter's former value too, without its revision.
+            OpReply::Add { key, .. } => versions.push((key, 0)),
+            OpReply::Txn(inner) => list_returned_versions(inner, versions),
             OpReply::RateTake { .. } | OpReply::Session { .. } => {}
         }
     }
@@ -122,15 +124,24 @@ impl Rules<'_> {
 
     pub(in crate::service) fn audit_entries(self, context: &Context, entries: &[KeyValue]) {
         if let Some(trail) = find_auditing_trail(context) {
-            self.audit_keys(trail, iter_keys_with_values(entries).collect());
+            self.audit_versions(trail, iter_versions_with_values(entries).collect());
         }
     }
 
     pub(in crate::service) fn audit_txn_reply(self, context: &Context, reply: &TxnReply) {
         if let Some(trail) = find_auditing_trail(context) {
-            let mut keys = Vec::new();
-            list_returned_keys(reply, &mut keys);
-            self.audit_keys(trail, keys);
+            let mut versions = Vec::new();
+            list_returned_versions(reply, &mut versions);
+            self.audit_versions(trail, versions);
+        }
+    }
+
+    /// A counter's refusal has its value.
+    pub(in crate::service) fn audit_failure(self, context: &Context, failure: &Failure) {
+        if let (Some(trail), Failure::Rejected(Rejection::OutOfRange { key, .. })) =
+            (find_auditing_trail(context), failure)
+        {
+            self.audit_versions(trail, vec![(key, 0)]);
         }
     }
 
@@ -142,9 +153,9 @@ impl Rules<'_> {
         }
     }
 
-    fn audit_keys(self, trail: &Trail, keys: Vec<&Bytes>) {
+    fn audit_versions(self, trail: &Trail, versions: Vec<ReturnedVersion<'_>>) {
         let mut secrets = self.find_secrets();
-        for key in keys.into_iter().filter(|key| secrets.contains(key)) {
+        for (key, _) in versions.into_iter().filter(|(key, written_at)| secrets.contains_version(key, *written_at)) {
             trail.record_secret_read(&KeyRange::key(key.clone()));
         }
     }

@@ -84,7 +84,9 @@ impl Validation {
             if pattern.starts_with(HIDDEN_PREFIX) {
                 return Err(invalid("key", "keys below _tenure/ cannot be secret".to_owned()));
             }
-            if preview.count_secret_patterns() > SECRET_PATTERNS_MAX.max(self.view.list_secret_patterns().len()) {
+            if preview.count_secret_patterns()
+                > SECRET_PATTERNS_MAX.max(self.view.list_secret_patterns(Revision::MAX).count())
+            {
                 return too_many(SECRET_PATTERNS_MAX, "secret patterns");
             }
             KeyPattern::parse(pattern).map_err(|why| invalid("key", why))?;

@@ -4,13 +4,14 @@ mod namespaces;
 
 use super::versions::{describe_event_type, print_diff as line_diff, print_message, print_table_with_messages};
 use crate::args::{Below, Diff, Log, Revert, Undelete};
-use crate::client::{Method, Request, TextOrBase64};
+use crate::client::{Answer, Method, Request, TextOrBase64};
+use crate::commands::exclusions::warn_about_secrets;
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
 use crate::commands::keys::write::{
     Summary, ask_confirmation, can_prompt, describe_writes, format_key_count, print_response,
 };
 use crate::commands::listing::is_unknown_parameter;
-use crate::commands::masking::{MASK, print_masked_diff};
+use crate::commands::masking::{MASK, print_masked_diff, warn_about_unmarked_copy};
 use crate::env::{Clock as _, SystemClock};
 use crate::exit::{self, CliError};
 use crate::output::units::format_duration_ms;
@@ -111,15 +112,20 @@ pub(in crate::commands) struct Done {
 }
 
 impl Done {
-    pub(in crate::commands) fn summarize(self) -> Summary {
+    pub(in crate::commands) fn print(session: &mut Session, mode: Mode, answer: &Answer) -> Result<(), CliError> {
+        let place = session.client.namespace().map(|name| format!(" in {name}")).unwrap_or_default();
+        print_response(session, mode, answer, |done: Self| done.summarize(&place))
+    }
+
+    fn summarize(self, place: &str) -> Summary {
         let Self { revision, written, deleted } = self;
         Summary::new(
-            format!("wrote {written} and deleted {}, revision {revision}", format_key_count(deleted)),
+            format!("wrote {written} and deleted {}{place}, revision {revision}", format_key_count(deleted)),
             revision,
         )
         .on_terminal(match describe_writes(("wrote", written), ("deleted", deleted)) {
-            Some(writes) => format!("{writes}, revision {revision}"),
-            None => format!("no keys were changed, revision {revision}"),
+            Some(writes) => format!("{writes}{place}, revision {revision}"),
+            None => format!("no keys were changed{place}, revision {revision}"),
         })
     }
 }
@@ -308,16 +314,18 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         return Err(CliError::Usage("specify a key, a directory like app/, --prefix, or --all".to_owned()));
     }
     let request = with_key_or_prefix(Request::new(Method::Post, "/v1/revert"), &args.below).flag("all", args.all);
-    let request = request.with("to", args.to.to_string()).flag("leased", args.leased);
+    let mut request = request.with("to", args.to.to_string()).flag("leased", args.leased);
+    let (key, prefix) = (args.below.path.as_ref().filter(|path| !path.0.ends_with(b"/")), args.below.prefix.as_ref());
+    let exclude = args.exclusions.to_patterns(prefix.or(args.below.path.as_ref()).map_or(&[], |prefix| &prefix.0));
+    if !exclude.is_empty() {
+        request = request.with_json_body(&json!({ "exclude": exclude }));
+    }
     let request = args.fence.add_to_request(with_idempotency_key(request, &args.retry));
     let trial = args.secrets.mask_unless_set(request.clone()).flag("dry_run", true);
     if session.print_if_curl(if args.dry_run { &trial } else { &request })? {
         return Ok(());
     }
     let answer = session.send(&trial).await?;
-    if args.dry_run && mode != Mode::Human {
-        return session.out.print_raw_json(&answer.body);
-    }
     let planned: Planned = answer.json()?;
     if mode == Mode::Human {
         if session.out.is_terminal() && !planned.items.is_empty() {
@@ -325,6 +333,17 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         }
         planned.items.iter().try_for_each(|item| print_key_diff(session, item, false))?;
         session.out.flush()?;
+    }
+    let secrets = args.secrets.find_touched_secrets(session, &trial, &answer).await?;
+    // The key may have lost its mark since it had the earlier value.
+    warn_about_unmarked_copy(session, secrets.written.into_iter()).await;
+    // Whoever names one key means that key.
+    if key.is_none() {
+        warn_about_secrets("this brings back an earlier value of", secrets.replaced.into_iter());
+        warn_about_secrets("this deletes", secrets.deleted.into_iter());
+    }
+    if args.dry_run && mode != Mode::Human {
+        return session.out.print_raw_json(&answer.body);
     }
     let Planned { unchanged_since, to, written: writes, deleted, left_alone, .. } = planned;
     if left_alone > 0 {
@@ -355,7 +374,7 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     // Apply exactly the plan that was shown, or nothing.
     let request = request.with("to", to.revision.to_string()).with("unchanged_since", unchanged_since.to_string());
     let answer = session.send(&request).await?;
-    print_response(session, mode, &answer, Done::summarize)
+    Done::print(session, mode, &answer)
 }
 
 #[derive(Debug, Deserialize)]

@@ -111,7 +111,10 @@ pub(crate) async fn dry_run_restore(call: &mut Call) -> Outcome {
     json.write_field_name("changes");
     json.begin_array();
     let mut secrets = policy.build_filter(&service);
-    found.changes.iter().for_each(|change| write_change(&mut json, change, secrets.choose_display(&change.key, false)));
+    for change in &found.changes {
+        // The backup's value may be older than any rule.
+        write_change(&mut json, change, secrets.choose_display(&change.key, Some(0), false));
+    }
     json.end_array();
     // Even an empty prefix is given. Without one, the command would also replace users and other namespaces.
     let command = format!(

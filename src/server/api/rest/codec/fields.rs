@@ -11,6 +11,7 @@ use super::query::{
 use super::revision::{invalid_revision_or_time_error, parse_revision_or_time};
 use crate::api::errors::problem::Problem;
 use crate::api::json::{Node, Value, parse};
+use crate::model::KeyPattern;
 use crate::service::Point;
 use bytes::Bytes;
 use std::borrow::Cow;
@@ -145,6 +146,22 @@ impl<'a> Fields<'a> {
         }
     }
 
+    pub(crate) fn take_exclude_patterns(&mut self) -> Result<Vec<KeyPattern>, Problem> {
+        // Every key is matched against every pattern.
+        const PATTERNS_MAX: usize = 256;
+        let nodes = self.take_array("exclude")?;
+        if nodes.len() > PATTERNS_MAX {
+            return Err(self.invalid_field_error("exclude", &format!("a list of at most {PATTERNS_MAX} patterns")));
+        }
+        let parse = |node: Node<'_>| match node.value {
+            Value::String(text) => {
+                KeyPattern::parse(text.as_bytes()).map_err(|why| Problem::invalid_parameter("exclude", why))
+            }
+            _ => Err(self.invalid_field_error("exclude", "a list of strings")),
+        };
+        nodes.into_iter().map(parse).collect()
+    }
+
     pub(crate) fn take_duration(&mut self, name: &'static str) -> Result<Option<Duration>, Problem> {
         let place = self.field_path(name);
         let duration = match self.take(name).map(|node| node.value) {
@@ -240,6 +257,11 @@ impl<'q, 'a> QueryOrBodyParams<'q, 'a> {
     /// Parses the body. An empty body has no fields.
     pub(crate) fn new(query: &'q Query, body: &'a [u8]) -> Result<Self, Problem> {
         Ok(Self { query, fields: Fields::from_optional_body(body)? })
+    }
+
+    /// A list can only be in the body.
+    pub(crate) fn take_exclude_patterns(&mut self) -> Result<Vec<KeyPattern>, Problem> {
+        self.fields.take_exclude_patterns()
     }
 
     /// Marks a body field as known without reading it, because it is read elsewhere.

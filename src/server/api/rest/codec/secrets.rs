@@ -8,7 +8,7 @@
 use super::response::ValueDisplay;
 use crate::api::call::Call;
 use crate::api::errors::problem::Problem;
-use crate::model::KeyRange;
+use crate::model::{KeyRange, Revision};
 use crate::service::audit::Trail;
 use crate::service::{Secrets, Service};
 use std::sync::Arc;
@@ -61,9 +61,18 @@ impl SecretFilter<'_> {
         self.secrets.iter_mut().for_each(|secrets| secrets.add_planned_rule(key, value));
     }
 
-    /// Returns how to write a key's value, and audits it if a secret is about to be shown.
-    pub(in crate::api::rest) fn choose_display(&mut self, key: &[u8], keys_only: bool) -> ValueDisplay {
-        let is_secret = self.secrets.as_mut().is_some_and(|secrets| secrets.contains(key));
+    /// Returns how to write the value that a key got at a revision, and audits it if a secret is about to be shown. Two
+    /// values of one key go by the older one, because a diff shows both. `None` is for a value that is not stored yet.
+    pub(in crate::api::rest) fn choose_display(
+        &mut self,
+        key: &[u8],
+        written_at: Option<Revision>,
+        keys_only: bool,
+    ) -> ValueDisplay {
+        let is_secret = self.secrets.as_mut().is_some_and(|secrets| match written_at {
+            Some(revision) => secrets.contains_version(key, revision),
+            None => secrets.contains(key),
+        });
         match (is_secret, self.policy.display, keys_only) {
             (false, ..) | (_, ValueDisplay::Shown, true) => ValueDisplay::from_keys_only(keys_only),
             (_, ValueDisplay::Masked, _) | (.., true) => ValueDisplay::Masked,

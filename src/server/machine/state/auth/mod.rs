@@ -15,7 +15,7 @@ mod roots;
 pub(in crate::machine) use image::PortableAuth;
 
 use super::hash::HashSum;
-use super::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, Numbers, OWNERS_FEATURE_LEVEL};
+use super::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, Numbers, OWNERS_FEATURE_LEVEL};
 use crate::model::auth::{ACCOUNT_BYTES, ON_CALL};
 use crate::model::key::{COMPACT_KEY, union};
 use crate::model::log::AuthCommand;
@@ -327,6 +327,9 @@ impl AuthState {
             AuthCommand::All { changes } => {
                 let (mut tables, mut changed) = (self.clone(), *sum);
                 changes.iter().try_for_each(|change| tables.apply_command(change, numbers, &mut changed))?;
+                if numbers.feature_level >= FEATURE_LEVEL_0_5 {
+                    tables.keep_account_revisions(self, changes, &mut changed);
+                }
                 (*self, *sum) = (tables, changed);
                 Ok(())
             }
@@ -388,6 +391,17 @@ impl AuthState {
         let user = User { password: password.cloned(), roles: Vec::new(), since: self.revision, created };
         self.put_user(name.into(), user, sum);
         Ok(())
+    }
+
+    /// A user gets a first password by being deleted and added in one command, and must keep its leases.
+    fn keep_account_revisions(&mut self, before: &Self, changes: &[AuthCommand], sum: &mut HashSum) {
+        for change in changes {
+            if let AuthCommand::UserAdd { name, .. } = change
+                && let (Some(old), Some(new)) = (before.user(name), self.user(name))
+            {
+                self.put_user(name.as_str().into(), User { created: old.created, ..new.clone() }, sum);
+            }
+        }
     }
 
     fn require_user(&self, name: &str) -> Result<User, AuthRefusal> {

@@ -216,7 +216,7 @@ impl Client {
     /// Sends a body that can be read only once to the endpoint that responded last.
     pub async fn upload(&self, request: &Request, body: Upload) -> Result<Answer, Error> {
         let endpoint = &self.options.endpoints[self.current.load(Ordering::Relaxed)];
-        let stream = self.send_and_record_attempt(endpoint, &self.add_namespace(request), Some(body.0)).await?;
+        let stream = self.send_and_record_attempt(endpoint, &self.prepare_request(request), Some(body.0)).await?;
         stream.read_whole_body(self.request_timeout(request)).await
     }
 
@@ -234,6 +234,10 @@ impl Client {
         let outcome = self.send_and_check_status(endpoint, request, body).await;
         let (text, request_id) = match &outcome {
             Ok(stream) => (format!("status {}", stream.head.status), stream.header("x-request-id").map(str::to_owned)),
+            // A schema's refusal quotes values, and only the caller knows whether it has copied them from secrets.
+            Err(Error::Refused(problem)) if problem.status == 422 => {
+                ("status 422".to_owned(), problem.request_id.clone())
+            }
             Err(error) => (error.to_string(), error.problem().and_then(|problem| problem.request_id.clone())),
         };
         let mut attempts = self.attempts.lock();

@@ -1,0 +1,60 @@
+//! `--exclude`, and the warning about the secrets that a command touches without it.
+//!
+//! This module must not know what a command does with the other keys.
+
+use crate::args::Exclusions;
+use crate::client::{Entry, quote};
+use crate::exit::CliError;
+use crate::model::KeyPattern;
+use crate::output::escape_bytes;
+use crate::session::print_note;
+
+/// A warning names at most this many keys.
+const NAMED_KEYS_MAX: usize = 20;
+
+/// It is safer to exclude too much, so a name counts as a key and as a folder, both as it is and below the prefix.
+fn expand(typed: &str, prefix: &[u8]) -> Vec<String> {
+    let start = String::from_utf8_lossy(prefix);
+    let below = (!typed.starts_with(&*start)).then(|| format!("{start}{typed}"));
+    let names = below.into_iter().chain([typed.to_owned()]);
+    names.flat_map(|name| [format!("{}/*", name.trim_end_matches('/')), name]).collect()
+}
+
+impl Exclusions {
+    /// Returns the patterns as the API takes them.
+    pub(super) fn to_patterns(&self, prefix: &[u8]) -> Vec<String> {
+        self.exclude.iter().flat_map(|typed| expand(typed, prefix)).collect()
+    }
+
+    /// `unused` has those of `to_patterns` that have matched no key.
+    pub(super) fn warn_about_unused(&self, prefix: &[u8], unused: &[String]) {
+        let is_unused = |typed: &&String| expand(typed, prefix).iter().all(|pattern| unused.contains(pattern));
+        for typed in self.exclude.iter().filter(is_unused) {
+            print_note(&format!("warning: --exclude {typed} matches no key"));
+        }
+    }
+
+    pub(super) fn remove_entries(&self, prefix: &[u8], entries: &mut Vec<Entry>) -> Result<(), CliError> {
+        let (mut unused, keys) = (Vec::new(), entries.iter().map(Entry::key_bytes).collect::<Vec<_>>());
+        for text in self.to_patterns(prefix) {
+            let pattern =
+                KeyPattern::parse(text.as_bytes()).map_err(|why| CliError::Usage(format!("--exclude: {why}")))?;
+            entries.retain(|entry| !pattern.matches(&entry.key_bytes()));
+            unused.extend((!keys.iter().any(|key| pattern.matches(key))).then_some(text));
+        }
+        self.warn_about_unused(prefix, &unused);
+        Ok(())
+    }
+}
+
+/// `effect` says what happens to the keys, as in "this deletes".
+pub(super) fn warn_about_secrets(effect: &str, keys: impl Iterator<Item = Vec<u8>>) {
+    let keys: Vec<_> = keys.collect();
+    for key in keys.iter().take(NAMED_KEYS_MAX) {
+        let (shown, typed) = (escape_bytes(key), quote(key));
+        print_note(&format!("warning: {effect} the secret {shown}; to leave it out, add --exclude {typed}"));
+    }
+    if keys.len() > NAMED_KEYS_MAX {
+        print_note(&format!("warning: {effect} {} secrets in all", keys.len()));
+    }
+}
