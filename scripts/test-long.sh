@@ -38,7 +38,8 @@ for suite in "$@"; do
         unit) run --lib -- --include-ignored --skip machine::tests::cost::of_ --skip ::speed:: \
             --skip a_long_flood --skip ::isolated_closed_engine ;;
         it)
-            run --test it -- --ignored --skip released::record:: --skip ::measure_ --skip as_in_helm --skip damaged_namespace_is_named
+            run --test it -- --ignored --skip released::record:: --skip ::measure_ --skip as_in_helm --skip behind_nginx \
+                --skip damaged_namespace_is_named
             # Only the modules that read their size from `settings` have a long form.
             mapfile -t modules < <(grep -rlE 'settings::.*(size|short_or_long)' tests/it |
                 sed -E 's|^tests/it/||; s|(/mod)?\.rs$|/|; s|/|::|g')

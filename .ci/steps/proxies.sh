@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# The command line and all streams through nginx and HAProxy. For changes to HTTP handling or to streams.
+# The command line and all streams through nginx and HAProxy, and a rolling change behind nginx. For changes to HTTP
+# handling, to streams or to `--rolling`.
 
 PROXIES_DIR=$TOOLS/proxies
 PATH=$PATH:$PROXIES_DIR/usr/sbin
@@ -13,5 +14,8 @@ prepare() {
 }
 
 check() {
-    LD_LIBRARY_PATH=$PROXIES_DIR/usr/lib/$(uname -m)-linux-gnu scripts/with-node.sh scripts/proxies.sh
+    local libraries
+    libraries=$PROXIES_DIR/usr/lib/$(uname -m)-linux-gnu
+    LD_LIBRARY_PATH=$libraries scripts/with-node.sh scripts/proxies.sh &&
+        LD_LIBRARY_PATH=$libraries cargo test --locked --test it -- --ignored behind_nginx
 }

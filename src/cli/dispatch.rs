@@ -108,7 +108,7 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         Command::Secret(command) => {
             Box::pin(commands::configuration::rules::run_secret_command(&mut session, &command)).await
         }
-        Command::Render(render) => Box::pin(commands::configuration::render::render(&mut session, &render)).await,
+        Command::Render(render) => Box::pin(commands::templates::render(&mut session, &render)).await,
         Command::Del(del) => commands::keys::write::del(&mut session, &del).await,
         Command::Cp(cp) => Box::pin(commands::keys::copy::copy_or_move(&mut session, &cp, Action::Copy)).await,
         Command::Mv(mv) => Box::pin(commands::keys::copy::copy_or_move(&mut session, &mv, Action::Move)).await,

@@ -4,6 +4,8 @@ use super::exit::{CliError, SIGNALLED};
 use rustix::process::Signal;
 use std::io::IsTerminal as _;
 
+const COMMON_SIGNALS: [Signal; 6] = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2];
+
 #[derive(Debug)]
 pub(crate) struct Signals {
     streams: Vec<(tokio::signal::unix::Signal, Signal)>,
@@ -12,6 +14,17 @@ pub(crate) struct Signals {
 impl Signals {
     pub(crate) fn listen() -> Result<Self, CliError> {
         Self::listen_filtered("signal handlers", |_| true)
+    }
+
+    /// Like `listen`, and for the other signals that servers are controlled with. None of those asks the wrapper to stop.
+    pub(crate) fn listen_for_server() -> Result<Self, CliError> {
+        // On a terminal, these must stop the wrapper too, or the shell would not notice that its job has stopped.
+        let job_control = [Signal::TSTP, Signal::TTIN, Signal::TTOU, Signal::CONT];
+        let job_control = if std::fs::File::open("/dev/tty").is_ok() { &[][..] } else { &job_control };
+        Self::listen_to(
+            "signal handlers",
+            &[&COMMON_SIGNALS[..], &[Signal::WINCH, Signal::ALARM], job_control].concat(),
+        )
     }
 
     /// Listens for SIGINT and SIGTERM only, for a command that runs until it is stopped and has no child.
@@ -25,18 +38,13 @@ impl Signals {
     }
 
     fn listen_filtered(context: &str, is_wanted: impl Fn(Signal) -> bool) -> Result<Self, CliError> {
+        Self::listen_to(context, &COMMON_SIGNALS.into_iter().filter(|sent| is_wanted(*sent)).collect::<Vec<_>>())
+    }
+
+    fn listen_to(context: &str, signals: &[Signal]) -> Result<Self, CliError> {
         use tokio::signal::unix::{SignalKind, signal};
-        let kinds = [
-            (SignalKind::interrupt(), Signal::INT),
-            (SignalKind::terminate(), Signal::TERM),
-            (SignalKind::hangup(), Signal::HUP),
-            (SignalKind::quit(), Signal::QUIT),
-            (SignalKind::user_defined1(), Signal::USR1),
-            (SignalKind::user_defined2(), Signal::USR2),
-        ];
-        let listen = |(kind, sent): (SignalKind, Signal)| Ok((signal(kind)?, sent));
-        let streams =
-            kinds.into_iter().filter(|(_, sent)| is_wanted(*sent)).map(listen).collect::<std::io::Result<_>>();
+        let listen = |sent: &Signal| Ok((signal(SignalKind::from_raw(sent.as_raw()))?, *sent));
+        let streams = signals.iter().map(listen).collect::<std::io::Result<_>>();
         Ok(Self { streams: streams.map_err(|error| CliError::io(context, &error))? })
     }
 

@@ -1,18 +1,14 @@
-//! The arguments of `apply`, `undo`, `schema`, `secret` and `render`.
+//! The arguments of `apply`, `undo`, `schema` and `secret`.
 
-use super::shared::{Exclusions, RawBytes, Retry, Reveal, parse_signal_name, raw_bytes_parser};
+use super::shared::{Exclusions, RawBytes, Retry, Reveal, raw_bytes_parser};
 use crate::completion::key_completer;
 use crate::formats::{Documents, Form, parse_encoding};
 use crate::model::KeyPattern;
-use crate::node::config::parse;
 use crate::session::fence::Fence;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 use encoding_rs::Encoding;
-use rustix::process::Signal;
-use std::ffi::OsString;
 use std::path::PathBuf;
-use std::time::Duration;
 
 const APPLY_HELP: &str = "\
 Keys that differ from the sources are written, and keys that the sources lack are deleted, all at one revision or not \
@@ -199,52 +195,4 @@ pub(crate) struct SecretName {
 
 fn parse_secret_pattern(typed: &str) -> Result<KeyPattern, String> {
     KeyPattern::parse(format!("{typed}{}", if typed.ends_with('/') { "*" } else { "" }).as_bytes())
-}
-
-const RENDER_HELP: &str = "\
-The template is Jinja. It reads keys with these functions, all at one revision:
-
-  {{ key(\"shop/db/pool\") }}          a key's value; a missing key is an error
-  {{ key(\"shop/db/pool\", 10) }}      the same, with a default
-  {{ tree(\"shop/\").db.pool }}        the keys under a prefix as nested data, in which JSON values are parsed
-
-A value that is more than a plain word needs a filter: `| quote`, `| tojson`, or `| safe` to insert it unchanged.
-
-The --to file is replaced atomically, and only if its contents change. On any error, the last good file stays. After \
-each update, COMMAND is run or the signal is sent, with retries until that succeeds.";
-
-#[derive(Debug, Args)]
-#[command(after_help = RENDER_HELP)]
-pub(crate) struct Render {
-    /// The Jinja template
-    #[arg(value_name = "TEMPLATE")]
-    pub(crate) template: PathBuf,
-    /// Write the result to this file, and keep it up to date [default: print the result and exit]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) to: Option<PathBuf>,
-    /// Write the --to file once and exit
-    #[arg(long, requires = "to")]
-    pub(crate) once: bool,
-    /// Shell command that must accept the new contents before they replace the --to file, such as 'nginx -t -c {}'.
-    /// {} stands for the path of the new file
-    #[arg(long, value_name = "COMMAND", requires = "to", value_parser = parse_check_command)]
-    pub(crate) check: Option<String>,
-    /// Update the --to file once the keys have not changed for this long, or after ten times as long if changes keep
-    /// coming
-    #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "to")]
-    pub(crate) debounce: Duration,
-    /// Signal, such as HUP, to send to the --pid-file process after each update of the --to file
-    #[arg(long, value_name = "NAME", value_parser = parse_signal_name, requires_all = ["pid_file", "to"])]
-    pub(crate) signal: Option<Signal>,
-    /// File that contains the id of the process to send --signal to
-    #[arg(long, value_name = "FILE", requires = "signal")]
-    pub(crate) pid_file: Option<PathBuf>,
-    /// Command to run, without a shell, after each update of the --to file
-    #[arg(last = true, value_name = "COMMAND", requires = "to", conflicts_with = "signal")]
-    pub(crate) command: Vec<OsString>,
-}
-
-fn parse_check_command(command: &str) -> Result<String, &'static str> {
-    let problem = "put {} where the command takes the file, or it would check the old one";
-    if command.contains("{}") { Ok(command.to_owned()) } else { Err(problem) }
 }

@@ -124,7 +124,20 @@ const ETCD_OPTIONS: &[&str] = &[
     "--etcd-cert",
     "--etcd-key",
 ];
-const RENDER_OPTIONS: &[&str] = &["--to", "--once", "--at-least", "--debounce", "--signal", "--pid-file", "COMMAND"];
+const RENDER_OPTIONS: &[&str] = &[
+    "--to",
+    "--once",
+    "--mode",
+    "--in-place",
+    "--check",
+    "--at-least",
+    "--debounce",
+    "--signal",
+    "--pid-file",
+    "--command-timeout",
+    "--rolling",
+    "COMMAND",
+];
 const READ_BENCHES: &[&str] = &["bench get", "bench range", "bench count"];
 const INLINE_PASSWORD: Condition = Values("NAME[:PASSWORD]", |login| login.contains(':'), "with NAME:PASSWORD");
 const MACHINE_OUTPUT: Condition = Values("--output", |mode| mode != "human", "with this --output");
@@ -211,7 +224,7 @@ const RULES: &[Rule] = &[
         &[Values("--check", |url| !url.to_ascii_lowercase().starts_with("https://"), "without an https --check")],
     ),
     rule(&["discover"], RENDER_OPTIONS, &[Without("--template")]),
-    rule(&["discover"], &["--debounce"], &[With("--once")]),
+    rule(&["discover", "render"], &["--debounce"], &[With("--once")]),
     rule(&["discover"], &["--pid-file"], &[Without("--signal")]),
     rule(&["restore", "snapshot restore"], &["--without-auth", "--lost-group"], &[With("--data-dir")]),
     rule(&["restore", "snapshot restore"], &["--skip-hash-check", "--initial-memory-map-size"], &[]),

@@ -10,13 +10,13 @@ mod claims;
 mod cluster;
 mod configuration;
 mod copy;
+mod delivery;
 mod global;
 mod ineffective;
 mod keys;
 mod leases;
 mod overview;
 mod past;
-mod run;
 mod services;
 mod shared;
 mod transfer;
@@ -32,12 +32,12 @@ pub(crate) use claims::*;
 pub(crate) use cluster::*;
 pub(crate) use configuration::*;
 pub(crate) use copy::*;
+pub(crate) use delivery::*;
 pub(crate) use global::*;
 pub(crate) use ineffective::*;
 pub(crate) use keys::*;
 pub(crate) use leases::*;
 pub(crate) use past::*;
-pub(crate) use run::*;
 pub(crate) use services::*;
 pub(crate) use shared::*;
 pub(crate) use transfer::*;
@@ -128,9 +128,9 @@ pub(crate) enum Command {
     /// Print changes as they happen, or run a command on each change
     Watch(Box<Watch>),
     /// Run a command with keys as its environment variables
-    Run(RunArgs),
+    Run(Box<RunArgs>),
     /// Render a template with keys, and keep the file up to date
-    Render(Render),
+    Render(Box<Render>),
     /// Make a prefix match files or another namespace, atomically
     Apply(Box<Apply>),
     /// Reverse the changes of one revision
@@ -189,7 +189,7 @@ pub(crate) enum Command {
     /// Register a service instance for as long as it runs and is healthy
     Register(Box<Register>),
     /// List or watch a service's instances, or render them into a file
-    Discover(Discover),
+    Discover(Box<Discover>),
     /// Show and change the members of the cluster
     #[command(subcommand)]
     Member(MemberCommand),

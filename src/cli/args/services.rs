@@ -1,10 +1,9 @@
 //! The arguments of `register` and `discover`.
 
-use super::shared::parse_signal_name;
+use super::Delivery;
 use crate::node::config::parse;
 use crate::session::fence::Fence;
 use clap::Args;
-use rustix::process::Signal;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -89,11 +88,12 @@ Templates use Jinja syntax. `services` maps each service name to its instances. 
     {% endfor %}
   }
 
-The --to file is replaced atomically, and only if its contents change. It is left as it is while the cluster is \
-unreachable. After each update, COMMAND is run or the signal is sent, with retries until that succeeds.";
+In all other respects, --template works like `tenure render`.";
 
 #[derive(Debug, Args)]
 #[command(after_help = DISCOVER_HELP)]
+#[command(mut_arg("to", |arg| arg.requires("template")), mut_arg("rolling", |arg| arg.requires("to")))]
+#[command(mut_arg("debounce", |arg| arg.default_value("500ms")))]
 pub(crate) struct Discover {
     /// Services whose instances to list, such as web [default: all services]
     #[arg(value_name = "NAME", value_parser = InstanceName::parse_service)]
@@ -105,26 +105,6 @@ pub(crate) struct Discover {
     /// that file whenever the instances change
     #[arg(long, value_name = "FILE", requires = "services")]
     pub(crate) template: Option<PathBuf>,
-    /// Write the output of --template to this file, and update it whenever the instances change
-    #[arg(long, value_name = "FILE", requires = "template")]
-    pub(crate) to: Option<PathBuf>,
-    /// Render --template into the --to file once and exit, instead of keeping it up to date
-    #[arg(long, requires = "to")]
-    pub(crate) once: bool,
-    /// Do not update the --to file (the rendered --template) while a service has fewer than COUNT instances
-    #[arg(long, value_name = "COUNT", default_value = "0", requires = "to")]
-    pub(crate) at_least: usize,
-    /// Update the --to file once the instances have not changed for this long, or after ten times as long if changes
-    /// keep coming
-    #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse::duration, requires = "to")]
-    pub(crate) debounce: Duration,
-    /// Signal, such as HUP, to send to the --pid-file process after each update of the --to file
-    #[arg(long, value_name = "NAME", value_parser = parse_signal_name, requires_all = ["pid_file", "to"])]
-    pub(crate) signal: Option<Signal>,
-    /// File that contains the id of the process to send --signal to
-    #[arg(long, value_name = "FILE", requires = "signal")]
-    pub(crate) pid_file: Option<PathBuf>,
-    /// Command to run, without a shell, after each update of the --to file (the rendered --template)
-    #[arg(last = true, value_name = "COMMAND", requires = "to", conflicts_with = "signal")]
-    pub(crate) command: Vec<OsString>,
+    #[command(flatten)]
+    pub(crate) delivery: Delivery,
 }

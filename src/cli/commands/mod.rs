@@ -10,13 +10,15 @@ pub(crate) mod coordination;
 pub(super) mod dev;
 mod exclusions;
 mod folder_hints;
+mod health_probe;
 pub(crate) mod history;
 pub(crate) mod keys;
 mod listing;
 mod masking;
+mod rolling;
 pub(super) mod serve;
 pub(crate) mod services;
-mod templates;
+pub(crate) mod templates;
 pub(crate) mod transfer;
 
 use super::args::RawBytes;

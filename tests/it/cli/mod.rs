@@ -3,6 +3,7 @@
 
 mod configuration;
 mod contexts;
+mod delivery;
 mod destination;
 mod dev;
 mod doctor_and_top;
@@ -11,6 +12,7 @@ mod everyday;
 mod imports;
 mod limits;
 mod members;
+mod rolling;
 mod round_trips;
 mod rules;
 mod services;

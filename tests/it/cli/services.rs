@@ -473,7 +473,7 @@ async fn rendered_file_tracks_instances_and_survives_errors_and_outages() {
     is_told(3).await;
     // An outage must not be treated as an empty list.
     bench.node.kill();
-    running.wait_for_output("no member is responding; keeping the last known instances").await;
+    running.wait_for_output("Connection refused").await;
     assert_eq!(std::fs::read_to_string(&file).unwrap(), both);
     bench.node = serve().await;
     running.wait_for_output("the members are responding again").await;

@@ -3,7 +3,6 @@
 pub(crate) mod check;
 mod layers;
 mod plan;
-pub(crate) mod render;
 pub(crate) mod rules;
 mod sources;
 pub(crate) mod stored_schemas;

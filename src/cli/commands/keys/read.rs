@@ -14,7 +14,7 @@ use crate::commands::masking::mark_secrets;
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND};
-use crate::formats::nested::Nested;
+use crate::formats::nested::{Nested, is_folder_marker};
 use crate::formats::render::{self, Pair};
 use crate::model::limits::WAIT_MAX_MS;
 use crate::output::units::{format_duration_ms, format_size};
@@ -183,6 +183,7 @@ async fn get_prefix(session: &mut Session, read: &ReadFrom, prefix: &[u8]) -> Re
             session.out.print_table(&["KEY", "VALUE"], gathered.iter().map(row).collect())
         }
         Mode::Env | Mode::Yaml | Mode::Properties => {
+            gathered.retain(|entry| session.mode != Mode::Env || !is_folder_marker(entry));
             let pairs: Vec<Pair> = gathered.iter().map(|entry| (entry.key_bytes(), entry.value_bytes())).collect();
             print_in_config_format(session, &pairs, prefix)
         }

@@ -67,11 +67,17 @@ pub(in crate::commands) struct AtomicFile {
 
 impl AtomicFile {
     pub(in crate::commands) fn create(path: &Path) -> Result<Self, CliError> {
-        let Some(name) = path.file_name() else {
+        let name = [path.file_name().unwrap_or_default(), OsStr::new(".part")].join(OsStr::new(""));
+        Self::create_via(path, path.with_file_name(name))
+    }
+
+    /// Like `create`, with this name for the incomplete file.
+    pub(in crate::commands) fn create_via(path: &Path, part: PathBuf) -> Result<Self, CliError> {
+        if path.file_name().is_none() {
             return Err(CliError::Usage(format!("{} does not name a file", path.display())));
-        };
+        }
         let is_special = std::fs::metadata(path).is_ok_and(|there| !there.is_file());
-        let part = (!is_special).then(|| path.with_file_name([name, OsStr::new(".part")].join(OsStr::new(""))));
+        let part = (!is_special).then_some(part);
         let file = match &part {
             Some(part) => create_private_file(part),
             None => File::options().write(true).open(path),
@@ -79,6 +85,10 @@ impl AtomicFile {
         let shown = part.as_deref().unwrap_or(path).display();
         let file = file.map_err(|error| CliError::io(&shown.to_string(), &error))?;
         Ok(Self { path: path.to_owned(), temp_path: part, writer: BufWriter::with_capacity(1 << 20, file) })
+    }
+
+    pub(in crate::commands) fn file(&self) -> &File {
+        self.writer.get_ref()
     }
 
     pub(in crate::commands) fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), CliError> {
@@ -107,7 +117,7 @@ impl AtomicFile {
         self.try_commit().map_err(|error| CliError::io(&self.path.display().to_string(), &error))
     }
 
-    fn try_commit(&mut self) -> std::io::Result<()> {
+    pub(in crate::commands) fn try_commit(&mut self) -> std::io::Result<()> {
         self.writer.flush()?;
         let Some(part) = &self.temp_path else { return Ok(()) };
         if !self.owns_temp_file(part) {

@@ -1,9 +1,10 @@
-//! The file from which `run` starts its command during an outage.
+//! The file from which `run` starts its command during an outage, or with `--rolling` during a bad change.
 //!
 //! Invariant: the file is used only with the options that it was written with.
 
 use super::environment::Environment;
 use crate::args::RunArgs;
+use crate::commands::rolling::Version;
 use crate::commands::transfer::export::AtomicFile;
 use crate::exit::CliError;
 use crate::output::escape_bytes;
@@ -21,8 +22,10 @@ impl<'a> Cache<'a> {
         Self { path, options: json!({ "namespace": namespace, "prefixes": prefixes, "keep_case": args.keep_case }) }
     }
 
-    pub(super) fn save(&self, environment: &Environment) -> Result<(), CliError> {
-        let text = json!({ "options": self.options, "variables": environment.variables() }).to_string() + "\n";
+    pub(super) fn save(&self, Version { value: environment, revision }: &Version<Environment>) -> Result<(), CliError> {
+        let text = json!({ "options": self.options, "revision": revision, "variables": environment.variables() })
+            .to_string()
+            + "\n";
         let there = std::fs::read(self.path).unwrap_or_default();
         if there == text.as_bytes() || environment.variables().is_empty() {
             return Ok(());
@@ -40,7 +43,7 @@ impl<'a> Cache<'a> {
         file.commit()
     }
 
-    pub(super) fn load(&self) -> Result<Environment, CliError> {
+    pub(super) fn load(&self) -> Result<Version<Environment>, CliError> {
         let shown = self.path.display().to_string();
         let bytes = std::fs::read(self.path).map_err(|error| CliError::io(&shown, &error))?;
         let damaged = |error: serde_json::Error| CliError::other(format!("{shown} is damaged: {error}"));
@@ -48,6 +51,8 @@ impl<'a> Cache<'a> {
         if saved["options"] != self.options {
             return Err(CliError::other(format!("{shown} was written with another --ns, --prefix or --keep-case")));
         }
-        serde_json::from_value(saved["variables"].clone()).map(Environment::from_variables).map_err(damaged)
+        let value =
+            serde_json::from_value(saved["variables"].clone()).map(Environment::from_variables).map_err(damaged)?;
+        Ok(Version { value, revision: saved["revision"].as_i64() })
     }
 }

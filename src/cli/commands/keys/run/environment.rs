@@ -17,7 +17,7 @@ const TOTAL_BYTES_MAX: usize = 1_000_000;
 const VARIABLE_OVERHEAD_BYTES: usize = 10;
 const CHANGES_NAMED_MAX: usize = 5;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Environment {
     variables: BTreeMap<String, String>,
     bytes: usize,
@@ -32,6 +32,12 @@ pub(super) struct Layer<'a> {
     prefix: &'a [u8],
     keeps_case: bool,
     keys_by_name: BTreeMap<String, Vec<u8>>,
+}
+
+impl PartialEq for Environment {
+    fn eq(&self, other: &Self) -> bool {
+        self.variables == other.variables
+    }
 }
 
 impl Environment {
@@ -55,10 +61,6 @@ impl Environment {
 
     pub(super) fn to_pairs(&self) -> Vec<(&str, String)> {
         self.variables.iter().map(|(name, value)| (name.as_str(), value.clone())).collect()
-    }
-
-    pub(super) fn has_same_variables(&self, other: &Self) -> bool {
-        self.variables == other.variables
     }
 
     /// Lists what is allowed but probably a mistake.

@@ -1,165 +1,144 @@
 //! `run`: runs a command with keys as its environment, and with `--restart` starts it again when they change.
 //!
-//! Invariants: two instances of the command never run at once. A running command is stopped only for an environment
-//! that has been read completely, is valid and differs. This module must not know how keys become variables.
+//! Invariant: a running command is stopped only for an environment that has been read completely, is valid and differs.
+//! This module must not know how keys become variables.
 
 mod cache;
 mod environment;
+mod process;
 
-use super::follow::{RETRY_DELAY, wait_for_changes_to_settle};
+use super::follow::{Followed, find_last_change, wait_for_changes_to_settle};
 use super::pages::Pager;
 use crate::args::RunArgs;
 use crate::client::{Method, Request};
+use crate::commands::rolling::{Beginning, Fleet, Program as _, Source, Version};
 use crate::exit::{CliError, OUTCOME_UNKNOWN, UNAVAILABLE, WRAPPER_FAILED};
-use crate::guard::{CommandEnd, GuardedCommand, NO_DEADLINE};
+use crate::formats::nested::is_folder_marker;
 use crate::session::{Session, print_note};
-use crate::signals::{Signals, is_from_terminal, signal_exit_code};
 use cache::Cache;
 use environment::Environment;
-use rustix::process::Signal;
-use tokio::time::sleep;
+use process::Process;
 
 pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), CliError> {
     session.reject_curl("run")?;
+    let fleet = Fleet::new(&args.rollout, "run", &session.client)?;
     let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace(), args));
-    let mut source = Source { session, args, revision: None, cache };
-    let mut environment = source.read_or_load().await.map_err(|error| CliError::Failed {
+    let mut keys = Keys { session, args, cache: cache.as_ref(), revision: None, changed_at: None, reported: None };
+    let mut current = keys.read_or_load().await.map_err(|error| CliError::Failed {
         message: error.message(),
         hint: error.hint(),
         code: WRAPPER_FAILED,
     })?;
-    let mut signals = Signals::listen()?;
-    loop {
-        environment.warnings().for_each(|warning| print_note(&format!("run: {warning}")));
-        let command = GuardedCommand::start(&args.command, &environment.to_pairs(), args.grace, NO_DEADLINE);
-        let mut command =
-            command.map_err(|error| CliError::new(WRAPPER_FAILED, format!("start the command: {error}")))?;
-        let changed = {
-            let mut change = Box::pin(source.wait_for_other_environment(&environment));
-            let mut may_restart = args.restart;
-            loop {
-                tokio::select! {
-                    biased;
-                    signal = signals.next() => {
-                        // A command that is shutting down must not be started again.
-                        may_restart &= !is_stop_signal(signal);
-                        if !is_from_terminal(signal) {
-                            command.forward_signal(signal);
-                        }
-                    }
-                    end = command.wait_for_exit() => return end?.into_result(),
-                    changed = &mut change, if may_restart => break changed,
-                }
-            }
-        };
-        print_note(&format!("run: {} changed; restarting the command", environment.describe_changes(&changed)));
-        stop_for_restart(command, &mut signals).await?;
-        environment = changed;
+    let mut process = Process::new(args, cache.as_ref())?;
+    if let Some(fleet) = fleet {
+        let beginning =
+            Beginning::Starting { newest: current, fallback: cache.as_ref().and_then(|cache| cache.load().ok()) };
+        return Err(fleet.follow(&mut keys, &mut process, beginning).await);
     }
-}
-
-fn is_stop_signal(signal: Signal) -> bool {
-    signal == Signal::INT || signal == Signal::TERM
-}
-
-/// Stops the command and all that it started. Fails if it must not be started again.
-async fn stop_for_restart(mut command: GuardedCommand, signals: &mut Signals) -> Result<(), CliError> {
-    command.stop(Signal::TERM);
-    let mut stop_signal = None;
-    let end = loop {
-        tokio::select! {
-            biased;
-            signal = signals.next() => if is_stop_signal(signal) {
-                stop_signal = Some(signal);
-            },
-            end = command.wait_for_exit() => break end?,
-        }
-    };
-    match (end, stop_signal) {
-        (end @ CommandEnd::GuardKilled, _) => end.into_result(),
-        (_, Some(signal)) => Err(CliError::SilentExit(signal_exit_code(signal))),
-        (_, None) => Ok(()),
+    loop {
+        process.keep(&current)?;
+        process.start(&current.value).await?;
+        current = process.supervise(Box::pin(keys.wait_for_restart(&current.value))).await?;
     }
 }
 
 /// Reads and watches the prefixes.
-struct Source<'a> {
+struct Keys<'a> {
     session: &'a mut Session,
     args: &'a RunArgs,
-    /// The revision of the last read, even if its keys made no valid environment.
+    cache: Option<&'a Cache<'a>>,
+    /// The revision of the last read, even if its keys made no valid environment. `None` if the read failed.
     revision: Option<i64>,
-    cache: Option<Cache<'a>>,
+    /// The last revision that is known to have changed a key.
+    changed_at: Option<i64>,
+    /// The problem of the last read, if it had one.
+    reported: Option<String>,
 }
 
-impl Source<'_> {
-    /// Falls back to the cache in an outage. A refusal is no outage: the cache must not get around it.
-    async fn read_or_load(&mut self) -> Result<Environment, CliError> {
-        match (self.read().await, &self.cache) {
-            (Err(error), Some(cache)) if matches!(error.exit_code(), UNAVAILABLE | OUTCOME_UNKNOWN) => {
-                match cache.load() {
-                    Ok(environment) => {
-                        print_note(&format!(
-                            "run: {}; starting with the cached variables in {}",
-                            error.message(),
-                            cache.path.display()
-                        ));
-                        Ok(environment)
-                    }
-                    Err(unusable) => Err(error.with_hint(format!("the cache cannot be used: {}", unusable.message()))),
+impl<'a> Keys<'a> {
+    fn list_targets(&self) -> Vec<Followed<'a>> {
+        self.args.prefixes.iter().map(|prefix| Followed { parameter: "prefix", name: &prefix.0 }).collect()
+    }
+
+    /// Falls back to the cache in an outage, and with `--rolling` also if the keys make no valid environment. A refusal is
+    /// neither: the cache must not get around it.
+    async fn read_or_load(&mut self) -> Result<Version<Environment>, CliError> {
+        let is_rolling = self.args.rollout.rolling.is_some();
+        let allows_cache = |error: &CliError| {
+            matches!(error.exit_code(), UNAVAILABLE | OUTCOME_UNKNOWN)
+                || (is_rolling && !matches!(error, CliError::Client(_)))
+        };
+        match (self.try_read().await, self.cache) {
+            (Err(error), Some(cache)) if allows_cache(&error) => match cache.load() {
+                Ok(cached) => {
+                    let (problem, path) = (error.message(), cache.path.display());
+                    print_note(&format!("run: {problem}; starting with the cached variables in {path}"));
+                    Ok(cached)
                 }
-            }
+                Err(unusable) => Err(error.with_hint(format!("the cache cannot be used: {}", unusable.message()))),
+            },
             (read, _) => read,
         }
     }
 
     /// Reads all prefixes at one revision.
-    async fn read(&mut self) -> Result<Environment, CliError> {
+    async fn try_read(&mut self) -> Result<Version<Environment>, CliError> {
         let (mut environment, mut revision) = (Environment::default(), None);
+        self.revision = None;
         for prefix in &self.args.prefixes {
             let request = Request::new(Method::Get, "/v1/kv").with("prefix", &prefix.0);
             let mut pager = Pager::new(request.with_optional_param("revision", revision));
             let mut layer = environment.add_layer(&prefix.0, self.args.keep_case);
             while let Some(page) = pager.next_page(self.session).await? {
                 revision = Some(page.revision);
-                if let Err(error) = page.items.iter().try_for_each(|entry| layer.add(entry)) {
+                self.changed_at = self.changed_at.max(page.items.iter().map(|entry| entry.mod_revision).max());
+                let mut settings = page.items.iter().filter(|entry| !is_folder_marker(entry));
+                if let Err(error) = settings.try_for_each(|entry| layer.add(entry)) {
                     self.revision = revision;
                     return Err(error);
                 }
             }
         }
+        // The keys do not show a delete, and only a rollout needs to know of it.
+        if let Some(revision) = revision.filter(|_| self.args.rollout.rolling.is_some()) {
+            self.changed_at =
+                self.changed_at.max(find_last_change(&self.session.client, &self.list_targets(), revision).await?);
+        }
         self.revision = revision;
         if self.args.fail_if_empty {
             environment.require_keys_in_every_prefix()?;
         }
-        if let Some(Err(error)) = self.cache.as_ref().map(|cache| cache.save(&environment)) {
-            print_note(&format!("run: cannot write the cache: {}", error.message()));
-        }
-        Ok(environment)
+        Ok(Version { value: environment, revision: self.changed_at })
     }
 
-    /// Waits until the keys make a valid environment that differs from `current`. Reports each problem once.
-    async fn wait_for_other_environment(&mut self, current: &Environment) -> Environment {
-        let mut reported = None;
+    /// Waits until the keys make a valid environment that differs from `current`. Without `--restart`, it never returns.
+    async fn wait_for_restart(&mut self, current: &Environment) -> Version<Environment> {
+        if !self.args.restart {
+            return std::future::pending().await;
+        }
         loop {
-            let watch = Request::new(Method::Get, "/v1/watch");
-            let watch = self.args.prefixes.iter().fold(watch, |watch, prefix| watch.append_param("prefix", &prefix.0));
-            wait_for_changes_to_settle(&self.session.client, watch, self.revision, self.args.debounce).await;
-            match self.read().await {
-                Ok(environment) if !environment.has_same_variables(current) => return environment,
-                Ok(_) => {
-                    if reported.take().is_some() {
-                        print_note("run: the command's environment is up to date again");
-                    }
-                }
-                Err(error) => {
-                    let problem = error.message();
-                    if reported.as_ref() != Some(&problem) {
-                        print_note(&format!("run: {problem}; the command keeps its current environment"));
-                    }
-                    reported = Some(problem);
-                    sleep(RETRY_DELAY).await;
-                }
+            self.wait_for_change().await;
+            if let Some(newest) = self.read().await.filter(|newest| newest.value != *current) {
+                return newest;
             }
         }
+    }
+}
+
+impl Source<Environment> for Keys<'_> {
+    async fn read(&mut self) -> Option<Version<Environment>> {
+        let read = self.try_read().await;
+        let problem = read.as_ref().err().map(CliError::message);
+        match &problem {
+            _ if problem == self.reported => {}
+            Some(problem) => print_note(&format!("run: {problem}; the command keeps its current environment")),
+            None => print_note("run: the keys can be used again"),
+        }
+        self.reported = problem;
+        read.ok()
+    }
+
+    async fn wait_for_change(&mut self) {
+        wait_for_changes_to_settle(&self.session.client, &self.list_targets(), self.revision, self.args.debounce).await;
     }
 }

@@ -37,7 +37,7 @@ struct Probe {
 }
 
 #[derive(Debug)]
-pub(crate) enum Step {
+pub enum Step {
     /// All keys as they are at this revision. It replaces everything that was delivered before.
     Listing(i64, Vec<WatchEvent>),
     Changes(i64, Vec<WatchEvent>),
@@ -45,7 +45,7 @@ pub(crate) enum Step {
     Probed(Result<(), Error>),
 }
 
-pub(crate) struct Follower {
+pub struct Follower {
     client: Client,
     watch: ReconnectingWatch<'static>,
     /// The part of a listing that has arrived, and the connection that it came from.
@@ -63,22 +63,34 @@ pub(crate) struct Follower {
 impl Follower {
     /// Opens the watch. It keeps trying for `timeout`, or tries each endpoint once if there is none.
     pub(crate) async fn open(client: Client, plan: FollowPlan, timeout: Option<Duration>) -> Result<Self, Error> {
-        let opened = Self::connect(client, &plan, timeout).await;
+        let request = Request::new(Method::Get, "/v1/watch").flag("initial", plan.initial);
+        let request = plan.targets.iter().fold(request, |request, key| request.append_param(plan.parameter, key));
+        let patience = timeout.map_or(Patience::ONE_ROUND, Patience::for_timeout);
+        let target = plan.targets.first().map_or(&[][..], Vec::as_slice);
+        let opened = Self::connect(client, request, target, plan.after, patience).await;
         if opened.as_ref().err().is_none_or(Error::is_transient) {
             plan.freshness.record_attempt(opened.as_ref().err());
         }
-        opened
+        opened.map(|follower| Self { freshness: plan.freshness, ..follower })
     }
 
-    async fn connect(client: Client, plan: &FollowPlan, timeout: Option<Duration>) -> Result<Self, Error> {
-        let patience = timeout.map_or(Patience::ONE_ROUND, Patience::for_timeout);
-        let probe_request = revision_request(plan.targets.first().map_or(&[], Vec::as_slice));
+    /// Opens any watch, and tries each endpoint once. `target` is one of its keys or prefixes.
+    pub async fn from_request(client: Client, request: Request, target: &[u8], after: i64) -> Result<Self, Error> {
+        Self::connect(client, request, target, Some(after), Patience::ONE_ROUND).await
+    }
+
+    async fn connect(
+        client: Client,
+        request: Request,
+        target: &[u8],
+        after: Option<i64>,
+        patience: Patience,
+    ) -> Result<Self, Error> {
+        let probe_request = revision_request(target);
         loop {
             let first = fetch_revision(&client, &probe_request, patience).await?;
-            let request = Request::new(Method::Get, "/v1/watch").with("bookmarks", "1s").flag("initial", plan.initial);
-            let request = plan.targets.iter().fold(request, |request, key| request.append_param(plan.parameter, key));
-            let request = request.with("min_revision", first.revision.to_string());
-            let mut watch = ReconnectingWatch::with_client(Cow::Owned(client.clone()), request, plan.after);
+            let request = request.clone().with("bookmarks", "1s").with("min_revision", first.revision.to_string());
+            let mut watch = ReconnectingWatch::with_client(Cow::Owned(client.clone()), request, after);
             match watch.connect().await {
                 Ok(()) if watch.connection_count() > 0 => {
                     let probe = probe_later(client.clone(), probe_request.clone()).boxed();
@@ -92,7 +104,7 @@ impl Follower {
                         probe,
                         lagged_at: None,
                         unreached: Some(first),
-                        freshness: plan.freshness.clone(),
+                        freshness: Freshness::default(),
                     });
                 }
                 Err(error) if !error.is_transient() => return Err(error),
@@ -105,7 +117,7 @@ impl Follower {
     }
 
     /// Returns the next step. It retries forever, except after an error that a retry cannot fix. Cancel safe.
-    pub(crate) async fn next(&mut self) -> Result<Step, Error> {
+    pub async fn next(&mut self) -> Result<Step, Error> {
         loop {
             // The caller has handled all earlier steps by now.
             if let Some(reached) = self.unreached.take_if(|probe| self.watch.resume_revision() >= Some(probe.revision))

@@ -6,7 +6,7 @@
 
 pub mod claim;
 pub mod discover;
-pub(crate) mod follow;
+pub mod follow;
 pub(crate) mod freshness;
 pub mod http;
 pub mod instance;

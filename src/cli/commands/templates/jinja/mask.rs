@@ -16,10 +16,10 @@ pub(super) struct Mask {
 }
 
 impl Mask {
-    pub(super) fn new<'a>(metadata: impl Iterator<Item = &'a Map<String, Value>>) -> Self {
+    pub(super) fn new<'a>(values: impl Iterator<Item = &'a Value>) -> Self {
         let mut special = BTreeSet::new();
-        for meta in metadata {
-            map_object_strings(meta, &mut |text| {
+        for value in values {
+            map_json_strings(value, &mut |text| {
                 special.extend(text.chars().filter(|c| !is_plain_word(c.encode_utf8(&mut [0; 4]))));
                 String::new()
             });
@@ -43,10 +43,6 @@ impl Mask {
     pub(super) fn unmask(&self, text: &str) -> String {
         let original = |c: char| self.special.get(u32::from(c).checked_sub(FIRST_STAND_IN)? as usize).copied();
         text.chars().map(|c| original(c).unwrap_or(c)).collect()
-    }
-
-    pub(super) fn apply_to_meta(&self, meta: &Map<String, Value>) -> Map<String, Value> {
-        map_object_strings(meta, &mut |text| self.apply(text))
     }
 
     pub(super) fn apply_to_json(&self, value: &Value) -> Value {

@@ -1,7 +1,5 @@
 //! `discover`: shows the instances of a service as a list, as a stream of changes, or in a file rendered from a
-//! template (`render_loop`).
-
-mod render_loop;
+//! template.
 
 use crate::args::Discover;
 use crate::commands::templates;
@@ -10,7 +8,6 @@ use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
 use owo_colors::Style;
-use render_loop::RenderedFile;
 use serde::Serialize;
 use tenure_client::internal::discover::{self, InstanceList, Notice, ServiceQuery};
 use tenure_client::internal::instance::Instance;
@@ -22,30 +19,19 @@ pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(
     if requests.iter().try_fold(false, |_, request| session.print_if_curl(request))? {
         return Ok(());
     }
-    let services = ServiceQuery { client: &session.client, names: &args.services, on_notice: print_notice };
-    let kept =
-        args.template.as_deref().zip(args.to.as_deref()).map(|(template, file)| RenderedFile { args, template, file });
-    if args.watch || (kept.is_some() && !args.once) {
-        let mut signals = Signals::listen_for_stop()?;
-        let (published, rosters) = watch::channel(None);
-        return tokio::select! {
-            refused = services.watch(|roster| drop(published.send_replace(Some(roster.clone())))) => match refused? {},
-            error = async {
-                match &kept {
-                    Some(kept) => kept.keep_updated(rosters).await,
-                    None => print_changes(&mut session.out, mode, rosters).await,
-                }
-            } => Err(error),
-            stop = signals.next() => Err(CliError::SilentExit(signal_exit_code(stop))),
-        };
+    if let Some(template) = &args.template {
+        return Box::pin(templates::render_services(session, template, &args.services, &args.delivery)).await;
     }
-    let roster = services.list_instances().await?;
-    match (&kept, &args.template) {
-        (Some(kept), _) => kept.update_once(&roster).await,
-        (None, Some(template)) => {
-            session.out.print_value(templates::render_instances(template, &args.services, &roster)?.as_bytes())
-        }
-        (None, None) => print_instances(&mut session.out, mode, &roster),
+    let services = ServiceQuery { client: &session.client, names: &args.services, on_notice: print_notice };
+    if !args.watch {
+        return print_instances(&mut session.out, mode, &services.list_instances().await?);
+    }
+    let mut signals = Signals::listen_for_stop()?;
+    let (published, rosters) = watch::channel(None);
+    tokio::select! {
+        refused = services.watch(|roster| drop(published.send_replace(Some(roster.clone())))) => match refused? {},
+        error = print_changes(&mut session.out, mode, rosters) => Err(error),
+        stop = signals.next() => Err(CliError::SilentExit(signal_exit_code(stop))),
     }
 }
 

@@ -1,0 +1,163 @@
+//! The arguments of `run` and `render`, which get configuration into a program. `discover` shares some of them.
+
+use super::shared::{RawBytes, parse_signal_name, raw_bytes_parser};
+use crate::completion::key_completer;
+use crate::node::config::parse;
+use clap::Args;
+use rustix::process::Signal;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+use tenure_client::internal::instance::{Address, InstanceName};
+
+const RUN_HELP: &str = "\
+Variables are named as in `tenure get -o env`: with --prefix app/, the key app/db/host becomes DB_HOST. They \
+replace inherited variables of the same name. COMMAND is not started if two keys under one prefix map to the same \
+name, if a value is not text or is longer than 100 kB, or if the total exceeds 1 MB. With --restart, such a change \
+or an outage is reported, and COMMAND keeps running with its current environment.
+
+With --rolling, instances restart in turns. If COMMAND exits or stays unhealthy, it is started again with the last \
+variables that worked, and the other instances do not take that change.
+
+Signals are passed on to COMMAND, and tenure exits when COMMAND does.
+
+Exit codes: that of COMMAND; 125 if the keys cannot be read or converted to variables; 126 or 127 if COMMAND cannot \
+be run.";
+
+#[derive(Debug, Args)]
+#[command(after_help = RUN_HELP)]
+#[command(mut_arg("rolling", |arg| arg.requires("restart")), mut_arg("health", |arg| arg.visible_alias("check")))]
+pub(crate) struct RunArgs {
+    /// Turn the keys with this prefix into environment variables; may be repeated, and later prefixes override earlier
+    /// ones
+    #[arg(long = "prefix", value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", required = true)]
+    pub(crate) prefixes: Vec<RawBytes>,
+    /// Keep the case of the keys' names, as TF_VAR_region and http_proxy need
+    #[arg(long)]
+    pub(crate) keep_case: bool,
+    /// Do not start or restart COMMAND if a prefix has no keys
+    #[arg(long)]
+    pub(crate) fail_if_empty: bool,
+    /// Save the variables in this file, and start COMMAND from it if no member responds, or with --rolling during a bad change. Only you can read a new file
+    #[arg(long, value_name = "FILE")]
+    pub(crate) cache: Option<PathBuf>,
+    /// Restart COMMAND whenever its environment changes
+    #[arg(long)]
+    pub(crate) restart: bool,
+    /// With --restart: restart COMMAND once the keys have not changed for this long, or after ten times as long if
+    /// changes keep coming
+    #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "restart")]
+    pub(crate) debounce: Duration,
+    /// How long COMMAND has to exit after SIGTERM before it gets SIGKILL, on a restart or if tenure itself dies
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration)]
+    pub(crate) grace: Duration,
+    /// Command to run, without a shell
+    #[arg(last = true, value_name = "COMMAND", required = true)]
+    pub(crate) command: Vec<OsString>,
+    #[command(flatten)]
+    pub(crate) rollout: Rollout,
+}
+
+const RENDER_HELP: &str = "\
+The template is Jinja. It reads keys and services, all at one revision:
+
+  {{ key(\"shop/db/pool\") }}          a key's value; a missing key is an error
+  {{ key(\"shop/db/pool\", 10) }}      the same, with a default
+  {{ config(\"shop/\").db.pool }}      the keys under a prefix as nested data, with their types
+  {% for i in services.web %}        the registered instances of a service
+
+A value that is more than a plain word needs a filter: `| quote`, `| tojson`, or `| safe` to insert it unchanged.
+
+The --to file is replaced atomically, and only if its contents change. On any error, the last good file stays. After \
+each update, COMMAND is run or the signal is sent, with retries until that succeeds. With --rolling, a failure puts the \
+last good file back instead.";
+
+#[derive(Debug, Args)]
+#[command(after_help = RENDER_HELP)]
+#[command(mut_arg("rolling", |arg| arg.requires("to")))]
+pub(crate) struct Render {
+    /// The Jinja template
+    #[arg(value_name = "TEMPLATE")]
+    pub(crate) template: PathBuf,
+    #[command(flatten)]
+    pub(crate) delivery: Delivery,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Delivery {
+    /// Write the result to this file, and keep it up to date [default: print the result and exit]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) to: Option<PathBuf>,
+    /// Write the --to file once and exit
+    #[arg(long, requires = "to", conflicts_with = "rolling")]
+    pub(crate) once: bool,
+    /// Permissions of the --to file if it is new, such as 644. An existing file keeps its own [default: 600]
+    #[arg(long, value_name = "MODE", requires = "to", value_parser = parse_file_mode)]
+    pub(crate) mode: Option<u32>,
+    /// Overwrite the --to file instead of replacing it, as a file that is mounted into a container needs. This is not atomic
+    #[arg(long, requires = "to")]
+    pub(crate) in_place: bool,
+    /// Shell command that must accept the new contents before they replace the --to file, such as 'nginx -t -c {}'.
+    /// {} stands for the path of the new file
+    #[arg(long, value_name = "COMMAND", requires = "to", value_parser = parse_check_command)]
+    pub(crate) check: Option<String>,
+    /// Do not update the --to file while a service has fewer than COUNT instances
+    #[arg(long, value_name = "COUNT", default_value = "0", requires = "to")]
+    pub(crate) at_least: usize,
+    /// Update the --to file once nothing has changed for this long, or after ten times as long if changes keep coming
+    #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "to")]
+    pub(crate) debounce: Duration,
+    /// Signal, such as HUP, to send to the --pid-file process after each update of the --to file
+    #[arg(long, value_name = "NAME", value_parser = parse_signal_name, requires_all = ["pid_file", "to"])]
+    pub(crate) signal: Option<Signal>,
+    /// File that contains the id of the process to send --signal to
+    #[arg(long, value_name = "FILE", requires = "signal")]
+    pub(crate) pid_file: Option<PathBuf>,
+    /// Stop COMMAND or --check after this long, and count that as a failure
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse::duration, requires = "to")]
+    pub(crate) command_timeout: Duration,
+    /// Command to run, without a shell, after each update of the --to file
+    #[arg(last = true, value_name = "COMMAND", requires = "to", conflicts_with = "signal")]
+    pub(crate) command: Vec<OsString>,
+    #[command(flatten)]
+    pub(crate) rollout: Rollout,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Rollout {
+    /// Take turns with the other instances that use this name, and fall back if a change leaves this one unhealthy.
+    /// `tenure discover rolling.NAME` shows them all
+    #[arg(long, value_name = "NAME", value_parser = InstanceName::parse_service)]
+    pub(crate) rolling: Option<String>,
+    /// With --rolling: how many instances may take a change at the same time
+    #[arg(long, value_name = "COUNT", default_value = "1", value_parser = clap::value_parser!(u64).range(1..=100), requires = "rolling")]
+    pub(crate) at_once: u64,
+    /// With --rolling: health check that must pass after a change. An http or https URL must return a status from 200 to
+    /// 299; tcp://HOST:PORT must accept a connection
+    #[arg(long, value_name = "URL", requires = "rolling")]
+    pub(crate) health: Option<Address>,
+    /// CA certificates to trust for an https health check, in PEM format [default: the system's CA certificates]
+    #[arg(long, value_name = "FILE", requires = "health")]
+    pub(crate) health_ca: Option<PathBuf>,
+    /// Fall back if the health check still fails this long after a change
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse::duration, requires = "health")]
+    pub(crate) healthy_within: Duration,
+    /// With --rolling: how long the program must keep running and passing its health check before the next one's turn
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration, requires = "rolling")]
+    pub(crate) settle: Duration,
+    /// With --rolling: how long an instance that has died keeps its turn
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse::duration, requires = "rolling")]
+    pub(crate) ttl: Duration,
+}
+
+fn parse_check_command(command: &str) -> Result<String, &'static str> {
+    match command {
+        _ if command.contains("{}") => Ok(command.to_owned()),
+        _ if command.parse::<Address>().is_ok() => Err("this takes a shell command; give a URL to --health"),
+        _ => Err("put {} where the command takes the file, or it would check the old one"),
+    }
+}
+
+fn parse_file_mode(text: &str) -> Result<u32, &'static str> {
+    u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777).ok_or("expected octal permissions, such as 644")
+}

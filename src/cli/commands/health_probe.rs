@@ -1,0 +1,71 @@
+//! One health check of a service, by HTTP request or TCP connect.
+//!
+//! Invariant: each check has its own connection and a timeout. This module must not know what a failure leads to.
+
+use crate::client::{Client, Credentials, Endpoint, Method, Options, Request};
+use crate::exit::CliError;
+use crate::net::tls::ClientFiles;
+use std::path::Path;
+use std::time::Duration;
+use tenure_client::internal::instance::Address;
+use tokio::net::TcpStream;
+
+#[derive(Debug)]
+pub(super) struct HealthProbe {
+    protocol: Protocol,
+    timeout: Duration,
+}
+
+#[derive(Debug)]
+enum Protocol {
+    Http {
+        client: Box<Client>,
+        request: Request,
+    },
+    /// The `HOST:PORT` to connect to.
+    Tcp(String),
+}
+
+impl HealthProbe {
+    pub(super) fn new(at: &Address, authorities: Option<&Path>, timeout: Duration) -> Result<Self, CliError> {
+        let authority = format!("{}:{}", at.host, at.port);
+        let protocol = match at.scheme.as_deref() {
+            Some(scheme @ ("http" | "https")) => {
+                let files = ClientFiles { authorities: authorities.map(Path::to_owned), ..ClientFiles::default() };
+                let options = Options {
+                    endpoints: Endpoint::parse_all([format!("{scheme}://{authority}").as_str()].into_iter(), &files)?,
+                    timeout,
+                    send_timeout: false,
+                    credentials: Credentials::default(),
+                    namespace: None,
+                };
+                let path = if at.path.starts_with('/') { at.path.clone() } else { format!("/{}", at.path) };
+                let request = Request::new(Method::Get, path).header("Connection", "close");
+                Protocol::Http { client: Box::new(Client::new(options)?), request }
+            }
+            Some("tcp") if at.path.is_empty() => Protocol::Tcp(authority),
+            _ => return Err(CliError::Usage(format!("the check {at}: expected http://, https:// or tcp://HOST:PORT"))),
+        };
+        Ok(Self { protocol, timeout })
+    }
+
+    /// Returns why the check has failed, if it has.
+    pub(super) async fn run(&self) -> Result<(), String> {
+        let outcome = tokio::time::timeout(self.timeout, self.run_without_limit()).await;
+        outcome.unwrap_or_else(|_| Err(format!("no response within {:?}", self.timeout)))
+    }
+
+    async fn run_without_limit(&self) -> Result<(), String> {
+        match &self.protocol {
+            Protocol::Tcp(authority) => match TcpStream::connect(authority).await {
+                Ok(_) => Ok(()),
+                Err(error) => Err(format!("{authority}: {error}")),
+            },
+            Protocol::Http { client, request } => match client.fetch_http_status(request).await {
+                Ok(200..=299) => Ok(()),
+                Ok(status) => Err(format!("status {status}")),
+                Err(error) => Err(error.to_string()),
+            },
+        }
+    }
+}

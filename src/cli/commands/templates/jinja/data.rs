@@ -1,0 +1,162 @@
+//! What a template reads: `key()`, `tree()`, `config()` and `services`. It notes what was asked for and is not there.
+//!
+//! This module must not know how lookups are answered.
+
+use super::mask::Mask;
+use minijinja::value::{Enumerator, Object, Rest, Serde, Value};
+use minijinja::{Error, ErrorKind};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use tenure_client::internal::instance::InstanceName;
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::commands::templates) enum Lookup {
+    Key(String),
+    Tree(String),
+    Config(String),
+    Service(String),
+}
+
+/// The results of lookups. `None` means that no key was found.
+pub(in crate::commands::templates) type KeyData = BTreeMap<Lookup, Option<serde_json::Value>>;
+
+/// The keys that a template has looked for in a folder without finding them, the last one last.
+type Misses = Arc<Mutex<Vec<String>>>;
+
+/// A loop may look for optional keys without end, and only the last ones can explain an error.
+const MISSES_MAX: usize = 1000;
+
+#[derive(Debug)]
+pub(super) struct Reader {
+    found: BTreeMap<Lookup, Option<Value>>,
+    services: Vec<String>,
+    mask: Option<Mask>,
+    needed: Mutex<BTreeSet<Lookup>>,
+    misses: Misses,
+}
+
+impl Reader {
+    pub(super) fn new(data: &KeyData, services: &[String], mask: Option<&Mask>) -> Arc<Self> {
+        let misses = Misses::default();
+        let convert = |lookup: &Lookup, json: &serde_json::Value| {
+            let json = mask.map_or_else(|| json.clone(), |mask| mask.apply_to_json(json));
+            match lookup {
+                Lookup::Tree(prefix) | Lookup::Config(prefix) => Folder::convert(json, prefix, &misses),
+                Lookup::Key(_) | Lookup::Service(_) => Value::from(Serde(json)),
+            }
+        };
+        let found = data.iter().map(|(lookup, json)| (lookup.clone(), json.as_ref().map(|json| convert(lookup, json))));
+        let (found, services) = (found.collect(), services.to_vec());
+        Arc::new(Self { found, services, mask: mask.cloned(), needed: Mutex::default(), misses })
+    }
+
+    pub(super) fn to_context(self: &Arc<Self>) -> Value {
+        let function = |to_lookup: fn(String) -> Lookup| {
+            let reader = Arc::clone(self);
+            // An `Option` would take `none` for no default.
+            Value::from_function(move |name: String, default: Rest<Value>| {
+                let name = reader.mask.as_ref().map_or_else(|| name.clone(), |mask| mask.unmask(&name));
+                let problem = match (reader.look_up(to_lookup(name.clone())), &default[..], to_lookup(name)) {
+                    (_, [_, _, ..], _) => return Err(ErrorKind::TooManyArguments.into()),
+                    (Some(value), ..) => return Ok(value),
+                    (None, [default], _) if !default.is_undefined() => return Ok(default.clone()),
+                    (None, _, Lookup::Tree(prefix) | Lookup::Config(prefix)) => {
+                        format!("no key begins with {prefix:?}")
+                    }
+                    (None, _, Lookup::Key(key) | Lookup::Service(key)) => format!("the key {key:?} does not exist"),
+                };
+                let advice = "; if it is optional, give a default as the second argument";
+                Err(Error::new(ErrorKind::InvalidOperation, problem + advice))
+            })
+        };
+        Value::from_pairs([
+            ("key", function(Lookup::Key)),
+            ("tree", function(Lookup::Tree)),
+            ("config", function(Lookup::Config)),
+            ("services", Value::from_object(Services(Arc::clone(self)))),
+        ])
+    }
+
+    fn look_up(&self, lookup: Lookup) -> Option<Value> {
+        self.found.get(&lookup).cloned().unwrap_or_else(|| {
+            self.needed.lock().insert(lookup);
+            // The rendering goes on, so that one pass finds most lookups.
+            Some(Value::from(""))
+        })
+    }
+
+    pub(super) fn take_needed(&self) -> BTreeSet<Lookup> {
+        std::mem::take(&mut self.needed.lock())
+    }
+
+    /// Returns the key behind the undefined value of an error, which names only the template's expression.
+    pub(super) fn find_missing_key(&self, error: &Error) -> Option<String> {
+        let misses = self.misses.lock();
+        let Some((_, rest)) = error.detail().and_then(|detail| detail.split_once('`')) else {
+            return misses.last().filter(|_| error.kind() == ErrorKind::UndefinedError).cloned();
+        };
+        let (expression, _) = rest.split_once("` is undefined")?;
+        let is_named = |key: &&String| {
+            let name = key.rsplit('/').next().unwrap_or(key);
+            [format!(".{name}"), format!("[{name:?}]"), format!("['{name}']"), "[...]".to_owned()]
+                .iter()
+                .any(|end| expression.ends_with(end))
+        };
+        misses.iter().rev().find(is_named).cloned()
+    }
+}
+
+#[derive(Debug)]
+struct Services(Arc<Reader>);
+
+impl Object for Services {
+    fn get_value(self: &Arc<Self>, name: &Value) -> Option<Value> {
+        let (Self(reader), name) = (&**self, InstanceName::parse_service(name.as_str()?).ok()?);
+        (reader.services.is_empty() || reader.services.contains(&name))
+            .then(|| reader.look_up(Lookup::Service(name)))?
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        let names: BTreeSet<_> = self.0.services.iter().map(String::as_str).collect();
+        Enumerator::Values(names.into_iter().map(Value::from).collect())
+    }
+}
+
+/// A map that knows its place among the keys.
+#[derive(Debug)]
+struct Folder {
+    prefix: String,
+    members: BTreeMap<String, Value>,
+    misses: Misses,
+}
+
+impl Folder {
+    fn convert(json: serde_json::Value, prefix: &str, misses: &Misses) -> Value {
+        let serde_json::Value::Object(members) = json else { return Value::from(Serde(json)) };
+        let convert = |(name, inner): (String, _)| {
+            let inner = Self::convert(inner, &format!("{prefix}{name}/"), misses);
+            (name, inner)
+        };
+        let members = members.into_iter().map(convert).collect();
+        Value::from_object(Self { prefix: prefix.to_owned(), members, misses: Arc::clone(misses) })
+    }
+}
+
+impl Object for Folder {
+    fn get_value(self: &Arc<Self>, name: &Value) -> Option<Value> {
+        let name = name.as_str()?;
+        self.members.get(name).cloned().or_else(|| {
+            let mut misses = self.misses.lock();
+            if misses.len() == MISSES_MAX {
+                misses.drain(..MISSES_MAX / 2);
+            }
+            misses.push(format!("{}{name}", self.prefix));
+            None
+        })
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        Enumerator::Values(self.members.keys().map(|name| Value::from(name.as_str())).collect())
+    }
+}

@@ -1,0 +1,123 @@
+//! Gives a file new contents, and keeps what else it was: owner, group, mode, extended attributes and symbolic links.
+//!
+//! Invariant: unless it is written in place, the file is always complete, and never has other permissions than before.
+//! This module must not know what the contents are.
+
+use crate::args::Delivery;
+use crate::commands::transfer::export::AtomicFile;
+use crate::exit::CliError;
+use crate::session::print_note;
+use rustix::fs::{XattrFlags, fremovexattr, fsetxattr, getxattr, listxattr};
+use std::ffi::OsStr;
+use std::fs::{File, Metadata, Permissions};
+use std::io::Write as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
+use std::path::{Path, PathBuf};
+
+/// As many as Linux follows.
+const LINKS_MAX: usize = 40;
+/// Linux's limit for an attribute's value, and for the list of names.
+const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
+/// A new file inherits this from its directory.
+const ACCESS_LIST: &[u8] = b"system.posix_acl_access";
+
+/// Returns a path in the same directory that begins with a dot, so that `include *.conf` does not match it.
+pub(super) fn find_hidden_sibling(path: &Path, before: &str, after: &str) -> PathBuf {
+    let name = [OsStr::new("."), before.as_ref(), path.file_name().unwrap_or_default(), after.as_ref()];
+    path.with_file_name(name.join(OsStr::new("")))
+}
+
+/// Unlike `canonicalize`, this also follows a link to a file that does not exist yet.
+fn follow_links(path: &Path) -> PathBuf {
+    let follow = |path: &PathBuf| Some(path.parent()?.join(std::fs::read_link(path).ok()?));
+    std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
+}
+
+/// New contents that do not have their name yet.
+pub(super) struct NewFile<'a> {
+    path: PathBuf,
+    contents: &'a [u8],
+    staged: AtomicFile,
+    is_in_place: bool,
+    /// What the new file lacks of the old one.
+    losses: Vec<String>,
+}
+
+impl<'a> NewFile<'a> {
+    pub(super) fn create(path: &Path, contents: &'a [u8], args: &Delivery) -> Result<Self, CliError> {
+        let path = follow_links(path);
+        let former = std::fs::metadata(&path).ok();
+        let is_in_place = args.in_place && former.as_ref().is_some_and(Metadata::is_file);
+        // Many programs choose their parser by the extension, so the name keeps its end.
+        let beside = find_hidden_sibling(&path, "part.", "");
+        let mut staged = match AtomicFile::create_via(&path, beside) {
+            Err(_) if is_in_place => {
+                let elsewhere = std::env::temp_dir().join(path.file_name().unwrap_or_default());
+                AtomicFile::create_via(&path, find_hidden_sibling(&elsewhere, &format!("{}.", std::process::id()), ""))?
+            }
+            created => created?,
+        };
+        staged.write_bytes(contents)?;
+        let losses = match (&former, args.mode) {
+            (Some(former), _) if former.is_file() && !is_in_place => copy_metadata(&path, former, staged.file()),
+            (None, Some(mode)) => {
+                let set = staged.file().set_permissions(Permissions::from_mode(mode));
+                set.err().map(|error| format!("the mode {mode:o} ({error})")).into_iter().collect()
+            }
+            _ => Vec::new(),
+        };
+        Ok(Self { path, contents, staged, is_in_place, losses })
+    }
+
+    /// Returns where another program can read the new contents.
+    pub(super) fn find_path(&mut self) -> Result<PathBuf, CliError> {
+        self.staged.flush_for_inspection()
+    }
+
+    pub(super) fn commit(mut self, label: &str) -> Result<(), CliError> {
+        let shown = self.path.display().to_string();
+        if self.is_in_place {
+            return overwrite(&self.path, self.contents).map_err(|error| CliError::io(&shown, &error));
+        }
+        self.staged.try_commit().map_err(|error| match error.kind() {
+            std::io::ErrorKind::ResourceBusy => {
+                CliError::other(format!("{shown} is a mount, so it cannot be replaced; add --in-place"))
+            }
+            _ => CliError::io(&shown, &error),
+        })?;
+        if !self.losses.is_empty() {
+            let losses = self.losses.join(", ");
+            print_note(&format!(
+                "{label}: warning: {shown} was replaced without {losses}; --in-place keeps a file as it is"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Truncating comes last, so that a reader never finds the file empty.
+fn overwrite(path: &Path, contents: &[u8]) -> std::io::Result<()> {
+    let mut file = File::options().write(true).open(path)?;
+    file.write_all(contents)?;
+    file.set_len(contents.len() as u64)?;
+    file.sync_all()
+}
+
+/// Returns what could not be copied. `AtomicFile` copies the mode, afterwards, because a change of owner can clear bits.
+fn copy_metadata(path: &Path, former: &Metadata, new: &File) -> Vec<String> {
+    let mut losses = Vec::new();
+    // Anybody may give a file to one of their groups, but only root to another owner.
+    losses.extend(fchown(new, None, Some(former.gid())).is_err().then(|| format!("its group {}", former.gid())));
+    losses.extend(fchown(new, Some(former.uid()), None).is_err().then(|| format!("its owner {}", former.uid())));
+    losses.extend((former.nlink() > 1).then(|| "its hard links".to_owned()));
+    fremovexattr(new, ACCESS_LIST).ok();
+    let (mut names, mut value) = (vec![0_u8; ATTRIBUTE_BYTES_MAX], vec![0_u8; ATTRIBUTE_BYTES_MAX]);
+    // A file system without attributes fails this.
+    let length = listxattr(path, &mut names[..]).unwrap_or(0);
+    for name in names[..length].split(|byte| *byte == 0).filter(|name| !name.is_empty()) {
+        let copied = getxattr(path, name, &mut value[..])
+            .and_then(|length| fsetxattr(new, name, &value[..length], XattrFlags::empty()));
+        losses.extend(copied.is_err().then(|| format!("its attribute {}", String::from_utf8_lossy(name))));
+    }
+    losses
+}

@@ -1,0 +1,178 @@
+//! Reads what a template asks for, and follows it.
+//!
+//! The template says which keys it needs only while it is rendered, so it is rendered until it asks for no more.
+//! Invariant: all keys of one rendering are read at one revision. This module must not know where the text goes.
+
+use super::jinja::{self, KeyData, Lookup, Rendering};
+use crate::args::Delivery;
+use crate::client::{Entry, Method, Request};
+use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
+use crate::commands::keys::follow::{Followed, find_last_change, wait_for_changes_to_settle};
+use crate::commands::keys::pages::Pager;
+use crate::commands::listing::format_count;
+use crate::commands::masking::{hide_values, mark_secrets};
+use crate::exit::CliError;
+use crate::formats::nested::{Nested, is_folder_marker, read_document, require_text};
+use crate::formats::prefix_schema::PrefixSchema;
+use crate::output::escape_bytes;
+use crate::session::{Session, print_note};
+use std::collections::BTreeSet;
+use std::path::Path;
+use tenure_client::internal::instance::{Instance, SERVICES_PREFIX};
+
+/// The number of keys and prefixes that one watch can have.
+const WATCH_TARGETS_MAX: usize = 64;
+const LOOKUPS_MAX: usize = 10_000;
+
+pub(super) struct Template<'a> {
+    pub(super) path: &'a Path,
+    /// The services that `discover` has named. Without any, the template may ask for all.
+    pub(super) services: &'a [String],
+    /// The command's name, which begins each message.
+    pub(super) label: &'static str,
+}
+
+/// What one rendering has read, even if it failed.
+#[derive(Default)]
+struct Reading {
+    data: KeyData,
+    /// Each key or prefix, after the parameter that selects it.
+    targets: BTreeSet<(&'static str, String)>,
+    secret_values: Vec<String>,
+    /// Why entries of a service are no instances.
+    skipped: BTreeSet<String>,
+    /// `None` if a read failed.
+    revision: Option<i64>,
+}
+
+pub(super) struct Renderer<'a> {
+    session: &'a mut Session,
+    template: &'a Template<'a>,
+    args: &'a Delivery,
+    reading: Reading,
+    /// The last revision that is known to have changed a key.
+    changed_at: Option<i64>,
+}
+
+impl<'a> Renderer<'a> {
+    pub(super) fn new(session: &'a mut Session, template: &'a Template<'a>, args: &'a Delivery) -> Self {
+        Self { session, template, args, reading: Reading::default(), changed_at: None }
+    }
+
+    /// The template is read on every call, so it can be edited at any time.
+    pub(super) async fn render(&mut self) -> Result<String, CliError> {
+        let reported = std::mem::take(&mut self.reading).skipped;
+        let rendered = self.read_until_rendered().await;
+        for problem in self.reading.skipped.difference(&reported) {
+            print_note(&format!("{}: skipping {problem}", self.template.label));
+        }
+        rendered.map_err(|error| hide_values(error, &self.reading.secret_values))
+    }
+
+    async fn read_until_rendered(&mut self) -> Result<String, CliError> {
+        let Template { path, services, .. } = self.template;
+        let name = path.display().to_string();
+        let source = crate::env::read_small_text(path).map_err(|error| CliError::io(&name, &error))?;
+        // An editor may have truncated the template, and not yet written it.
+        if source.trim().is_empty() {
+            return Err(CliError::other(format!("{name}: the template is empty")));
+        }
+        let mut needed: BTreeSet<_> = services.iter().cloned().map(Lookup::Service).collect();
+        loop {
+            if self.reading.data.len() + needed.len() > LOOKUPS_MAX {
+                return Err(CliError::other(format!("the template reads more than {LOOKUPS_MAX} keys: use config()")));
+            }
+            for lookup in needed {
+                self.read(lookup).await?;
+            }
+            needed = match jinja::render(&name, &source, &self.reading.data, services) {
+                Rendering::Done(text) => return text,
+                Rendering::Needs(needed) => needed,
+            };
+        }
+    }
+
+    async fn read(&mut self, lookup: Lookup) -> Result<(), CliError> {
+        let (parameter, name) = match &lookup {
+            Lookup::Key(key) => ("key", key.clone()),
+            Lookup::Tree(prefix) | Lookup::Config(prefix) => ("prefix", prefix.clone()),
+            Lookup::Service(service) => ("prefix", format!("{SERVICES_PREFIX}{service}/")),
+        };
+        let request = Request::new(Method::Get, "/v1/kv").with_optional_param("revision", self.reading.revision.take());
+        let request = match &lookup {
+            Lookup::Key(key) => request.with("start", key).with("end", format!("{key}\0")),
+            _ => request.with("prefix", &name),
+        };
+        let mut page = Pager::new(mark_secrets(request)).read_all(self.session).await?;
+        let schema = match &lookup {
+            Lookup::Config(prefix) => fetch_prefix_schema(self.session, prefix.as_bytes(), false).await?,
+            _ => PrefixSchema::default(),
+        };
+        // From here on, a failure lasts until the keys change, so they must be watched.
+        self.reading.revision = Some(page.revision);
+        self.reading.targets.insert((parameter, name));
+        self.changed_at = self.changed_at.max(page.items.iter().map(|entry| entry.mod_revision).max());
+        let secrets = page.items.iter().filter(|entry| page.secret_keys.contains(&entry.key_bytes()));
+        self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
+        let value = match (&lookup, page.items.first()) {
+            (Lookup::Service(service), _) => Some(self.list_instances(service, &page.items)?),
+            (_, None) => None,
+            (Lookup::Key(_), Some(entry)) => Some(require_text(entry)?.into()),
+            (Lookup::Tree(prefix), _) => {
+                page.items.retain(|entry| !is_folder_marker(entry));
+                Some(Nested::from_entries(&page.items, prefix.as_bytes(), &schema)?.to_data()?)
+            }
+            (Lookup::Config(prefix), _) => Some(read_document(&page.items, prefix.as_bytes(), &schema)?),
+        };
+        self.reading.data.insert(lookup, value);
+        Ok(())
+    }
+
+    /// Returns the instances that have an address.
+    fn list_instances(&mut self, service: &str, entries: &[Entry]) -> Result<serde_json::Value, CliError> {
+        let mut instances = Vec::new();
+        for entry in entries {
+            match Instance::from_entry(&entry.key_bytes(), &entry.value_bytes()) {
+                Ok(instance) => instances.extend(instance.address.is_some().then_some(instance)),
+                Err(why) => drop(self.reading.skipped.insert(format!("{}: {why}", escape_bytes(&entry.key_bytes())))),
+            }
+        }
+        if instances.len() < self.args.at_least {
+            let count = format_count(instances.len() as u64, "instance", "instances");
+            return Err(CliError::other(format!("{service} has {count}, but needs at least {}", self.args.at_least)));
+        }
+        Ok(serde_json::json!(instances))
+    }
+
+    /// Returns all that the template has read, or its common prefix if that is too much for one watch.
+    fn list_targets(&self) -> Vec<Followed<'_>> {
+        let targets =
+            self.reading.targets.iter().map(|(parameter, name)| Followed { parameter, name: name.as_bytes() });
+        if targets.len() <= WATCH_TARGETS_MAX {
+            return targets.collect();
+        }
+        let common = targets
+            .map(|target| target.name)
+            .reduce(|one, other| &one[..one.iter().zip(other).take_while(|(mine, theirs)| mine == theirs).count()]);
+        vec![Followed { parameter: "prefix", name: common.unwrap_or_default() }]
+    }
+
+    /// Returns the last revision that changed what the last rendering has read.
+    pub(super) async fn find_last_change(&mut self) -> Result<Option<i64>, CliError> {
+        if let Some(revision) = self.reading.revision {
+            let found = find_last_change(&self.session.client, &self.list_targets(), revision).await;
+            self.changed_at = self.changed_at.max(found.inspect_err(|_| self.reading.revision = None)?);
+        }
+        Ok(self.changed_at)
+    }
+
+    pub(super) async fn wait_for_change(&self) {
+        wait_for_changes_to_settle(
+            &self.session.client,
+            &self.list_targets(),
+            self.reading.revision,
+            self.args.debounce,
+        )
+        .await;
+    }
+}

@@ -1,0 +1,69 @@
+//! How `render` treats its file and its reload command, and what `run` passes on.
+
+use super::configuration::{run, start_shop, write_file};
+use std::os::unix::fs::{MetadataExt as _, symlink};
+
+pub(super) const WAIT_FOR: &str = r#"
+    wait_for() { for _ in $(seq 600); do grep -qs -e "$1" "$2" && return; sleep 0.05; done; echo "no $1" >&2; cat "$2" >&2; exit 1; }
+"#;
+
+#[test]
+fn rendered_file_keeps_what_it_was() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "t.j2", r#"{{ key("shop/db/pool") }}"#);
+    let (file, read) =
+        (shell.file_path("real.json"), |name: &str| std::fs::read_to_string(shell.file_path(name)).unwrap());
+    symlink("real.json", shell.file_path("link.json")).unwrap();
+    run(&shell, "render t.j2 --to link.json --once --mode 640 --check 'basename {} >checked'", 0);
+    assert_eq!((read("real.json"), read("checked")), ("20".to_owned(), ".part.real.json\n".to_owned()));
+    let has_attributes = rustix::fs::setxattr(&file, "user.team", b"shop", rustix::fs::XattrFlags::empty()).is_ok();
+
+    shell.put("shop/db/pool", "1000");
+    assert_eq!(run(&shell, "render t.j2 --to link.json --once --mode 666", 0), "");
+    let replaced = std::fs::metadata(&file).unwrap();
+    assert_eq!((read("real.json"), replaced.mode() & 0o777), ("1000".to_owned(), 0o640));
+    assert_eq!(rustix::fs::getxattr(&file, "user.team", &mut [0_u8; 8][..]).is_ok(), has_attributes);
+
+    shell.put("shop/db/pool", "7");
+    run(&shell, "render t.j2 --to link.json --once --in-place", 0);
+    assert_eq!((read("real.json"), std::fs::metadata(&file).unwrap().ino()), ("7".to_owned(), replaced.ino()));
+    std::fs::hard_link(&file, shell.file_path("other")).unwrap();
+    shell.put("shop/db/pool", "8");
+    assert!(run(&shell, "render t.j2 --to link.json --once", 0).contains("without its hard links"));
+}
+
+#[test]
+fn reload_that_fails_or_hangs_stays_due() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "t.j2", r#"{{ key("shop/db/pool") }}"#);
+    let once = |rest: &str, code| run(&shell, &format!("render t.j2 --to out --once {rest}"), code);
+    once("-- false", 1);
+    assert!(once("--command-timeout 100ms -- sh -c 'sleep 1000; true'", 1).contains("was stopped after"));
+    assert_eq!(once("-- echo reloaded", 0), "reloaded\n");
+    assert_eq!(once("-- echo reloaded", 0), "");
+}
+
+#[test]
+fn both_template_commands_get_keys_and_services_but_no_folder_markers() {
+    let (_node, shell) = start_shop();
+    shell.put("services/web/1", "h:81");
+    run(&shell, "put shop/db/ '' && $TENURE put shop/user/ ''", 0);
+    write_file(&shell, "t.j2", r#"{{ services.web[0].port }} {{ tree("shop/db/") | length }}"#);
+    for command in ["render t.j2", "discover web --template t.j2"] {
+        assert_eq!(run(&shell, command, 0), "81 2");
+    }
+    assert!(run(&shell, "render t.j2 --to out --once --at-least 2", 1).contains("needs at least 2"));
+    assert_eq!(shell.run_script("USER=ann $TENURE run --prefix shop/ -- printenv USER").stdout_text(), "ann\n");
+    assert!(!run(&shell, "get --prefix shop/ -o env", 0).contains("USER"));
+}
+
+#[test]
+fn run_forwards_the_signals_that_control_servers() {
+    let (_node, shell) = start_shop();
+    let script = r#"
+        $TENURE run --prefix shop/ -- sh -c 'for s in WINCH ALRM USR2; do trap "echo $s" $s; done; echo up; while sleep 0.05; do :; done' >out 2>&1 &
+        trap "kill $!" EXIT
+        wait_for up out
+        for s in WINCH ALRM USR2; do kill -s $s $!; wait_for $s out; done"#;
+    shell.run_script(&format!("{WAIT_FOR}{script}")).assert_success();
+}

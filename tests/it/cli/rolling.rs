@@ -1,0 +1,251 @@
+//! `--rolling`: a fleet takes a change in turns, and a bad one stops at the first instance.
+
+use super::configuration::{start_shop, write_file};
+use super::delivery::WAIT_FOR;
+use crate::support::members::Cluster;
+use crate::support::rest_client::{Api, TIMEOUT};
+use crate::support::{binary_path, eventually, http_client_builder};
+use futures_util::future::join_all;
+use serde_json::Value;
+use std::convert::Infallible;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+use tenure_test_support::ports::free_port;
+use tokio::process::{Child, Command};
+
+/// `fleet PATTERN COUNT` waits until that many instances have a status that matches.
+const FLEET: &str = r#"
+    fleet() {
+        for _ in $(seq 300); do [ "$($TENURE discover rolling.shop | grep -c -e "$1")" = "$2" ] && return; sleep 0.1; done
+        echo "not $2 of $1" >&2; $TENURE discover rolling.shop >&2; cat log* >&2; exit 1
+    }
+    trap 'kill $pids' EXIT
+"#;
+
+#[test]
+fn bad_variables_stop_at_the_first_instance_and_stay_out_of_the_cache() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "app", "echo $DB_POOL >>started; [ $DB_POOL -gt 0 ] 2>/dev/null && exec sleep 1000");
+    let script = r#"
+        start() {
+            $TENURE run --prefix shop/ --restart --rolling shop --settle 1s --debounce 1ms --cache cache -- sh app >log$1 2>&1 &
+            pids="$pids $!"
+        }
+        start 1; start 2
+        fleet 'revision=2 state=current' 2
+        bad=$($TENURE put shop/db/pool 4O -o value)
+        fleet "failed=$bad revision=2 state=fell-back" 1; fleet 'revision=2 state=held' 1
+        start 3
+        fleet 'revision=2 state=held' 2
+        [ "$(grep -c 4O started)" = 1 ] && ! grep -q 4O cache || exit 1
+        $TENURE undo $bad --yes
+        fleet state=current 3
+        [ "$(wc -l <started)" -eq 5 ]"#;
+    shell.run_script(&format!("{FLEET}{script}")).assert_success();
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn instance_whose_fallback_fails_too_keeps_its_turn_until_a_fix() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "app", "echo $DB_POOL >>started$1; [ ! -e broken -o $DB_POOL = 50 ] && exec sleep 1000");
+    let script = r#"
+        for n in 1 2; do
+            $TENURE run --prefix shop/ --restart --rolling shop --settle 1s -- sh app $n >log$n 2>&1 &
+            pids="$pids $!"
+        done
+        fleet state=current 2
+        touch broken; $TENURE put shop/db/pool 30
+        fleet state=failing 1
+        $TENURE put shop/db/pool 40
+        for _ in $(seq 300); do grep -q 40 started? && break; sleep 0.1; done
+        [ "$(grep -l -e 30 -e 40 started? | wc -l)" -eq 1 ] || exit 1
+        fixed=$($TENURE put shop/db/pool 50 -o value)
+        fleet "revision=$fixed state=current" 2"#;
+    shell.run_script(&format!("{FLEET}{script}")).assert_success();
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn count_of_turns_can_change() {
+    let (_node, shell) = start_shop();
+    let script = r#"
+        for count in 1 2; do
+            for n in 1 2 3; do
+                $TENURE run --prefix shop/ --restart --rolling shop --settle 2s --at-once $count -- sleep 1000 >log$n 2>&1 &
+                pids="$pids $!"
+            done
+            fleet state=current 3
+            revision=$($TENURE put shop/db/pool 3$count -o value)
+            fleet state=waiting $((3 - count)); fleet state=changing $count
+            fleet "revision=$revision state=current" 3
+            kill $pids; pids=; fleet state= 0
+        done"#;
+    shell.run_script(&format!("{FLEET}{script}")).assert_success();
+}
+
+#[test]
+fn render_puts_the_last_good_file_back() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "t.j2", "{{ key('shop/db/pool') }}\n");
+    let script = r#"
+        $TENURE render t.j2 --to out --rolling shop --settle 1ms --debounce 1ms -- sh -c 'cat out >>seen; ! grep -q 4O out' >log 2>&1 &
+        pids=$!
+        fleet state=current 1
+        $TENURE put shop/db/pool 4O; fleet state=fell-back 1
+        [ "$(cat out)" = 20 ] || exit 1
+        $TENURE put shop/db/pool 40; wait_for 40 seen
+        $TENURE del shop/db/pool; fleet state=blocked 1"#;
+    shell.run_script(&format!("{WAIT_FOR}{FLEET}{script}")).assert_success();
+    assert_eq!(std::fs::read_to_string(shell.file_path("seen")).unwrap(), "20\n4O\n20\n40\n");
+}
+
+/// Answers with `POOL`. It crashes unless that is a number, and never becomes healthy with 0.
+const SERVER: &str = r#"
+import http.server, os, sys, time
+pool = int(os.environ["POOL"])
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200 if pool else 503)
+        self.send_header("Content-Length", str(len(str(pool))))
+        self.end_headers()
+        self.wfile.write(str(pool).encode())
+    def log_message(self, *_):
+        pass
+time.sleep(0.3)
+http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+"#;
+
+async fn fetch(port: u16) -> Option<String> {
+    let response = http_client_builder().build().unwrap().get(format!("http://127.0.0.1:{port}/")).send().await;
+    response.ok()?.error_for_status().ok()?.text().await.ok()
+}
+
+fn start_instance(endpoints: &str, port: u16) -> Child {
+    let mut command = Command::new(binary_path());
+    command.args([
+        "--endpoints",
+        endpoints,
+        "run",
+        "--prefix",
+        "shop/",
+        "--restart",
+        "--rolling",
+        "shop",
+        "--ttl",
+        "4s",
+    ]);
+    command.args(["--check", &format!("http://127.0.0.1:{port}/"), "--settle", "1s", "--healthy-within", "5s"]);
+    command.args(["--", "python3", "-c", SERVER, &port.to_string()]);
+    command.stdin(Stdio::null()).kill_on_drop(true).spawn().unwrap()
+}
+
+fn start_nginx(dir: &Path, port: u16, backends: &[u16]) -> Child {
+    let servers =
+        backends.iter().map(|port| format!("server 127.0.0.1:{port} max_fails=0;")).collect::<Vec<_>>().concat();
+    let paths =
+        ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path {kind};")).concat();
+    let config = format!(
+        "daemon off; master_process off; pid nginx.pid; events {{}} http {{ access_log off; {paths} upstream shop {{ {servers} }} \
+         server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass http://shop; proxy_next_upstream error http_503; }} }} }}"
+    );
+    std::fs::write(dir.join("nginx.conf"), config).unwrap();
+    Command::new("nginx")
+        .arg("-p")
+        .arg(dir)
+        .args(["-c", "nginx.conf", "-e", "nginx.log"])
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap()
+}
+
+/// Returns the process id and the state of each instance.
+async fn list_states(api: &Api) -> Vec<(u32, String)> {
+    let (_, listed) = api.send("GET /v1/kv?prefix=services/rolling.shop/", "").await;
+    let parse = |item: &Value| {
+        let value: Value = serde_json::from_str(item["value"].as_str()?).ok()?;
+        Some((item["key"].as_str()?.rsplit(':').next()?.parse().ok()?, value["meta"]["state"].as_str()?.to_owned()))
+    };
+    listed["items"].as_array().into_iter().flatten().filter_map(parse).collect()
+}
+
+async fn wait_for_fleet(api: &Api, ports: &[u16], pool: &str, fell_back: usize) {
+    eventually(&format!("all serve {pool}"), 3 * TIMEOUT, async || {
+        let states = list_states(api).await;
+        let count = |wanted: &str| states.iter().filter(|(_, state)| state == wanted).count();
+        let settled = if fell_back == 0 { count("current") } else { count("held") + fell_back };
+        let answers = join_all(ports.iter().copied().map(fetch)).await;
+        (count("fell-back"), settled) == (fell_back, ports.len())
+            && answers.iter().all(|text| text.as_deref() == Some(pool))
+    })
+    .await;
+}
+
+/// Runs `work` under constant requests, none of which may fail. At most one of the five instances may be down besides
+/// those that were killed.
+async fn require_service_during(proxy: u16, ports: &[u16], killed: usize, work: impl Future<Output = ()>) {
+    let request_forever = async {
+        loop {
+            assert!(fetch(proxy).await.is_some(), "VIOLATION: a request through nginx has failed");
+            let serving = join_all(ports.iter().copied().map(fetch)).await.iter().flatten().count();
+            assert!(serving + killed >= 4, "VIOLATION: only {serving} instances serve");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! {
+        () = work => {}
+        never = request_forever => { let _: Infallible = never; }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nginx: .ci/run proxies"]
+async fn four_of_five_instances_always_serve_behind_nginx() {
+    let (mut cluster, dir) = (Cluster::start(3, &[]).await, tempfile::tempdir().unwrap());
+    let leader = cluster.wait_for_leader().await;
+    let api = cluster.client((leader + 1) % 3);
+    let endpoints = (0..3).map(|at| cluster.client_address((leader + at) % 3)).collect::<Vec<_>>().join(",");
+    api.put("shop/pool", "20").await;
+    let (proxy, ports) = (free_port(), [(); 5].map(|()| free_port()));
+    let _nginx = start_nginx(dir.path(), proxy, &ports);
+    let mut instances = ports.map(|port| start_instance(&endpoints, port));
+    wait_for_fleet(&api, &ports, "20", 0).await;
+    let pids = instances.each_ref().map(|instance| instance.id().unwrap());
+    let wait_for_a_turn = async || {
+        loop {
+            if let Some((pid, _)) = list_states(&api).await.iter().find(|(_, state)| state == "changing") {
+                return pids.iter().position(|known| known == pid).unwrap();
+            }
+        }
+    };
+
+    let changes = async {
+        api.put("shop/pool", "30").await;
+        wait_for_fleet(&api, &ports, "30", 0).await;
+        for bad in ["4O", "0"] {
+            api.put("shop/pool", bad).await;
+            wait_for_fleet(&api, &ports, "30", 1).await;
+            api.expect_status(200, "POST /v1/undo?prefix=shop/", "").await;
+            wait_for_fleet(&api, &ports, "30", 0).await;
+        }
+        api.put("shop/pool", "40").await;
+        wait_for_a_turn().await;
+        api.put("shop/pool", "50").await;
+        wait_for_fleet(&api, &ports, "50", 0).await;
+        api.put("shop/pool", "60").await;
+        wait_for_a_turn().await;
+        cluster.kill(leader);
+        wait_for_fleet(&api, &ports, "60", 0).await;
+    };
+    require_service_during(proxy, &ports, 0, changes).await;
+
+    let kill_in_turn = async {
+        api.put("shop/pool", "70").await;
+        let victim = wait_for_a_turn().await;
+        instances[victim].kill().await.unwrap();
+        let others: Vec<u16> = ports.into_iter().filter(|port| *port != ports[victim]).collect();
+        wait_for_fleet(&api, &others, "70", 0).await;
+    };
+    require_service_during(proxy, &ports, 1, kill_in_turn).await;
+}
