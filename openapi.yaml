@@ -13052,6 +13052,7 @@ components:
         settings:
           type: array
           items: { $ref: '#/components/schemas/Setting' }
+        directory: { type: string, description: The directory in which the relative paths in the settings begin. }
       additionalProperties: false
     Setting:
       type: object

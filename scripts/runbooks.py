@@ -438,7 +438,7 @@ def full_disk(cluster: Cluster) -> None:
     for name in cluster.hosts:
         Path(name, "ballast").unlink(missing_ok=True)
     cluster.tenure("top --once")
-    cluster.tenure("compact --keep 1s")
+    cluster.tenure("compact --keep-revisions 0")
 
 
 def expired_certificate(cluster: Cluster) -> None:

@@ -43,10 +43,9 @@ fail() {
     exit 1
 }
 
-# Runs helm without its notice that the chart's alerts.yaml is a symbolic link.
-helm() {
-    command helm "$@" 2> >(grep -v 'found symbolic link' >&2)
-}
+# Flux leaves symbolic links out of a chart.
+[ -z "$(find tenure -type l)" ] || fail 'the chart has a symbolic link'
+cmp -s tenure/alerts.yaml ../prometheus/alerts.yaml || fail 'copy deploy/prometheus/alerts.yaml into the chart'
 
 helm lint --strict --quiet tenure
 helm lint --strict --quiet tenure -f "$made/all.yaml" "${monitoring[@]}"

@@ -45,7 +45,7 @@ groups:
       - alert: TenureMembersDown
         expr: max without (instance, pod) (tenure_raft_member_reachable) == 0
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: critical }
         annotations:
           summary: Member {{ $labels.member }} of {{ $labels.job }} is down
           description: >-
@@ -79,7 +79,7 @@ groups:
           count without (instance, pod) (tenure_group_has_leader == 1)
           < max without (instance, pod) (tenure_group_members)
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: critical }
         annotations:
           summary: Group {{ $labels.group }} of {{ $labels.job }} is missing a replica
           description: >-
@@ -177,14 +177,19 @@ groups:
         annotations: *fsync
 
       - alert: TenureDiskStalled
-        expr: increase(tenure_wal_stalls_total[10m]) > 0 or tenure_wal_stall_seconds > 0
+        expr: increase(tenure_wal_stalls_total[10m]) > 0
         labels: { severity: warning }
-        annotations:
+        annotations: &stall
           summary: The disk on {{ $labels.instance }} has stalled
           description: >-
             A write to the Raft log hung for longer than two election timeouts. The member gives up leadership, and
             resumes serving when the disk responds. Check for disk errors, or for network errors if the volume is
             remote.
+
+      - alert: TenureDiskStalled
+        expr: tenure_wal_stall_seconds > 0
+        labels: { severity: critical }
+        annotations: *stall
 
       - alert: TenureCommitSlow
         expr: histogram_quantile(0.99, rate(tenure_engine_commit_duration_seconds_bucket[5m])) > 0.25
@@ -212,17 +217,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Namespace {{ $labels.tenure_namespace }} has used at least 80% of its {{ $labels.limit }} limit
-          description: Writes that exceed the limit will be refused. Run `tenure doctor` to see the usage and the limit.
+          description: What exceeds the limit is refused. Run `tenure doctor` to see the usage and the limit.
 
       - alert: TenureNamespaceFull
         expr: max by (job, tenure_namespace, limit) (tenure_namespace_limit_reached) == 1
         for: 1m
-        labels: { severity: warning }
+        labels: { severity: critical }
         annotations:
           summary: Namespace {{ $labels.tenure_namespace }} has reached its {{ $labels.limit }} limit
           description: >-
-            Writes that exceed the limit are being refused. Reads and deletes still work. Ask its users to delete
-            data, or raise the limit with `tenure ns set`.
+            Writes or watches that exceed the limit are being refused. Reads and deletes still work. Ask its users to
+            use less, or raise the limit with `tenure ns set`.
 
       - alert: TenureStoreGrowing
         expr: predict_linear(tenure_store_logical_bytes[4h], 4 * 3600) > tenure_store_quota_bytes
@@ -246,7 +251,7 @@ groups:
 
       - alert: TenureMemberDiskFull
         expr: tenure_alarm{alarm="disk-low"} == 1
-        labels: { severity: warning }
+        labels: { severity: critical }
         annotations:
           summary: Free disk space on {{ $labels.instance }} is below the reserve
           description: >-
@@ -257,11 +262,17 @@ groups:
         expr: tenure_memory_used_bytes / (tenure_memory_limit_bytes > 0) >= 0.8
         for: 2m
         labels: { severity: warning }
-        annotations:
+        annotations: &memory
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
           description: >-
             Writes that add data are refused when most voters reach 85%. Give the members more memory, or delete keys
             and compact the history.
+
+      - alert: TenureMemoryLow
+        expr: tenure_memory_used_bytes / (tenure_memory_limit_bytes > 0) >= 0.92
+        for: 2m
+        labels: { severity: critical }
+        annotations: *memory
 
       - alert: TenureMemoryFull
         expr: max without (instance, pod) (tenure_alarm{alarm="memory-full"}) == 1
@@ -374,8 +385,9 @@ groups:
         annotations:
           summary: The continuous backup of {{ $labels.job }} is failing
           description: >-
-            The latest writes are not backed up, a full image cannot be created, or the encryption key is weak or
-            missing. Run `tenure doctor`, or request `/readyz?verbose` from the leader, to see the cause.
+            The latest writes are not backed up, a full image cannot be created, the encryption key is weak, wrong or
+            missing, or a copy of the cluster uses the same location. Run `tenure doctor`, or request `/readyz?verbose`
+            from the leader, to see the cause.
 
       - alert: TenureBackupTooOld
         expr: time() - max without (instance, pod) (tenure_backup_image_time_seconds > 0) > 2 * 86400

@@ -30,7 +30,7 @@ tests:
       - eval_time: 19m
         expr: *firing
         exp_samples:
-          - { labels: '{alertname="TenureMembersDown", severity="warning"}', value: 1 }
+          - { labels: '{alertname="TenureMembersDown", severity="critical"}', value: 1 }
           - { labels: '{alertname="TenureMemberNotScraped", severity="warning", instance="n1"}', value: 1 }
       - eval_time: 23m
         expr: *firing
@@ -123,7 +123,7 @@ tests:
       - eval_time: 5m
         expr: *firing
         exp_samples:
-          - { labels: '{alertname="TenureMemberDiskFull", severity="warning", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureMemberDiskFull", severity="critical", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureWrongCluster", severity="critical", instance="n2"}', value: 1 }
 
   - name: Leaders change
@@ -220,7 +220,7 @@ tests:
           - { labels: '{alertname="TenureFsyncSlow", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureCommitSlow", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureDiskStalled", severity="warning", instance="n1"}', value: 1 }
-          - { labels: '{alertname="TenureDiskStalled", severity="warning", instance="n3"}', value: 1 }
+          - { labels: '{alertname="TenureDiskStalled", severity="critical", instance="n3"}', value: 1 }
 
   - name: Storage runs out
     interval: 1m
@@ -267,6 +267,8 @@ tests:
       - { series: 'tenure_memory_limit_bytes{instance="n1"}', values: 100x60 }
       - { series: 'tenure_memory_used_bytes{instance="n2"}', values: 79x60 }
       - { series: 'tenure_memory_limit_bytes{instance="n2"}', values: 100x60 }
+      - { series: 'tenure_memory_used_bytes{instance="n4"}', values: 92x60 }
+      - { series: 'tenure_memory_limit_bytes{instance="n4"}', values: 100x60 }
       # n3 has no limit.
       - { series: 'tenure_memory_used_bytes{instance="n3"}', values: 0x60 }
       - { series: 'tenure_memory_limit_bytes{instance="n3"}', values: 0x60 }
@@ -277,6 +279,8 @@ tests:
         expr: *firing
         exp_samples:
           - { labels: '{alertname="TenureMemoryLow", severity="warning", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureMemoryLow", severity="warning", instance="n4"}', value: 1 }
+          - { labels: '{alertname="TenureMemoryLow", severity="critical", instance="n4"}', value: 1 }
           - { labels: '{alertname="TenureMemoryFull", severity="critical"}', value: 1 }
 
   - name: Namespaces fill up
@@ -292,7 +296,7 @@ tests:
         expr: *firing
         exp_samples:
           - { labels: '{alertname="TenureNamespaceNearLimit", severity="warning"}', value: 1 }
-          - { labels: '{alertname="TenureNamespaceFull", severity="warning"}', value: 1 }
+          - { labels: '{alertname="TenureNamespaceFull", severity="critical"}', value: 1 }
 
   - name: Watches and leases lag
     interval: 1m
@@ -379,7 +383,7 @@ tests:
       - eval_time: 19m
         expr: *firing
         exp_samples:
-          - { labels: '{alertname="TenureGroupReplicaMissing", severity="warning"}', value: 1 }
+          - { labels: '{alertname="TenureGroupReplicaMissing", severity="critical"}', value: 1 }
       - eval_time: 70m
         expr: *firing
         exp_samples:

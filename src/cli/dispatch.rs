@@ -78,8 +78,8 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
             file,
             target: ref target @ RestoreTarget { data_dir: Some(ref data_dir), .. },
         })) => commands::backups::snapshot::restore_to_data_dir(&file, data_dir, target, mode, &mut out()),
-        Command::Backup(BackupCommand::Status(backups)) => {
-            block_on(commands::backups::status::show_backup_status(&backups, mode, &mut out()))
+        Command::Backup(BackupCommand::Status(args::OwnBackups { from: Some(from), backup_key_file })) => {
+            block_on(commands::backups::status::show_backup_status(&from, backup_key_file.as_deref(), mode, &mut out()))
         }
         Command::Restore(restore) if restore.target.data_dir.is_some() => {
             block_on(commands::backups::restore::restore_to_data_dir(&restore, &global, &mut out()))
@@ -185,6 +185,9 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
             let global = Global { namespace: selected.map(str::to_owned), ..global.clone() };
             Box::pin(commands::backups::restore::restore_to_cluster(&mut session, &restore, &global)).await
         }
+        Command::Backup(BackupCommand::Status(backups)) => {
+            Box::pin(commands::backups::status::show_own_backup_status(&mut session, &backups)).await
+        }
         Command::Backup(BackupCommand::Verify(verify)) => {
             Box::pin(commands::backups::verify::verify_backup(&mut session, &verify)).await
         }
@@ -201,7 +204,6 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         | Command::Version
         | Command::Openapi
         | Command::Recover(_)
-        | Command::Backup(BackupCommand::Status(_))
         | Command::Snapshot(SnapshotCommand::Inspect(_))
         | Command::Bench(_) => Ok(()),
     };

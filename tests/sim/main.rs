@@ -178,6 +178,12 @@ fn autopilot_keeps_every_invariant() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn idle_groups_cost_the_bucket_little() {
+    backups::costs::count_requests();
+}
+
+#[test]
 fn backups_restore_what_their_status_says() {
     let seeds = select_seed_range(tenure_test_support::settings::short_or_long(4, 60));
     let reports = run_seeds("backups", seeds, backups::run_seed);

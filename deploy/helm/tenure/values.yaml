@@ -21,7 +21,8 @@ autopilot:
   # How long the Job waits for members to drain. Helm's own --timeout applies too.
   drainWait: 10m
   # The number of members before this upgrade. Set it when you scale down with a tool that renders the chart without
-  # access to the Kubernetes API, such as Argo CD. Helm finds the number by itself.
+  # access to the Kubernetes API, such as Argo CD, and set it back to 0 afterwards: Argo CD runs the Job before every sync,
+  # and the Job fails while no member is running. Helm finds the number by itself.
   previousReplicas: 0
 
 # The data volume of each member. You cannot change these two values after the installation.

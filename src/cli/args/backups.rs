@@ -20,14 +20,15 @@ pub(crate) struct Backups {
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
     /// Show which backups exist and which points in time can be restored
-    Status(Backups),
+    Status(OwnBackups),
     /// Restore the newest backup into a temporary directory, and compare it with the running cluster
-    Verify(BackupVerify),
+    Verify(OwnBackups),
 }
 
+/// Like `Backups`, but the running cluster can say where they are.
 #[derive(Debug, Args)]
-pub(crate) struct BackupVerify {
-    /// Location of the backups [default: the members' --backup-to]
+pub(crate) struct OwnBackups {
+    /// Location of the backups: a directory, s3://bucket/path, gs://… or az://… [default: the members' --backup-to]
     #[arg(long, value_name = "DIR|URL", env = "TENURE_BACKUP_TO")]
     pub(crate) from: Option<String>,
     /// File with the key or passphrase that the backups are encrypted with

@@ -56,7 +56,6 @@ const LOCAL_COMMANDS: &[&str] = &[
     "version",
     "openapi",
     "snapshot inspect",
-    "backup status",
     "recover",
 ];
 /// The commands that change nothing, so that there is nothing to keep a message with.
@@ -108,6 +107,7 @@ const READING_COMMANDS: &[&str] = &[
     "guest ls",
     "guest show",
     "token ls",
+    "backup status",
     "backup verify",
     "snapshot save",
 ];
@@ -145,6 +145,7 @@ const MACHINE_OUTPUT: Condition = Values("--output", |mode| mode != "human", "wi
 /// If several rules match an option, the first one gives the reason.
 const RULES: &[Rule] = &[
     rule(LOCAL_COMMANDS, &[ALL_CLIENT_OPTIONS], &[]),
+    rule(&["backup status"], &[ALL_CLIENT_OPTIONS], &[With("--from")]),
     rule(READING_COMMANDS, &["--message"], &[]),
     rule(
         &[

@@ -30,10 +30,11 @@ const PROGRAM: &str = "tenure ";
 /// The text that comes before a suggested command. Elsewhere, `tenure` is just a word.
 const COMMAND_OPENINGS: [&str; 4] = ["`", ": ", "| ", "$ "];
 /// Commands that contact no member.
-const LOCAL_COMMANDS: [&str; 10] =
-    ["serve", "dev", "cert", "context", "completion", "man", "version", "openapi", "backup", "recover"];
+const LOCAL_COMMANDS: [&str; 9] =
+    ["serve", "dev", "cert", "context", "completion", "man", "version", "openapi", "recover"];
 /// Commands that act on the whole cluster, whatever the namespace.
-const CLUSTER_COMMANDS: [&str; 8] = ["namespace", "ns", "member", "leader", "group", "doctor", "top", "config"];
+const CLUSTER_COMMANDS: [&str; 9] =
+    ["namespace", "ns", "member", "leader", "group", "doctor", "top", "config", "backup"];
 
 static DESTINATION: OnceLock<Destination> = OnceLock::new();
 
@@ -94,11 +95,21 @@ impl Destination {
         // A context that the user typed brings its own credentials. Any other may have changed by the next command.
         let typed_context = context.name.as_ref().filter(|_| global.is_context_typed);
         let is_implied = |has_own_value: bool| typed_context.is_some() && !has_own_value;
-        let ca = files.authorities.as_ref().map(|path| path.to_string_lossy().into_owned());
+        let to_text = |path: &PathBuf| make_absolute(path).to_string_lossy().into_owned();
+        let ca = files.authorities.as_ref().map(to_text);
+        let [cert, key, password_file] =
+            [&global.client_cert, &global.client_key, &global.password_file].map(|path| path.as_ref().map(to_text));
+        // Without its password, the command asks for one.
+        let typed_user = global.user.as_ref().filter(|user| std::env::var("TENURE_USER").as_ref() != Ok(&user.0));
+        let user = typed_user.and_then(|user| user.0.split(':').next()).map(str::to_owned);
         let options = [
             ("context", typed_context),
             ("endpoints", urls.as_ref().filter(|_| !is_implied(global.endpoints.is_some()))),
             ("ca", ca.as_ref().filter(|_| !is_implied(global.ca.is_some()))),
+            ("cert", cert.as_ref()),
+            ("key", key.as_ref()),
+            ("user", user.as_ref()),
+            ("password-file", password_file.as_ref().filter(|file| user.is_some() && Path::new(file).is_file())),
         ];
         let cluster_options = options.iter().filter_map(|(name, value)| Some(format_option(name, (*value)?))).collect();
 
@@ -143,9 +154,14 @@ impl Destination {
         let name = words.iter().step_by(2).find(|word| !word.starts_with('-')).copied().unwrap_or_default();
         let is_local = LOCAL_COMMANDS.contains(&name)
             || words.starts_with(&["snapshot", "inspect"])
+            || words.starts_with(&["backup", "status", "--from"])
             || words.contains(&"--data-dir");
         let is_about_cluster = CLUSTER_COMMANDS.contains(&name);
-        if is_local || words.contains(&"--endpoints") || !(is_about_cluster || Command::has_subcommand(name)) {
+        if is_local
+            || words.contains(&"--endpoints")
+            || words.contains(&"--user")
+            || !(is_about_cluster || Command::has_subcommand(name))
+        {
             return String::new();
         }
         match namespace.filter(|_| !is_about_cluster && !words.contains(&"--ns")) {

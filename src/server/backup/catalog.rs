@@ -15,7 +15,7 @@ use super::location::{MARKER_SUFFIX, Place};
 use super::markers::Markers;
 use super::timeline::Timeline;
 use crate::model::Revision;
-use crate::model::backup_periods::{GroupCoverage, Period};
+use crate::model::backup_periods::{GroupCoverage, IdleMark, Period};
 use crate::model::group::GroupId;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -67,6 +67,8 @@ pub struct Catalog {
     /// The names of the upload markers.
     pub(super) upload_markers: Vec<String>,
     pub(super) markers: Markers,
+    /// Set only by those who need to know the newest restorable time, because it takes further requests.
+    pub(super) idle_mark: Option<IdleMark>,
 }
 
 /// Returns the folder that holds a cluster's backups.
@@ -348,9 +350,14 @@ impl Catalog {
 
     /// Like `last_restorable_entry`, but goes on past entries that cannot be replayed.
     pub(super) fn last_contiguous_entry(&self, image: &Image) -> (u64, u64) {
-        self.contiguous_segments_after(image.index)
-            .last()
-            .map_or((image.index, image.at_ms), |last| (last.last, last.at_ms))
+        let chain = self.contiguous_segments_after(image.index);
+        let (index, at_ms) = chain.last().map_or((image.index, image.at_ms), |last| (last.last, last.at_ms));
+        (index, at_ms.max(self.find_idle_time_ms(index)))
+    }
+
+    /// Returns a log time up to which the group is known to have no entry after `index`, or 0.
+    fn find_idle_time_ms(&self, index: u64) -> u64 {
+        self.idle_mark.filter(|mark| mark.index <= index).map_or(0, |mark| mark.until_ms)
     }
 
     /// Returns the newest image from which the state at `at_ms` can be built, or the latest state if that is `None`.
@@ -376,7 +383,8 @@ impl Catalog {
     #[must_use]
     pub fn newest_log_time_ms(&self) -> u64 {
         let images = self.images.iter().map(|image| image.at_ms);
-        images.chain(self.segments.iter().map(|segment| segment.at_ms)).max().unwrap_or(0)
+        let idle_ms = self.newest_index().map(|index| self.find_idle_time_ms(index));
+        images.chain(self.segments.iter().map(|segment| segment.at_ms)).chain(idle_ms).max().unwrap_or(0)
     }
 
     /// Returns the runs of adjacent segments that should each be merged into one. No run crosses an image, because the

@@ -5,6 +5,7 @@
 use super::catalog::{Catalog, Image, list_cluster_ids};
 use super::encryption::Seal;
 use super::error::BackupError;
+use super::idle_marks;
 use super::inspect::{ImageDetails, inspect_images_in};
 use super::location::Place;
 use super::rebuild::summary::RestoreSummary;
@@ -26,17 +27,33 @@ pub(crate) struct Survey {
 impl Survey {
     pub(crate) async fn fetch(place: &Place, timeline: Timeline) -> Result<Self, BackupError> {
         let group_0 = Catalog::fetch(place, &timeline.group_folder(GROUP_0)).await?;
-        Ok(Self { timeline, group_0, others: fetch_other_catalogs(place, timeline, &BTreeMap::new()).await? })
+        Self::add_other_groups(place, timeline, group_0, &BTreeMap::new()).await
+    }
+
+    /// `known` has earlier catalogs of the other groups.
+    async fn add_other_groups(
+        place: &Place,
+        timeline: Timeline,
+        mut group_0: Catalog,
+        known: &BTreeMap<GroupId, Catalog>,
+    ) -> Result<Self, BackupError> {
+        let mut others = fetch_other_catalogs(place, timeline, known).await?;
+        if !others.is_empty() {
+            let (_, marks) = idle_marks::fetch(place, timeline).await?;
+            for (group, catalog) in others.iter_mut().chain([(&GROUP_0, &mut group_0)]) {
+                catalog.idle_mark = marks.get(group).copied();
+            }
+        }
+        Ok(Self { timeline, group_0, others })
     }
 
     /// Like `fetch`, but it keeps what it knows of the log before each group's newest image.
     pub(crate) async fn refresh(&self, place: &Place) -> Result<Self, BackupError> {
         let group_0 = self.group_0.refresh(place, &self.timeline.group_folder(GROUP_0)).await?;
-        let mut others = BTreeMap::new();
-        if !self.others.is_empty() || !group_0.markers.added_ms.is_empty() {
-            others = fetch_other_catalogs(place, self.timeline, &self.others).await?;
+        if self.others.is_empty() && group_0.markers.layouts.is_empty() {
+            return Ok(Self { timeline: self.timeline, group_0, others: BTreeMap::new() });
         }
-        Ok(Self { timeline: self.timeline, group_0, others })
+        Self::add_other_groups(place, self.timeline, group_0, &self.others).await
     }
 
     fn list_catalogs(&self) -> impl Iterator<Item = (GroupId, &Catalog)> {
@@ -119,8 +136,8 @@ pub async fn describe_location(place: &Place, key_file: Option<&Path>) -> Result
     let mut all = Vec::new();
     for cluster in list_cluster_ids(place).await? {
         for (timeline, group_0) in fetch_timelines(place, cluster).await? {
-            let others = fetch_other_catalogs(place, timeline, &BTreeMap::new()).await?;
-            let (survey, mut images) = (Survey { timeline, group_0, others }, Vec::new());
+            let survey = Survey::add_other_groups(place, timeline, group_0, &BTreeMap::new()).await?;
+            let mut images = Vec::new();
             for (group, catalog) in survey.list_catalogs() {
                 let details = inspect_images_in(place, key_file, timeline, group, catalog).await;
                 images.extend(catalog.images.iter().zip(details).map(|(image, details)| ImageStatus {

@@ -6,6 +6,7 @@
 
 use super::catalog::{Catalog, cluster_folder};
 use super::error::BackupError;
+use super::idle_marks;
 use super::location::Place;
 use crate::env::format_timestamp;
 use crate::model::backup_periods::Period;
@@ -28,13 +29,31 @@ impl Timeline {
         Self { cluster, number: FIRST_TIMELINE }
     }
 
-    fn folder(self) -> String {
+    pub(super) fn folder(self) -> String {
         let cluster = cluster_folder(self.cluster);
         if self.number == FIRST_TIMELINE { cluster } else { format!("{cluster}/{FOLDER_PREFIX}{}", self.number) }
     }
 
     pub(crate) fn group_folder(self, group: GroupId) -> String {
         format!("{}/{group}", self.folder())
+    }
+
+    /// Returns a group's catalog, which also knows how long the group has been idle.
+    pub(super) async fn fetch_catalog(self, place: &Place, group: GroupId) -> Result<Catalog, BackupError> {
+        let idle_mark = idle_marks::fetch(place, self).await?.1.remove(&group);
+        Ok(Catalog { idle_mark, ..Catalog::fetch(place, &self.group_folder(group)).await? })
+    }
+
+    /// Returns the newest timeline after this one that a restore can choose.
+    pub(super) async fn find_later(self, place: &Place) -> Result<Option<Self>, BackupError> {
+        let all = Self::list(place, self.cluster).await?;
+        for later in all.into_iter().rev().filter(|other| other.number > self.number) {
+            // Groups that notice another history at once each reserve a number, and only one is used.
+            if !Catalog::fetch_images(place, &later.group_folder(GROUP_0)).await?.images.is_empty() {
+                return Ok(Some(later));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the groups other than 0 that have a folder.
@@ -70,7 +89,7 @@ impl Timeline {
 pub(super) async fn fetch_timelines(place: &Place, cluster: u64) -> Result<Vec<(Timeline, Catalog)>, BackupError> {
     let mut found = Vec::new();
     for timeline in Timeline::list(place, cluster).await? {
-        let catalog = Catalog::fetch(place, &timeline.group_folder(GROUP_0)).await?;
+        let catalog = timeline.fetch_catalog(place, GROUP_0).await?;
         if !catalog.images.is_empty() || !catalog.segments.is_empty() {
             found.push((timeline, catalog));
         }

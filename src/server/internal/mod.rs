@@ -63,6 +63,12 @@ pub fn list_losses(source: &Source) -> (&[(Arc<str>, Bytes)], u64) {
     (&source.lost_keys, source.skipped_writes)
 }
 
+/// Returns the command that gives a new cluster the autopilot settings of a restored state, unless it had the defaults.
+#[must_use]
+pub fn format_autopilot_command(source: &Source) -> Option<String> {
+    source.autopilot.format_command()
+}
+
 /// Makes all reads of one simulated file fail for good.
 pub fn make_unreadable(disk: &SimDisk, path: &Path) {
     disk.make_unreadable(path);

@@ -4,6 +4,7 @@
 //! are stored.
 
 use super::group::{GROUP_0, GroupId};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// A span of log time that includes both ends.
@@ -59,6 +60,15 @@ impl Periods {
     }
 }
 
+/// Says that a group had no entry after `index` up to the log time `until_ms`. A backup with that entry reaches that time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct IdleMark {
+    pub(crate) until_ms: u64,
+    pub(crate) index: u64,
+}
+
+pub(crate) type IdleMarks = BTreeMap<GroupId, IdleMark>;
+
 /// What the backup of one Raft group can restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GroupCoverage {
@@ -92,7 +102,7 @@ pub(crate) struct TimelineCoverage {
     pub(crate) timeline: u32,
     /// The groups that have a verified image.
     pub(crate) groups: BTreeMap<GroupId, GroupCoverage>,
-    /// When each group other than 0 existed. Backups up to 0.3.0 do not say.
+    /// When each group other than 0 existed, from its first namespace on. Backups up to 0.3.0 do not say.
     pub(crate) lifetimes: BTreeMap<GroupId, Period>,
 }
 

@@ -1,6 +1,7 @@
 //! What the cluster remembers of its continuous backups, from feature level 5 on. Each member has settings of its own, and
 //! this is what they are held against. It must not know how backups are written.
 
+use super::codec::Since;
 use serde::{Deserialize, Serialize};
 
 /// The timeline that a cluster writes to until it finds another history there.
@@ -11,4 +12,21 @@ pub(crate) struct BackupPolicy {
     /// An absolute path, or a URL without credentials.
     pub(crate) location: String,
     pub(crate) is_encrypted: bool,
+    /// The public key of the age identity, or a word for any passphrase. `None` until all members have the same.
+    #[serde(with = "Since::<6>")]
+    pub(crate) key_id: Option<String>,
+}
+
+impl BackupPolicy {
+    /// Returns the key that the backups in a location must have, if it is recorded.
+    pub(crate) fn find_key_id(&self, location: &str) -> Option<&str> {
+        self.key_id.as_deref().filter(|_| self.location == location.trim_end_matches('/'))
+    }
+}
+
+/// Says why a leader with this key uploads nothing.
+pub(crate) fn describe_wrong_key(key_id: &str) -> String {
+    format!(
+        "this member leads with another key in --backup-key-file ({key_id}) than the backups have, so it uploads nothing"
+    )
 }

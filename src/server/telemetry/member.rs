@@ -59,6 +59,24 @@ pub(crate) fn register_log_time_ahead(registry: &mut Registry, sample: impl Fn()
     register_gauges(registry, move || [("tenure_log_time_ahead_seconds", help, sample())]);
 }
 
+/// What only `doctor` needs to know about a member.
+pub(crate) struct UpkeepSample {
+    pub(crate) secret_checksum: u64,
+    pub(crate) is_erasure_incomplete: bool,
+    pub(crate) whole_snapshots: u64,
+}
+
+pub(crate) fn register_upkeep(registry: &mut Registry, sample: impl Fn() -> UpkeepSample + Send + Sync + 'static) {
+    register_gauges(registry, move || {
+        let UpkeepSample { secret_checksum, is_erasure_incomplete, whole_snapshots } = sample();
+        [
+            ("tenure_cluster_secret_checksum", "Equal on members with the same cluster secret", secret_checksum),
+            ("tenure_erasure_incomplete", "1 if the newest erasure has left data behind", is_erasure_incomplete.into()),
+            ("tenure_cluster_snapshots_sent", "Snapshots of the whole cluster that were requested", whole_snapshots),
+        ]
+    });
+}
+
 /// Registers the gauge of secrets that other users of the host can read. `sample` returns the names of their settings.
 pub(crate) fn register_exposed_secrets(
     registry: &mut Registry,

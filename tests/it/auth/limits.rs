@@ -120,7 +120,7 @@ async fn doctor_names_a_namespace_near_its_limit_and_at_it() {
     assert_eq!([put("a", 40_000).await, put("huge", 100_000).await], [201, 507]);
     assert_eq!(examine(), json!([]));
     assert_eq!([put("b", 1).await, put("c", 1).await, put("d", 1).await, put("e", 40_000).await], [201, 201, 201, 507]);
-    let expected = [["now", "tenure ns set team --max-bytes N"], ["soon", "tenure ns set team --max-keys N"]];
+    let expected = [["now", "tenure ns set team --max-bytes 131072"], ["soon", "tenure ns set team --max-keys 10"]];
     assert_eq!(examine(), json!(expected));
     run_as_root(&node, "ns set team --max-keys none --max-bytes 1MiB", 0);
     assert_eq!(examine(), json!([]));

@@ -111,3 +111,25 @@ async fn location_changes_and_backups_end_once_all_members_agree() {
     fixture.wait_for_alarm(None).await;
     assert!(!fixture.run(&["member", "add", "n3", "127.0.0.1:1"]).contains("--backup"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+async fn another_key_needs_all_members() {
+    let mut fixture = Fixture::start().await;
+    eventually("the key is recorded", TIMEOUT, async || fixture.cluster.log(0).contains("key_id")).await;
+    let identity = age::x25519::Identity::generate().to_string();
+    std::fs::write(fixture.dir.path().join("other"), age::secrecy::ExposeSecret::expose_secret(&identity)).unwrap();
+    let arguments = "--backup-to DIR/first --backup-key-file DIR/other";
+    fixture.restart(0, arguments).await;
+    let before = list_objects(&fixture.dir.path().join("first"));
+    assert_eq!(fixture.cluster.client(0).put("password", "secret").await, Outcome::Done);
+    fixture.wait_for_alarm(Some("another key")).await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert_eq!(list_objects(&fixture.dir.path().join("first")), before);
+
+    fixture.restart(1, arguments).await;
+    fixture.wait_for_alarm(None).await;
+    let [key] = &expand(&fixture.dir, "DIR/other")[..] else { unreachable!() };
+    let is_readable = async || fixture.run(&["backup", "verify", "--backup-key-file", key]).contains("matches");
+    eventually("the new key restores the newest write", TIMEOUT, is_readable).await;
+}

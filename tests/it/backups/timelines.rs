@@ -67,6 +67,9 @@ async fn older_disk_starts_a_timeline_and_a_restore_asks_once_both_stores_write(
     write_keys(&node, "again", 1).await;
     assert!(restore(from, &[]).unwrap_err().contains("choose with --timeline"));
     assert_eq!([restore(from, &["--timeline", "1"]), restore(from, &["--timeline", "2"])], [Ok([12, 1]), Ok([21, 2])]);
+    let is_warned = async || fetch_status(&node).await["warning"].to_string().contains("has written timeline 2");
+    eventually("the store reports the later timeline", TIMEOUT, is_warned).await;
+    assert_eq!(fetch_status(&copy).await["warning"], Value::Null);
     for (store, timeline) in [(&node, 1), (&copy, 2)] {
         assert_eq!(
             run_tenure(&store.url(), &["backup", "verify", "-o", "json"]).assert_exit_code(0).json()["timeline"],
@@ -173,6 +176,34 @@ async fn truncated_image_is_reported_and_replaced() {
     assert!(status.stderr.contains("it has 0 bytes"), "{}", status.stderr);
     let _node = Node::start_with(&data, &["--backup-to", from]).await;
     eventually("a new image restores all keys", TIMEOUT, async || restore(from, &[]) == Ok([2, 1])).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+async fn older_image_stands_in_for_a_damaged_one() {
+    let location = TempDir::new().unwrap();
+    let from = location.path().to_str().unwrap();
+    let node = Node::start_with(&TempDataDir::new(), &["--backup-to", from, "--backup-every", "60s"]).await;
+    eventually("there are two verified images", 2 * TIMEOUT, async || {
+        write_keys(&node, "app", 2).await;
+        let status = run_tenure(&node.url(), &["backup", "status", "-o", "ndjson"]);
+        status.stdout.matches(r#""proved":true"#).count() == 2
+    })
+    .await;
+    let status = run_tenure(&node.url(), &["backup", "status"]).stderr;
+    assert!(status.starts_with("restorable from ") && status.lines().count() == 1, "{status}");
+
+    let damage = |image: &Path| {
+        let mut bytes = std::fs::read(image).unwrap();
+        bytes[100] ^= 1;
+        std::fs::write(image, bytes).unwrap();
+        format!("/0/image/{} is damaged", image.file_name().unwrap().display())
+    };
+    let newest = damage(&list_images(&location).into_iter().max().unwrap());
+    assert_eq!(restore(from, &[]), Ok([2, 1]));
+    assert!(run_tenure(&node.url(), &["backup", "verify"]).assert_exit_code(1).stderr.contains(&newest));
+    let oldest = damage(&list_images(&location).into_iter().min().unwrap());
+    assert!(restore(from, &[]).unwrap_err().contains(&oldest));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -275,8 +275,10 @@ async fn probes_and_metrics_show_a_group_until_it_is_removed() {
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restore_names_the_namespaces_whose_backup_ends_early() {
     let mut fixture = Fixture::start().await;
+    // The group's first image may be older than its namespace.
+    let moment = fixture.mark_moment().await;
     fixture.paint_all("blue").await;
-    fixture.wait_for_backups("").await;
+    fixture.wait_for_backups(&moment).await;
     fixture.pair.cluster.kill(HOLDER);
     eventually("the restore warns", 3 * TIMEOUT, async || {
         send_with_retries(&fixture.pair.relay, "PUT /v1/kv/color", "red").await;

@@ -13,6 +13,7 @@
 mod auth;
 mod autopilot;
 mod backups;
+mod doctor;
 mod erasure;
 mod etcd_streams;
 mod grpc;

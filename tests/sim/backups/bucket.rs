@@ -38,6 +38,14 @@ pub(super) struct SimBucket {
     objects: Arc<InMemory>,
     outage: Arc<Mutex<Option<Outage>>>,
     rng: Arc<Mutex<Rng>>,
+    counts: Arc<Mutex<RequestCounts>>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RequestCounts {
+    pub(super) lists: u64,
+    /// The names of the uploaded objects.
+    pub(super) uploads: Vec<String>,
 }
 
 impl fmt::Display for SimBucket {
@@ -48,7 +56,12 @@ impl fmt::Display for SimBucket {
 
 impl SimBucket {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { objects: Arc::default(), outage: Arc::default(), rng: Arc::new(Mutex::new(rng)) }
+        Self { objects: Arc::default(), outage: Arc::default(), rng: Arc::new(Mutex::new(rng)), counts: Arc::default() }
+    }
+
+    /// Returns the requests since the last call.
+    pub(super) fn take_counts(&self) -> RequestCounts {
+        std::mem::take(&mut self.counts.lock())
     }
 
     pub(super) fn set_outage(&self, outage: Option<Outage>) {
@@ -111,6 +124,7 @@ impl SimBucket {
 #[async_trait]
 impl ObjectStore for SimBucket {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+        self.counts.lock().uploads.push(path.to_string());
         self.serve(Some(path), self.objects.put_opts(path, payload, options)).await
     }
 
@@ -132,6 +146,7 @@ impl ObjectStore for SimBucket {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.counts.lock().lists += 1;
         let (bucket, prefix) = (self.clone(), prefix.cloned());
         let listed =
             async move { bucket.serve(prefix.as_ref(), async { Ok(bucket.objects.list(prefix.as_ref())) }).await };
@@ -139,6 +154,7 @@ impl ObjectStore for SimBucket {
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.counts.lock().lists += 1;
         self.serve(prefix, self.objects.list_with_delimiter(prefix)).await
     }
 

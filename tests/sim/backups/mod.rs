@@ -6,6 +6,7 @@
 
 mod bucket;
 mod checks;
+pub(crate) mod costs;
 mod faults;
 mod oracle;
 

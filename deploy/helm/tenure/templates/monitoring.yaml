@@ -39,7 +39,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- /* alerts.yaml is a symbolic link to deploy/prometheus/alerts.yaml. */}}
+  {{- /* alerts.yaml is a copy of deploy/prometheus/alerts.yaml. */}}
   groups:
     {{- $groups := (.Files.Get "alerts.yaml" | fromYaml).groups }}
     {{- required "the chart's alerts.yaml has no rules: replace it with deploy/prometheus/alerts.yaml" $groups | toYaml | nindent 4 }}

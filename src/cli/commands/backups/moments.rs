@@ -54,6 +54,18 @@ pub(super) fn report_moments(summary: &RestoreSummary) -> Map<String, Value> {
     fields
 }
 
+/// Without a running cluster, nothing tells an idle store from one whose backup has stalled.
+pub(super) fn warn_if_after_end(summary: &RestoreSummary, at_ms: u64) {
+    if at_ms.saturating_sub(summary.at_ms) > END_TOLERANCE_MS {
+        print_end_warning(summary.at_ms, at_ms);
+    }
+}
+
+fn print_end_warning(end_ms: u64, at_ms: u64) {
+    let [end, time] = [end_ms, at_ms].map(format_timestamp);
+    print_warning(&format!("the backup ends at {end}. Any writes between then and {time} are missing"));
+}
+
 /// Fails unless the rebuilt state is that of `at_ms` in every namespace.
 ///
 /// After its last write, a backup cannot tell an idle store from one whose backup has stalled. If the running cluster
@@ -84,8 +96,8 @@ pub(super) async fn require_moment(
         }
         unproved_since_ms = unproved_since_ms.or(known.is_none().then_some(moment.as_of_ms));
     }
-    if let Some(end) = unproved_since_ms.map(format_timestamp) {
-        print_warning(&format!("the backup ends at {end}. Any writes between then and {time} are missing"));
+    if let Some(end_ms) = unproved_since_ms {
+        print_end_warning(end_ms, at_ms);
     }
     Ok(())
 }

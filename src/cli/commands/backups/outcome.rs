@@ -5,7 +5,7 @@ use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
-use crate::internal::list_losses;
+use crate::internal::{format_autopilot_command, list_losses};
 use crate::node::restore::{LeftOut, Outcome, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
@@ -22,6 +22,12 @@ pub(super) fn print_restore_outcome(
     let (time, missing) = (format_timestamp(outcome.source.moment.at_ms), &outcome.source.missing_namespaces);
     warn_about_missing_namespaces(missing);
     warn_about_lost_values(&outcome.source);
+    if let Some(command) = format_autopilot_command(&outcome.source) {
+        print_warning(&format!(
+            "autopilot is off in the new cluster, and has its default options. Once all members have joined, turn it \
+             on with the former ones: `{command}`"
+        ));
+    }
     if mode != Mode::Human {
         if !missing.is_empty() {
             fields["missing_namespaces"] = json!(missing);
@@ -43,7 +49,7 @@ pub(super) fn describe_time(time: &str) -> &str {
 }
 
 pub(super) fn note_time_and_omissions(time: &str, LeftOut { leases, keys, claims, .. }: LeftOut) {
-    print_note(&format!("the restored data includes writes up to {}", describe_time(time)));
+    print_note(&format!("the restored data includes writes up to {}, but not their history", describe_time(time)));
     if leases > 0 {
         let (leases, keys) = (format_count(leases, "lease", "leases"), format_key_count(keys));
         print_note(&format!("skipped {leases}, and {keys} with a lease or TTL; use --keep-leases to restore them"));

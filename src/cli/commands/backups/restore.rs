@@ -1,6 +1,6 @@
 //! `restore`: restores a moment from the backups that members write to `--backup-to`.
 
-use super::moments::{report_moments, require_moment};
+use super::moments::{report_moments, require_moment, warn_if_after_end};
 use super::outcome::{describe_time, print_restore_outcome, restore_error_to_cli};
 use super::restore_keys::{self, RestoreCounts};
 use super::snapshot::{build_restore_plan, restore_running_cluster};
@@ -134,6 +134,7 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
     let (plan, wanted) = (build_restore_plan(&args.target)?, choose_backup(args, global).await?);
     let restored = show_progress(&wanted, wanted.write_data_dir(dir, plan, &TaskSet::new())).await;
     let (outcome, summary) = restored.map_err(restore_error_to_cli)?;
+    wanted.wanted.at_ms.inspect(|at_ms| warn_if_after_end(&summary, *at_ms));
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, dir.to_string_lossy());
     let before = source.moment.revision;
     let text =

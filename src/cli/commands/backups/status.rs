@@ -1,15 +1,18 @@
 //! `backup status`: the images in a backup location, and the periods that can be restored from it.
 
 use super::outcome::{describe_time, print_warning, restore_error_to_cli};
-use crate::args::Backups;
+use crate::args::OwnBackups;
+use crate::client::{Method, Request};
+use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
 use crate::internal::{ImageStatus, Period, Restorable, TimelineStatus, describe_location};
 use crate::node::backups::Place;
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, Printer};
-use crate::session::print_note;
+use crate::session::{Session, print_note};
 use serde_json::{Value, json};
+use std::path::Path;
 use std::time::Duration;
 
 /// How many namespaces of a group are named for people.
@@ -19,12 +22,32 @@ pub(super) fn open_location(from: &str) -> Result<Place, CliError> {
     Ok(Place::open(from).map_err(|error| restore_error_to_cli(error.into()))?.with_warnings(print_warning))
 }
 
-pub(crate) async fn show_backup_status(backups: &Backups, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+/// `status` is the answer of `/v1/backups`.
+pub(super) fn choose_location<'a>(args: &'a OwnBackups, status: &'a Value) -> Result<&'a str, CliError> {
+    args.from.as_deref().or(status["location"].as_str()).ok_or_else(|| {
+        CliError::other("this member has no continuous backup")
+            .with_hint("start all members with --backup-to, or name the location with --from".to_owned())
+    })
+}
+
+pub(crate) async fn show_own_backup_status(session: &mut Session, args: &OwnBackups) -> Result<(), CliError> {
+    session.reject_curl("listing the backups")?;
+    let status: Value = session.send(&Request::new(Method::Get, "/v1/backups")).await?.json()?;
+    let from = choose_location(args, &status)?;
+    show_backup_status(from, args.backup_key_file.as_deref(), session.mode, &mut session.out).await
+}
+
+pub(crate) async fn show_backup_status(
+    from: &str,
+    key_file: Option<&Path>,
+    mode: Mode,
+    out: &mut Printer,
+) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
-    let found = describe_location(&open_location(&backups.from)?, backups.backup_key_file.as_deref()).await;
+    let found = describe_location(&open_location(from)?, key_file).await;
     let timelines = found.map_err(|error| restore_error_to_cli(error.into()))?;
     if timelines.is_empty() {
-        let error = CliError::other(format!("{} has no backups", backups.from));
+        let error = CliError::other(format!("{from} has no backups"));
         return Err(error.with_hint("members write backups when started with --backup-to".to_owned()));
     }
     let images = || timelines.iter().flat_map(|timeline| timeline.images.iter().map(move |image| (timeline, image)));
@@ -33,6 +56,7 @@ pub(crate) async fn show_backup_status(backups: &Backups, mode: Mode, out: &mut 
             .try_for_each(|(of, image)| out.print_json_line(&to_json(of, image)))
             .and_then(|()| out.flush());
     }
+    print_note(&summarize(&timelines));
     let is_terminal = out.is_terminal();
     let mut header = if is_terminal {
         vec![
@@ -60,12 +84,34 @@ pub(crate) async fn show_backup_status(backups: &Backups, mode: Mode, out: &mut 
     }
     out.print_table(&header, rows)?;
     out.flush()?;
-    for TimelineStatus { cluster, restorable, .. } in &timelines {
+    let is_summarized = matches!(&timelines[..], [only] if has_one_period(&only.restorable));
+    for TimelineStatus { cluster, restorable, .. } in timelines.iter().filter(|_| !is_summarized) {
         let timeline = if has_timelines { format!(", timeline {}", restorable.timeline) } else { String::new() };
         print_note(&format!("\nrestorable time ranges (cluster {cluster:016x}{timeline}):"));
         print_periods(restorable);
     }
     Ok(())
+}
+
+fn has_one_period(Restorable { periods, groups, .. }: &Restorable) -> bool {
+    periods.len() == 1 && groups.iter().all(|group| group.periods == *periods)
+}
+
+/// Describes the timeline that was written last.
+fn summarize(timelines: &[TimelineStatus]) -> String {
+    let spans = timelines.iter().filter_map(|of| Some((of.restorable.periods.last()?.to_ms, of)));
+    let Some((to_ms, TimelineStatus { cluster, restorable, .. })) = spans.max_by_key(|(to_ms, _)| *to_ms) else {
+        return "no moment is restorable for all namespaces yet".to_owned();
+    };
+    let (from, to) = (describe_time_ms(restorable.periods[0].from_ms), describe_time_ms(to_ms));
+    let mut line = format!("restorable from {from} to {to}");
+    if let gaps @ 1.. = restorable.periods.len() as u64 - 1 {
+        line += &format!(", with {}", format_count(gaps, "gap", "gaps"));
+    }
+    if timelines.len() > 1 {
+        line += &format!(" (cluster {cluster:016x}, timeline {}; there are others)", restorable.timeline);
+    }
+    line
 }
 
 fn print_periods(Restorable { periods, groups, .. }: &Restorable) {

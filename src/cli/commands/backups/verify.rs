@@ -6,9 +6,9 @@
 use super::outcome::{describe_time, restore_error_to_cli};
 use super::restore::{RunningCluster, show_progress};
 use super::snapshot::download_snapshot;
-use super::status::open_location;
+use super::status::{choose_location, open_location};
 use super::temp_dir::TempDirGuard;
-use crate::args::BackupVerify;
+use crate::args::OwnBackups;
 use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
 use crate::env::{TaskSet, format_timestamp};
@@ -18,6 +18,7 @@ use crate::internal::{
 };
 use crate::model::quote;
 use crate::node::backups::{Place, RebuildRequest};
+use crate::node::restore::RestoreError;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use serde_json::{Value, json};
@@ -26,15 +27,13 @@ use std::time::Duration;
 /// How often and how long to look whether the writes after the restored moment reach the backup.
 const CATCH_UP_TRIES: u32 = 10;
 const CATCH_UP_PAUSE: Duration = Duration::from_secs(1);
+const DAMAGE_HINT: &str = "if an object is damaged, delete it. The leader then adds a new image";
 
-pub(crate) async fn verify_backup(session: &mut Session, args: &BackupVerify) -> Result<(), CliError> {
+pub(crate) async fn verify_backup(session: &mut Session, args: &OwnBackups) -> Result<(), CliError> {
     session.reject_curl("verifying a backup")?;
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let status: Value = session.send(&Request::new(Method::Get, "/v1/backups")).await?.json()?;
-    let from = args.from.as_deref().or(status["location"].as_str()).ok_or_else(|| {
-        CliError::other("this member has no continuous backup")
-            .with_hint("start all members with --backup-to, or name the location with --from".to_owned())
-    })?;
+    let from = choose_location(args, &status)?;
     let running = RunningCluster::from_status(session, &status).await?;
     let wanted = RebuildRequest {
         place: open_location(from)?,
@@ -50,12 +49,18 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &BackupVerify) ->
 
     print_note(&format!("restoring the latest backup from {from} into a temporary directory"));
     let restored = show_progress(&request, RebuiltState::load(&request, &restored_dir, &tasks)).await;
-    let mut restored = restored.map_err(restore_error_to_cli)?;
+    let mut restored = restored.map_err(|error| match error {
+        RestoreError::BadSnapshot(_) => restore_error_to_cli(error).with_hint(DAMAGE_HINT.to_owned()),
+        other => restore_error_to_cli(other),
+    })?;
     if restored.summary.namespaces.iter().any(|of| of.moment.ending == Ending::Gap) {
         print_note("part of the log seems to be missing; retrying, in case the leader was merging its files");
         drop(restored);
         let again = show_progress(&request, RebuiltState::load(&request, &retry_dir, &tasks)).await;
         restored = again.map_err(restore_error_to_cli)?;
+    }
+    if let Some(damage) = restored.summary.damage.first() {
+        return Err(CliError::other(damage.clone()).with_hint(DAMAGE_HINT.to_owned()));
     }
     print_note("taking a snapshot of the running cluster");
     download_snapshot(session, &Request::new(Method::Get, "/v1/snapshot").streaming(), &snapshot).await?;

@@ -1,7 +1,7 @@
 //! Fetches schemas from the cluster, for readers of a prefix's document and for `doctor`. This module must not know
 //! what a schema says.
 
-use crate::client::{Method, Request, quote};
+use crate::client::{Method, Request, TextOrBase64, quote};
 use crate::commands::keys::pages::Pager;
 use crate::commands::listing::array_items;
 use crate::exit::{CliError, DENIED, NOT_FOUND};
@@ -50,14 +50,18 @@ fn is_unknown_route(error: &CliError) -> bool {
     matches!(error, CliError::Client(error) if error.has_code("no-such-route"))
 }
 
-/// Reports the keys that were stored in a schema's place before release 0.4.0, as far as the user may read them.
-pub(crate) async fn report_false_schemas(session: &mut Session, findings: &mut Vec<Finding>) {
+/// Reports the trees that no longer match their schema, and the keys that were stored in a schema's place before release
+/// 0.4.0, as far as the user may read them.
+pub(crate) async fn report_schema_problems(session: &mut Session, findings: &mut Vec<Finding>) {
     let listing = allow_stale(Request::new(Method::Get, "/v1/namespaces"), true);
     let list: Value = session.client.send(&listing).await.and_then(|answer| answer.json()).unwrap_or_default();
     let names = array_items(&list["namespaces"]).iter().filter_map(|namespace| namespace["name"].as_str());
     for name in [DEFAULT_NAME].into_iter().chain(names.filter(|name| *name != DEFAULT_NAME)) {
         let request = allow_stale(Request::new(Method::Get, "/v1/kv").with("prefix", SCHEMA_PREFIX), true);
         let Ok(page) = Pager::new(request.with_namespace(name)).read_all(session).await else { continue };
+        if !page.items.is_empty() {
+            findings.extend(find_invalid_trees(session, name).await);
+        }
         for entry in page.items {
             let (key, Err(why)) = (entry.key_bytes(), Schema::compile(&entry.value_bytes())) else { continue };
             findings.push(Finding {
@@ -74,4 +78,25 @@ pub(crate) async fn report_false_schemas(session: &mut Session, findings: &mut V
             });
         }
     }
+}
+
+async fn find_invalid_trees(session: &Session, namespace: &str) -> Vec<Finding> {
+    let request = Request::new(Method::Get, "/v1/schemas").flag("check", true).with_namespace(namespace);
+    let answer = session.client.send(&allow_stale(request, true)).await;
+    let list: Value = answer.and_then(|answer| answer.json()).unwrap_or_default();
+    let describe = |item: &Value| {
+        let scope = TextOrBase64 { text: item["scope"].as_str(), base64: item["scope_base64"].as_str() }.to_bytes();
+        Finding {
+            level: Level::Soon,
+            check: "schema-violation",
+            members: Vec::new(),
+            problem: format!(
+                "{} in the namespace {namespace} no longer matches its schema, so only a write that repairs it is accepted",
+                escape_bytes(&scope)
+            ),
+            advice: "a key may have expired, or a backup was restored. To see the latest changes, run:".to_owned(),
+            command: format!("tenure --ns {namespace} log --prefix={}", quote(&scope)),
+        }
+    };
+    array_items(&list["items"]).iter().filter(|item| item["valid"] == false).map(describe).collect()
 }

@@ -16,6 +16,16 @@ pub(super) enum Key {
     },
 }
 
+impl Key {
+    /// Names the key without revealing it. All passphrases share a name, because the key object refuses a wrong one.
+    pub(super) fn id(&self) -> String {
+        match self {
+            Self::Identity(identity) => identity.to_public().to_string(),
+            Self::Passphrase { .. } => "a passphrase".to_owned(),
+        }
+    }
+}
+
 /// Prefixes of the first line that identify other kinds of files, each with a description.
 const FOREIGN_FILE_PREFIXES: &[(&str, &str)] = &[
     ("-----BEGIN OPENSSH", "an SSH private key"),

@@ -65,6 +65,11 @@ pub(crate) async fn check_key_file(file: &Path, place: &Place) -> Result<(), Bac
     }
 }
 
+/// Returns a name for the key in this file that does not reveal it, unless the file has no key.
+pub(crate) fn read_key_id(file: &Path) -> Option<String> {
+    key_file::read(file).ok().map(|key| key.id())
+}
+
 pub(super) fn key_object_path(cluster: &str) -> String {
     format!("{cluster}/{KEY_OBJECT_NAME}")
 }
@@ -180,6 +185,10 @@ impl Seal {
     pub(super) async fn ensure_key_object(&self, place: &Place, name: &str) -> Result<bool, BackupError> {
         let Some(object) = &self.key_object else { return Ok(false) };
         Ok(place.get(name).await?.is_none() && place.put_if_absent(name, object.clone()).await?.is_none())
+    }
+
+    pub(super) fn has_key_object(&self) -> bool {
+        self.key_object.is_some()
     }
 
     /// Whether new objects are encrypted.

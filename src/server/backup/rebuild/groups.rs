@@ -6,7 +6,6 @@
 
 use super::summary::{Ending, GroupMoment};
 use super::{GroupState, Rebuilder};
-use crate::backup::catalog::Catalog;
 use crate::backup::error::BackupError;
 use crate::model::NamespaceId;
 use crate::model::group::{GROUP_0, GroupId, Stage};
@@ -64,7 +63,7 @@ impl Rebuilder<'_> {
         group: GroupId,
         at_ms: Option<u64>,
     ) -> Result<GroupMoment, BackupError> {
-        let catalog = Catalog::fetch(&self.wanted.place, &self.timeline.group_folder(group)).await?;
+        let catalog = self.timeline.fetch_catalog(&self.wanted.place, group).await?;
         let dir = self.dir.join(format!("group-{group}-{}", at_ms.unwrap_or(u64::MAX)));
         std::fs::create_dir_all(&dir).map_err(|error| BackupError::store(&dir.display().to_string(), error))?;
         let other = Box::pin(self.rebuild_group(group, &catalog, at_ms, &dir)).await?;

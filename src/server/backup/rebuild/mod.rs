@@ -1,6 +1,7 @@
 //! Rebuilds the state at any moment from the newest image before it and the log after that image.
 
 mod groups;
+mod images;
 pub(crate) mod summary;
 
 use self::summary::{Ending, GroupMoment, RestoreSummary};
@@ -19,10 +20,10 @@ use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Fault, NamespaceId, Revision};
 use crate::raft::{Replayed, find_adoption_time, log_time, replay_entry};
 use crate::storage::mutant::LaterMutant;
-use crate::storage::sled::SledEngine;
 use crate::storage::wal::WalEntry;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -194,7 +195,8 @@ async fn try_to_rebuild(
     tasks: &TaskSet,
 ) -> Result<(Rebuilt, RestoreSummary), BackupError> {
     let (timeline, catalog, had_choice) = select_timeline(request).await?;
-    let rebuilder = Rebuilder { wanted: &request.wanted, bytes_done: &request.bytes_done, timeline, dir, tasks };
+    let (wanted, bytes_done) = (&request.wanted, &*request.bytes_done);
+    let rebuilder = Rebuilder { wanted, bytes_done, timeline, dir, tasks, damage: Mutex::default() };
     let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, request.wanted.at_ms, dir).await?;
     rebuilder.add_other_groups(&mut state, only).await?;
     let (namespaces, missing) = summary::list_namespaces(&state, only);
@@ -206,6 +208,7 @@ async fn try_to_rebuild(
         at_ms: state.reached_ms,
         namespaces,
         missing,
+        damage: rebuilder.damage.into_inner(),
     };
     Ok((Rebuilt { machines: state.machines, cluster: timeline.cluster, moment: state.moment }, summary))
 }
@@ -216,6 +219,8 @@ struct Rebuilder<'a> {
     timeline: Timeline,
     dir: &'a Path,
     tasks: &'a TaskSet,
+    /// What is wrong with each image that was passed over.
+    damage: Mutex<Vec<String>>,
 }
 
 struct GroupState {
@@ -237,10 +242,10 @@ impl Rebuilder<'_> {
         at_ms: Option<u64>,
         dir: &Path,
     ) -> Result<GroupState, BackupError> {
-        let Self { wanted: RebuildRequest { place, key_file, .. }, tasks, .. } = *self;
+        let Self { wanted: RebuildRequest { place, .. }, tasks, .. } = *self;
         let group = self.timeline.group_folder(id);
-        let image = catalog.find_image_for_time(at_ms).ok_or_else(|| uncovered_time_error(catalog, at_ms))?;
-        let seal = Seal::load_keys_for_image(Some(image), key_file.as_deref(), place, self.timeline, id, false).await?;
+        let (image, seal, mut machines) = self.load_usable_image(id, catalog, at_ms, dir).await?;
+        let image = &image;
         if let Some(weakness) = seal.weak_key_warning.as_ref().filter(|_| id == GROUP_0) {
             place.warn(weakness);
         }
@@ -249,10 +254,6 @@ impl Rebuilder<'_> {
         if let Some(gap) = gap {
             place.warn(&if id == GROUP_0 { gap } else { format!("group {id}: {gap}") });
         }
-        let file = verify::download_image(place, &seal, &group, image, dir, tasks).await?;
-        let engine = SledEngine::wipe_and_open(&dir.join("history"))?;
-        let loaded = tasks.run_blocking(move || verify::load_image(&file, Arc::new(engine))).await;
-        let mut machines = loaded.unwrap_or_else(panic_fault)?;
         self.bytes_done.fetch_add(image.bytes, Ordering::Relaxed);
         let (mut entries, mut stop) = (0, None);
         let (mut history, mut index) = (verify::fetch_history(place, &seal, &group, image).await?, image.index);

@@ -48,6 +48,8 @@ pub struct RestoreSummary {
     pub namespaces: Vec<RestoredNamespace>,
     /// The namespaces whose data was not found.
     pub missing: Vec<String>,
+    /// What is wrong with each image that an older one had to stand in for.
+    pub damage: Vec<String>,
 }
 
 /// Returns the namespaces that the state has, and the names of those that it lacks.

@@ -53,12 +53,15 @@ pub(super) struct AlarmState {
     pub(super) listing: FailureStreak,
     /// Why the timeline cannot be continued.
     pub(super) foreign_history: Option<String>,
+    /// Says that a restore may prefer the timeline of another store.
+    pub(super) later_timeline: Option<String>,
     /// Whether the backup needs an image that is being written.
     pub(super) is_adding_image: bool,
     pub(super) log: FailureStreak,
     pub(super) image: FailureStreak,
     pub(super) part: FailureStreak,
     pub(super) key: FailureStreak,
+    pub(super) idle_marks: FailureStreak,
     /// What happened to the key object, and when the alarm for it ends.
     pub(super) key_event: Option<(String, Duration)>,
     pub(super) weak_key: Option<String>,
@@ -88,7 +91,7 @@ impl AlarmState {
             };
             return Some(format!("writes from the last {} seconds are not in the backup. Cause: {why}", lag.as_secs()));
         }
-        if let Some(reason) = &self.foreign_history {
+        if let Some(reason) = self.foreign_history.as_ref().or(self.later_timeline.as_ref()) {
             return Some(reason.clone());
         }
         let image = self.image.0.as_ref().filter(|failures| now.saturating_sub(failures.first) >= IMAGE_ALARM_DELAY);
@@ -97,6 +100,9 @@ impl AlarmState {
         }
         if let Some(failures) = self.key.persistent_failures() {
             return Some(format!("the key object is missing or cannot be read: {}", failures.error));
+        }
+        if let Some(failures) = self.idle_marks.persistent_failures() {
+            return Some(format!("the backups of idle groups seem to end early: {}", failures.error));
         }
         let event = self.key_event.as_ref().filter(|(_, until)| now < *until);
         event.map(|(text, _)| text).or(self.weak_key.as_ref()).cloned()

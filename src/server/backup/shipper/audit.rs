@@ -6,10 +6,11 @@ use super::GroupShipper;
 use crate::backup::catalog::Catalog;
 use crate::backup::error::BackupError;
 use crate::backup::timeline::Timeline;
+use crate::model::group::GROUP_0;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// With the delay of a listing, this must stay below the 30 s in which a lost object raises the alarm.
+/// With the delay of a listing, this must stay below the 30 s in which a busy group notices a lost object.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(15);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -32,8 +33,11 @@ impl GroupShipper {
             }
             let listed = self.list_newest_objects().await;
             self.record_attempt(&mut self.alarms.lock().listing, listed.as_ref().err());
-            let pause = if listed.is_ok() { AUDIT_INTERVAL } else { RETRY_PAUSE };
-            drop(tokio::time::timeout(pause, self.audit_wakeup.notified()).await);
+            tokio::select! {
+                () = self.pause_between_checks(AUDIT_INTERVAL), if listed.is_ok() => {}
+                () = tokio::time::sleep(RETRY_PAUSE), if listed.is_err() => {}
+                () = self.audit_wakeup.notified() => {}
+            }
         }
     }
 
@@ -47,6 +51,23 @@ impl GroupShipper {
         catalog.segments.retain(|segment| segment.last >= image_index);
         self.lag.lock().finish_listing(catalog.newest_restorable_index());
         self.listings.send_replace(Some(Arc::new(Listing { timeline, catalog })));
+        if self.group == GROUP_0 { self.report_later_timeline(timeline).await } else { Ok(()) }
+    }
+
+    /// A restore takes the timeline that began last. If that is a clone's, nothing in this store's own timeline shows it.
+    /// Starting another one would not help, because the clone would do the same.
+    async fn report_later_timeline(&self, own: Timeline) -> Result<(), BackupError> {
+        let later = own.find_later(&self.place).await?.filter(|_| self.read_timeline() == own);
+        self.alarms.lock().later_timeline = later.map(|later| {
+            format!(
+                "a copy of this cluster has written timeline {} of {}, and a restore without `--timeline {}` may return \
+                 the copy's data. Give the copy its own --backup-to, and then delete {}",
+                later.number,
+                self.place.display_name(),
+                own.number,
+                later.folder()
+            )
+        });
         Ok(())
     }
 

@@ -40,6 +40,7 @@ impl GroupShipper {
         let to_name = |segment: &Segment| work.full_object_name(&segment.object_name(), segment.is_sealed);
         self.delete_objects(work, &catalog.redundant_segments, to_name).await;
         self.delete_objects(work, &merged, to_name).await;
+        self.delete_old_idle_marks(work).await;
     }
 
     fn has_time_left(&self, work: &TermState, begun: Duration) -> bool {
@@ -96,7 +97,12 @@ impl GroupShipper {
     }
 
     /// Deletes objects, which must come oldest first. `to_name` returns an object's full name.
-    async fn delete_objects<T: Sync>(&self, work: &TermState, objects: &[T], to_name: impl Fn(&T) -> String + Sync) {
+    pub(super) async fn delete_objects<T: Sync>(
+        &self,
+        work: &TermState,
+        objects: &[T],
+        to_name: impl Fn(&T) -> String + Sync,
+    ) {
         let (begun, mut order) = (self.clock.monotonic(), DeleteOrder::new(objects.len()));
         while let Some(batch) = order.next_batch().filter(|_| self.has_time_left(work, begun)) {
             let names: Vec<String> = objects[batch.clone()].iter().map(&to_name).collect();

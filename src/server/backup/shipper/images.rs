@@ -50,7 +50,10 @@ impl GroupShipper {
                 backoff = CHECK_INTERVAL.min(pause * 2);
                 pause
             };
-            drop(tokio::time::timeout(pause, work.image_check_wakeup.notified()).await);
+            tokio::select! {
+                () = self.pause_between_checks(pause) => {}
+                () = work.image_check_wakeup.notified() => {}
+            }
         }
     }
 
@@ -83,7 +86,7 @@ impl GroupShipper {
             self.metrics.backup_image_time.set(i64::try_from(newest.at_ms / 1000).unwrap_or(i64::MAX));
         }
         if let Some(coverage) = catalog.find_coverage() {
-            (self.on_chain_start)(coverage.unbroken_since_ms);
+            (self.links.on_chain_start)(coverage.unbroken_since_ms);
         }
         Ok((seal, catalog))
     }

@@ -103,6 +103,12 @@ impl Lag {
         if let End::At(end) = self.end { Some(end) } else { None }
     }
 
+    /// Returns the newest applied entry, if it is restorable and at least as old as `age`.
+    pub(super) fn find_settled_index(&self, now: Duration, age: Duration) -> Option<u64> {
+        let &(index, at) = self.applied.back()?;
+        (now.saturating_sub(at) >= age && self.restorable_index() >= Some(index)).then_some(index)
+    }
+
     /// Returns the age of the oldest entry that cannot be restored.
     pub(super) fn measure(&self, now: Duration) -> Duration {
         let since = match self.end {

@@ -4,7 +4,7 @@
 use super::{GroupShipper, TermState};
 use crate::backup::error::BackupError;
 use crate::backup::markers::{self, LayoutObject};
-use crate::model::group::{GROUP_0, GroupId, Stage};
+use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::log_time;
 use bytes::Bytes;
 
@@ -22,7 +22,12 @@ impl GroupShipper {
             }
             (view.group_table().clone(), view.describe_layout())
         };
-        let is_new = |id: &GroupId| table.groups[id].stage == Stage::Formed && !known.added_ms.contains_key(id);
+        // No restore needs an empty group. Recording it would show a gap until its first image.
+        let is_needed = |id: GroupId| {
+            table.placements.values().any(|placement| placement.group == id)
+                || table.current_move.is_some_and(|moving| moving.to == id)
+        };
+        let is_new = |id: &GroupId| is_needed(*id) && !known.added_ms.contains_key(id);
         for group in table.groups.keys().copied().filter(is_new).collect::<Vec<_>>() {
             let at_ms = self.find_first_unshipped_time(work).await?.unwrap_or(layout.at_ms);
             self.put_marker(work, &markers::group_added_name(group, at_ms), Bytes::new()).await?;

@@ -10,7 +10,9 @@ mod audit;
 mod cleanup;
 mod delete_order;
 mod history;
+mod idle;
 mod images;
+mod keys;
 mod lag;
 mod layout;
 
@@ -19,7 +21,7 @@ use self::audit::Listing;
 use self::history::Origin;
 use self::lag::{Lag, ShippedRange};
 use super::catalog::{self, Catalog, Segment};
-use super::encryption::{self, Seal};
+use super::encryption::Seal;
 use super::error::BackupError;
 use super::location::Place;
 use super::markers::{Break, Markers};
@@ -27,6 +29,7 @@ use super::rebuild;
 use super::segment::{HistoryDigest, SegmentContent};
 use super::timeline::Timeline;
 use crate::env::{Clock, TaskSet, block_in_place_if};
+use crate::model::backup_periods::IdleMarks;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::{Consensus, Progress, is_restore, log_time};
 use crate::storage::mutant::LaterMutant;
@@ -56,10 +59,6 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 const TIMELINE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// How long the alarm for a missing key object lasts: if the object could be restored, and if it could not.
-const KEY_RESTORED_ALARM: Duration = Duration::from_secs(60);
-const KEY_LOST_ALARM: Duration = Duration::from_secs(3600);
 
 /// How much backup history is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,8 +74,13 @@ pub struct Retention {
 /// A callback that gets the current backup alarm, or `None` if there is none.
 pub type AlarmCallback = Arc<dyn Fn(Option<String>) + Send + Sync>;
 
-/// A callback that gets the log time since which the group's backup has no gap.
-type ChainCallback = Box<dyn Fn(u64) + Send + Sync>;
+/// What a group's backup exchanges with those of the other groups.
+pub(crate) struct GroupLinks {
+    /// Gets the log time since which the group's backup has no gap.
+    pub(crate) on_chain_start: Box<dyn Fn(u64) + Send + Sync>,
+    /// The marks of the groups that have uploaded their whole log. Only group 0 uploads them.
+    pub(crate) idle_marks: watch::Receiver<IdleMarks>,
+}
 
 pub struct Shipper {
     pub place: Place,
@@ -106,7 +110,8 @@ struct TermState {
     timeline: Timeline,
     /// The group's folder in the timeline.
     folder: String,
-    seal: OnceCell<Seal>,
+    /// The keys, and the id of the key file that they were loaded with.
+    seal: OnceCell<(Seal, Option<String>)>,
     /// The index of the newest entry that is known to be in the backup.
     shipped_index: AtomicU64,
     /// The last index and the time of each recent object that is known to hold this store's history.
@@ -150,14 +155,6 @@ impl TermState {
     }
 }
 
-fn missing_key_error() -> BackupError {
-    BackupError::Wanted(
-        "this member leads without --backup-key-file, but the backups are encrypted, so it uploads nothing. To stop \
-         encrypting, give all members a new --backup-to"
-            .to_owned(),
-    )
-}
-
 struct ShipOutcome {
     /// The last index that no longer needs to be sent.
     last: u64,
@@ -168,16 +165,17 @@ impl Shipper {
     /// Ships the backups of group 0 whenever this member leads, until it stops.
     pub async fn run(self) {
         let cluster = self.consensus.clone();
-        Box::pin(self.run_for_group(GROUP_0, cluster, Box::new(|_| ()))).await;
+        let links = GroupLinks { on_chain_start: Box::new(|_| ()), idle_marks: watch::channel(IdleMarks::new()).1 };
+        Box::pin(self.run_for_group(GROUP_0, cluster, links)).await;
     }
 
     /// Like `run`, for the group that `consensus` is a replica of. `cluster` is this member's replica of group 0.
-    pub(crate) async fn run_for_group(self, group: GroupId, cluster: Consensus, on_chain_start: ChainCallback) {
+    pub(crate) async fn run_for_group(self, group: GroupId, cluster: Consensus, links: GroupLinks) {
         let shipper = GroupShipper {
             shipper: self,
             group,
             cluster,
-            on_chain_start,
+            links,
             alarms: Mutex::default(),
             lag: Mutex::default(),
             is_responsible: watch::Sender::new(false),
@@ -197,7 +195,7 @@ struct GroupShipper {
     shipper: Shipper,
     group: GroupId,
     cluster: Consensus,
-    on_chain_start: ChainCallback,
+    links: GroupLinks,
     alarms: Mutex<AlarmState>,
     lag: Mutex<Lag>,
     /// Whether it is up to this member to watch the backup.
@@ -265,7 +263,8 @@ impl GroupShipper {
                     Box::pin(self.ship_log(work, next)),
                     self.find_breaks_in_shipped_log(work, &found),
                     Box::pin(self.run_image_loop(work)),
-                    self.keep_key_object_present(work)
+                    self.keep_key_object_present(work),
+                    Box::pin(self.ship_idle_marks(work))
                 )
             };
             tokio::select! {
@@ -278,68 +277,6 @@ impl GroupShipper {
 
     fn read_timeline(&self) -> Timeline {
         Timeline { cluster: self.cluster_id, number: self.cluster.reader().view().group_table().backup_timeline() }
-    }
-
-    /// Whether a member without a key must upload nothing.
-    fn must_encrypt(&self) -> bool {
-        self.cluster.reader().view().group_table().backup_policy.as_ref().is_some_and(|policy| policy.is_encrypted)
-    }
-
-    async fn get_or_load_keys<'a>(&self, work: &'a TermState) -> Result<&'a Seal, BackupError> {
-        if self.key_file.is_none() && LaterMutant::BackupUploadsPlainText.is_active() {
-            return Ok(work.seal.get_or_init(async || Seal::default()).await);
-        }
-        if self.key_file.is_none() && self.must_encrypt() {
-            return Err(missing_key_error());
-        }
-        work.seal.get_or_try_init(|| self.load_encryption_keys(work)).await
-    }
-
-    async fn load_encryption_keys(&self, work: &TermState) -> Result<Seal, BackupError> {
-        let key_file = self.key_file.as_deref();
-        if key_file.is_none() {
-            // The cluster's record may be missing or out of date, as it is during an upgrade or a restart.
-            let found = Catalog::fetch_images(&self.place, &work.timeline.group_folder(GROUP_0)).await?;
-            if found.images.last().is_some_and(|newest| newest.is_sealed) {
-                return Err(missing_key_error());
-            }
-        }
-        let seal = Seal::load_keys_for_image(None, key_file, &self.place, work.timeline, self.group, true).await?;
-        if let Some(weakness) = &seal.weak_key_warning {
-            tracing::warn!("{weakness}");
-            self.alarms.lock().weak_key = Some(weakness.clone());
-        }
-        if seal.replaces_lost_key {
-            let outcome = "so the passphrase does not open the earlier backups. New backups use a new key";
-            self.report_missing_key(outcome, KEY_LOST_ALARM);
-        }
-        Ok(seal)
-    }
-
-    /// Restores the key object if it goes missing.
-    async fn keep_key_object_present(&self, work: &TermState) {
-        let name = encryption::key_object_path(&catalog::cluster_folder(self.cluster_id));
-        loop {
-            tokio::time::sleep(KEY_CHECK_INTERVAL).await;
-            let Some(seal) = work.seal.get() else { continue };
-            let was_missing = seal.ensure_key_object(&self.place, &name).await;
-            self.record_attempt(&mut self.alarms.lock().key, was_missing.as_ref().err());
-            if matches!(was_missing, Ok(true)) {
-                self.report_missing_key("and has been written again", KEY_RESTORED_ALARM);
-                // Whatever deleted it may have deleted other objects too, so check the images now.
-                work.image_check_wakeup.notify_one();
-            }
-        }
-    }
-
-    fn report_missing_key(&self, outcome: &str, alarm: Duration) {
-        let name = encryption::key_object_path(&catalog::cluster_folder(self.cluster_id));
-        let text = format!(
-            "the key object {name} was missing, {outcome}. Check the lifecycle rules of {}",
-            self.place.display_name()
-        );
-        tracing::warn!("{text}");
-        self.alarms.lock().key_event = Some((text, self.clock.monotonic() + alarm));
     }
 
     /// Records the result of one attempt. `None` means success.

@@ -5,7 +5,7 @@ use super::View;
 /// How much of one limit is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LimitUsage {
-    /// `bytes`, `keys` or `leases`.
+    /// `bytes`, `keys`, `leases`, `watches` or `requests`.
     pub(crate) name: &'static str,
     pub(crate) used: u64,
     pub(crate) limit: u64,

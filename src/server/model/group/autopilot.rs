@@ -98,6 +98,23 @@ pub struct AutopilotPatch {
 }
 
 impl AutopilotSettings {
+    /// Returns the command that turns autopilot on with these options, unless all settings are the defaults.
+    pub(crate) fn format_command(self) -> Option<String> {
+        let list = |of: Self| {
+            [
+                format!(" --voters {}", of.voters),
+                format!(" --groups {}", of.groups),
+                format!(" --replicas {}", of.replicas),
+                format!(" --dead-after {}ms", of.dead_after_ms),
+                format!(" --stable-after {}ms", of.stable_after_ms),
+                format!(" --bandwidth {}", of.bandwidth),
+            ]
+        };
+        let defaults = list(Self::default());
+        let options: String = list(self).into_iter().filter(|option| !defaults.contains(option)).collect();
+        (self != Self::default()).then(|| format!("tenure autopilot on{options}"))
+    }
+
     pub(crate) fn with_patch(self, patch: AutopilotPatch) -> Result<Self, Rejection> {
         let new = Self {
             mode: patch.mode.unwrap_or(self.mode),

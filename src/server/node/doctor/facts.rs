@@ -2,9 +2,11 @@
 
 use super::metrics_page::Metrics;
 use crate::env::parse_timestamp;
+use crate::model::quote;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// The pause between the two looks at each member. Some problems only count if they persist.
@@ -118,10 +120,18 @@ pub struct ClockOffset {
 #[derive(Debug, Deserialize)]
 pub struct Settings {
     settings: Vec<Setting>,
+    /// Empty up to 0.4.0.
+    #[serde(default)]
+    directory: PathBuf,
 }
 
 impl Settings {
-    pub fn index_by_name(self) -> BTreeMap<String, Setting> {
+    /// The paths of the backups become absolute, so that a suggested command works in any directory.
+    pub fn index_by_name(mut self) -> BTreeMap<String, Setting> {
+        let of_backups = self.settings.iter_mut().filter(|of| ["backup-to", "backup-key-file"].contains(&&*of.name));
+        for path in of_backups.filter_map(|of| of.value.as_mut()).filter(|it| !it.is_empty() && !it.contains("://")) {
+            *path = self.directory.join(&*path).display().to_string();
+        }
         self.settings.into_iter().map(|setting| (setting.name.clone(), setting)).collect()
     }
 }
@@ -158,6 +168,15 @@ impl MemberFacts {
 impl MemberReport {
     pub fn setting(&self, name: &str) -> &str {
         self.settings.get(name).and_then(|setting| setting.value.as_deref()).unwrap_or_default()
+    }
+
+    /// Returns the options with which a command reads this member's backups, if it has any.
+    pub(super) fn format_backup_options(&self) -> Option<String> {
+        let format = |option: &str, setting: &str| {
+            let value = Some(self.setting(setting)).filter(|value| !value.is_empty())?;
+            Some(format!(" --{option} {}", quote(value.as_bytes())))
+        };
+        Some(format("from", "backup-to")? + &format("backup-key-file", "backup-key-file").unwrap_or_default())
     }
 
     pub fn has_alarm(&self, alarm: &str) -> bool {

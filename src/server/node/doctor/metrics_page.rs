@@ -12,9 +12,13 @@ impl Metrics {
         Self(samples.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect())
     }
 
+    pub(super) fn find_value(&self, name: &str) -> Option<f64> {
+        self.0.get(name).copied()
+    }
+
     /// Returns a sample's value, or 0 if the member does not report it.
     pub(super) fn value(&self, name: &str) -> f64 {
-        self.0.get(name).copied().unwrap_or(0.0)
+        self.find_value(name).unwrap_or(0.0)
     }
 
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]

@@ -47,6 +47,11 @@ impl Secret {
         Some(code)
     }
 
+    /// Returns a number from 1 on that tells two secrets apart, and is too short to confirm a guess.
+    pub(in crate::node) fn checksum(&self) -> u64 {
+        self.create_proof(0, 0).map_or(0, |[high, low, ..]| u64::from(u16::from_be_bytes([high, low]))) + 1
+    }
+
     /// Creates a proof from the member with key `from` to the member with key `to`.
     pub(in crate::node) fn create_proof(&self, from: u128, to: u128) -> Option<Proof> {
         self.build_hmac(from, to).map(|code| code.finalize().into_bytes().into())

@@ -23,7 +23,7 @@ use crate::service::backup::continuous::{
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Subdirectory of the data directory for a dry run's files.
@@ -39,6 +39,7 @@ const END_TOLERANCE_MS: u64 = 10_000;
 pub(in crate::node) struct PlaceReader {
     place: Place,
     key_file: Option<PathBuf>,
+    key_id: OnceLock<String>,
     cluster_id: u64,
     scratch: PathBuf,
     settings: BackupSettings,
@@ -79,7 +80,7 @@ impl PlaceReader {
             .as_ref()
             .map(|file| std::path::absolute(file).unwrap_or_else(|_| file.clone()).display().to_string());
         let settings = BackupSettings { location: place.public_name(), key_file: shown_key_file, retention_flags };
-        Self { place, key_file, cluster_id, scratch, settings, survey: Mutex::new(None) }
+        Self { place, key_file, key_id: OnceLock::new(), cluster_id, scratch, settings, survey: Mutex::new(None) }
     }
 
     fn to_dry_run_error(&self, error: &BackupError) -> RestoreDryRunError {
@@ -137,6 +138,14 @@ impl PlaceReader {
 impl BackupReader for PlaceReader {
     fn settings(&self) -> &BackupSettings {
         &self.settings
+    }
+
+    fn key_id(&self) -> Option<String> {
+        if let Some(known) = self.key_id.get() {
+            return Some(known.clone());
+        }
+        let read = crate::backup::read_key_id(self.key_file.as_deref()?)?;
+        Some(self.key_id.get_or_init(|| read).clone())
     }
 
     fn redact(&self, message: &str) -> String {

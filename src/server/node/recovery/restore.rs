@@ -12,6 +12,7 @@ use super::restore_marker::{Mark, Origin};
 use crate::backup::RestorePoint;
 use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
 use crate::machine::{self, Machines};
+use crate::model::group::autopilot::AutopilotSettings;
 use crate::model::log::LeasePolicy;
 use crate::model::{Fault, LogPosition, Revision, codec, limits};
 use crate::node::data_dir::identity::{DataDir, Identity, IdentityError};
@@ -100,6 +101,8 @@ pub struct Source {
     pub(crate) lost_keys: Vec<(Arc<str>, Bytes)>,
     /// How many writes `recover` has left out, because they depend on a lost value.
     pub(crate) skipped_writes: u64,
+    /// A new cluster does not take these over, because they may not suit its members.
+    pub(crate) autopilot: AutopilotSettings,
 }
 
 impl Source {
@@ -117,6 +120,7 @@ impl Source {
             missing_namespaces,
             lost_keys,
             skipped_writes: 0,
+            autopilot: view.group_table().autopilot.as_ref().map(|table| table.settings).unwrap_or_default(),
         }
     }
 }

@@ -52,7 +52,7 @@ pub fn start_backup_tasks(
 
 impl ReplicaBackups for GroupBackups {
     fn run(&self, group: GroupId, service: &Service, parts: &service::Parts) -> BoxFuture<'static, ()> {
-        let (target, service, for_chains) = (&self.target, service.clone(), service.clone());
+        let (target, service, for_links) = (&self.target, service.clone(), service.clone());
         let dir = match group {
             GROUP_0 => target.data_dir.clone(),
             group => target.data_dir.join(GROUPS_DIR).join(group.to_string()),
@@ -70,7 +70,10 @@ impl ReplicaBackups for GroupBackups {
             tasks: parts.tasks.clone(),
             told: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
         };
-        let on_chain_start = Box::new(move |at_ms| for_chains.continuous_backup().record_chain_start(at_ms));
-        Box::pin(shipper.run_for_group(group, self.cluster.clone(), on_chain_start))
+        let links = crate::backup::GroupLinks {
+            idle_marks: for_links.continuous_backup().watch_idle_marks(),
+            on_chain_start: Box::new(move |at_ms| for_links.continuous_backup().record_chain_start(at_ms)),
+        };
+        Box::pin(shipper.run_for_group(group, self.cluster.clone(), links))
     }
 }

@@ -8,6 +8,7 @@ use crate::node::config::secret_files::is_world_readable;
 use crate::node::data_dir::autopilot_mark;
 use crate::node::data_dir::loose_files::DataDirFiles;
 use crate::node::data_dir::replica_dirs::ReplicaDirs;
+use crate::node::join::secret::Secret;
 use crate::node::join::wrong_cluster;
 use crate::node::recovery::backup_reader::list_retention_flags;
 use crate::node::recovery::restore_forming;
@@ -272,6 +273,13 @@ fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Se
     let secrets = config.list_secret_files();
     telemetry::member::register_exposed_secrets(registry, move || {
         secrets.iter().filter(|(_, file)| is_world_readable(file)).map(|(setting, _)| *setting).collect()
+    });
+    let secret = config.cluster_secret_file.as_deref().and_then(|file| Secret::read(file).ok());
+    let (kept, secret_checksum) = (service.clone(), secret.map_or(0, |secret| secret.checksum()));
+    telemetry::member::register_upkeep(registry, move || telemetry::member::UpkeepSample {
+        secret_checksum,
+        is_erasure_incomplete: kept.erasure().is_incomplete(),
+        whole_snapshots: kept.backup().count_whole_snapshots(),
     });
     let limited = service.clone();
     telemetry::limits::register(registry, move || limited.health().list_near_limits());

@@ -138,5 +138,6 @@ pub(in crate::node) fn to_compaction_policy(settings: &Settings) -> AutoCompact 
 
 /// Returns the effective settings and their sources, for display.
 pub(in crate::node) fn settings_to_json(settings: &Settings) -> serde_json::Value {
-    serde_json::json!({ "settings": settings.shown })
+    let directory = std::env::current_dir().unwrap_or_default();
+    serde_json::json!({ "settings": settings.shown, "directory": directory.to_string_lossy() })
 }

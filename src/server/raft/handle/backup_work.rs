@@ -21,6 +21,10 @@ impl BackupWork {
         *self.next_entry.lock()
     }
 
+    pub(crate) fn has_shipped(&self, index: u64) -> bool {
+        self.next_entry().is_some_and(|next| next > index)
+    }
+
     pub(super) fn needs_entry(&self, index: u64) -> bool {
         self.next_entry().is_some_and(|next| next <= index)
     }

@@ -6,7 +6,7 @@
 
 use super::idle_groups::GroupProgress;
 use crate::machine::View;
-use crate::model::backup_periods::{Restorable, TimelineCoverage};
+use crate::model::backup_periods::{IdleMarks, Restorable, TimelineCoverage};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::{Failure, KeyRange, NamespaceId, Rejection, Revision, Why};
 use crate::service::questions::Question;
@@ -17,7 +17,7 @@ use std::fmt::Debug;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Mutex, Semaphore, oneshot};
+use tokio::sync::{Mutex, Semaphore, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 /// How long a listing is reused, so that the number of clients does not affect the requests to a bucket.
@@ -35,6 +35,9 @@ const FREE_SPACE_DIVISOR: u64 = 4;
 /// Access to the backup location.
 pub(crate) trait BackupReader: Debug + Send + Sync {
     fn settings(&self) -> &BackupSettings;
+
+    /// Returns a name for this member's key that does not reveal it, once the key file can be read.
+    fn key_id(&self) -> Option<String>;
 
     /// Removes credentials from a message that may name the location.
     fn redact(&self, message: &str) -> String;
@@ -163,6 +166,7 @@ pub(in crate::service) struct ContinuousBackupState {
     dry_run_permit: Arc<Semaphore>,
     /// The latest log time at which the backup of a group that this member has led began anew.
     pub(super) chain_start_ms: AtomicU64,
+    pub(super) idle_marks: watch::Sender<IdleMarks>,
 }
 
 impl Default for ContinuousBackupState {
@@ -172,6 +176,7 @@ impl Default for ContinuousBackupState {
             listing: Arc::default(),
             dry_run_permit: Arc::new(Semaphore::new(1)),
             chain_start_ms: AtomicU64::new(0),
+            idle_marks: watch::Sender::default(),
         }
     }
 }
@@ -185,6 +190,10 @@ impl<'a> ContinuousBackup<'a> {
     /// Returns `None` if this member has no backup location.
     pub(crate) fn settings(self) -> Option<&'a BackupSettings> {
         self.state.reader.get().map(|reader| reader.settings())
+    }
+
+    pub(super) fn key_id(self) -> Option<String> {
+        self.state.reader.get()?.key_id()
     }
 
     /// Returns `None` if this member has no backup location. `others` is what the leaders of the other groups report: an

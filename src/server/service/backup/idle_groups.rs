@@ -1,11 +1,15 @@
-//! Advances the log time of a group that is idle while others are written to. Its backup then shows that it is current,
-//! so a backup that ends early is one that has stalled. The same holds after another group's backup has begun anew, because
-//! the two would otherwise have no moment in common.
+//! Shows in the backup that a group is idle while others are written to, so a backup that ends early is one that has
+//! stalled. The same holds after another group's backup has begun anew, because the two would otherwise have no moment in
+//! common.
+//!
+//! Group 0's leader collects a mark for each idle group. Below level 6, each group advances its own log time instead.
 //!
 //! Invariant: this does not count as a write, so an idle cluster proposes nothing. It must not know how backups are
 //! written.
 
-use crate::machine::FEATURE_LEVEL_0_4;
+use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
+use crate::model::backup_periods::{IdleMark, IdleMarks};
+use crate::model::codec::Since;
 use crate::model::group::{GroupCommand, GroupId};
 use crate::model::log::Command;
 use crate::model::namespace::DEFAULT_ID;
@@ -14,9 +18,12 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Well below the ten seconds after which a group counts as behind.
 const INTERVAL: Duration = Duration::from_secs(3);
+/// How far the log time of a marked group may fall behind. Its images become due and expire by that time.
+const LOG_TIME_LAG_MAX_MS: u64 = 3_600_000;
 
 /// How far a group is, as its leader reports it.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -25,10 +32,23 @@ pub(crate) struct GroupProgress {
     pub(in crate::service) applied: u64,
     /// The log time that the other groups must reach. It is not before the newest write to any of its namespaces.
     needed_ms: u64,
+    /// Whether the log up to `applied` has been uploaded.
+    #[serde(with = "Since::<6>")]
+    is_shipped: bool,
+}
+
+fn has_marks(replica: &Service) -> bool {
+    replica.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_5
+}
+
+fn mark_idle_groups(groups: &[GroupProgress], until_ms: u64) -> IdleMarks {
+    let shipped = groups.iter().filter(|of| of.is_shipped && until_ms > 0);
+    shipped.map(|of| (of.group, IdleMark { until_ms, index: of.applied })).collect()
 }
 
 /// Runs on every member that has a backup location, until it is stopped.
 pub(crate) async fn run(service: Service) {
+    let mut previous_ms = 0;
     loop {
         tokio::time::sleep(INTERVAL).await;
         let mut led = service.continuous_backup().list_led_groups();
@@ -38,7 +58,14 @@ pub(crate) async fn run(service: Service) {
         }
         let groups = service.reports().collect_group_progress().await;
         let newest_ms = groups.iter().map(|group| group.needed_ms).max().unwrap_or(0);
-        led.retain(|replica| replica.core.view().now_ms() < newest_ms);
+        // A write from the last moments may not be applied yet, so the marks reach only to the previous round.
+        let marks = mark_idle_groups(&groups, std::mem::replace(&mut previous_ms, newest_ms));
+        if service.core.is_leader() {
+            service.continuous_backup().state.idle_marks.send_replace(marks);
+        }
+
+        let lag_max_ms = if has_marks(&service) { LOG_TIME_LAG_MAX_MS } else { 0 };
+        led.retain(|replica| replica.core.view().now_ms() < newest_ms.saturating_sub(lag_max_ms));
         let advance = async |replica: &Service| {
             let (context, command) = (Context::system(INTERVAL), Command::Group(GroupCommand::AdvanceTime));
             if let Err(failure) = replica.core.propose(&context, command, None).await {
@@ -52,6 +79,10 @@ pub(crate) async fn run(service: Service) {
 impl ContinuousBackup<'_> {
     pub(crate) fn record_chain_start(self, at_ms: u64) {
         self.state.chain_start_ms.fetch_max(at_ms, Ordering::Relaxed);
+    }
+
+    pub(crate) fn watch_idle_marks(self) -> watch::Receiver<IdleMarks> {
+        self.state.idle_marks.subscribe()
     }
 
     /// Returns the handles on the root stores of the groups that this member leads.
@@ -71,9 +102,11 @@ fn measure_progress(replica: &Service) -> GroupProgress {
     let others = readers.ids().into_iter().filter(|id| *id != DEFAULT_ID).filter_map(|id| readers.get(id));
     let in_root_ms = root.find_revision_time(root.revision()).ok().flatten().unwrap_or(0);
     let chain_start_ms = replica.continuous_backup().state.chain_start_ms.load(Ordering::Relaxed);
+    let applied = root.applied().map_or(0, |at| at.index);
     GroupProgress {
         group: replica.core.group_id(),
-        applied: root.applied().map_or(0, |at| at.index),
+        applied,
+        is_shipped: has_marks(replica) && replica.core.parts().consensus.storage().backup_work().has_shipped(applied),
         needed_ms: others.map(|reader| reader.view().now_ms()).fold(in_root_ms.max(chain_start_ms), u64::max),
     }
 }

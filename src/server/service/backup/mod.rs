@@ -18,6 +18,7 @@ use crate::model::{Failure, Fault, NamespaceId, Need, Rejection, Revision, Why, 
 use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport};
 use bytes::Bytes;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -36,11 +37,13 @@ pub(super) struct BackupState {
     upload_permit: Arc<Semaphore>,
     /// Only one image is exported at a time.
     export_permit: Semaphore,
+    /// How many snapshots of the whole cluster this member has begun to send.
+    whole_snapshots: AtomicU64,
 }
 
 impl Default for BackupState {
     fn default() -> Self {
-        Self { upload_permit: Arc::new(Semaphore::new(1)), export_permit: Semaphore::new(1) }
+        Self { upload_permit: Arc::new(Semaphore::new(1)), export_permit: Semaphore::new(1), whole_snapshots: 0.into() }
     }
 }
 
@@ -140,6 +143,9 @@ impl<'a> Backups<'a> {
         };
         let only = (!self.core.is_default()).then_some(self.core.namespace.id);
         self.core.parts().consensus.readers().require_current_values(only)?;
+        if only.is_none() && (with_other_groups || !groups.has_placed_namespaces()) {
+            self.state.whole_snapshots.fetch_add(1, Ordering::Relaxed);
+        }
         let length = raw.length();
         let (sender, chunks) = tokio::sync::mpsc::channel(CHUNKS_AHEAD);
         // The reads block. They stop at the end of the file or when the connection drops the receiver, which also
@@ -159,6 +165,10 @@ impl<'a> Backups<'a> {
         });
         let body = SnapshotStream { revision, length, chunks };
         Ok(Answer::new(self.core.header_at(revision), body))
+    }
+
+    pub(crate) fn count_whole_snapshots(self) -> u64 {
+        self.state.whole_snapshots.load(Ordering::Relaxed)
     }
 
     /// Images are written one at a time, because each is a file on this disk until it has been fetched.

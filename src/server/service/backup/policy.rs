@@ -1,11 +1,12 @@
 //! Keeps the cluster's record of its continuous backups, and says where a member's settings fall short of it.
 //!
-//! Invariants: one member is enough to turn backups or encryption on. Turning either off, or changing the location, takes
-//! all members, so one that was started with the wrong settings cannot do it. It must not know how backups are written.
+//! Invariants: one member is enough to turn backups or encryption on. Turning either off, changing the location, or naming
+//! the key takes all members, so one that was started with the wrong settings cannot do it. It must not know how backups
+//! are written.
 
-use crate::machine::FEATURE_LEVEL_0_4;
+use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
 use crate::model::Failure;
-use crate::model::backup_policy::BackupPolicy;
+use crate::model::backup_policy::{BackupPolicy, describe_wrong_key};
 use crate::model::group::GroupCommand;
 use crate::service::{Context, ContinuousBackup, LaterMutant, Service};
 use std::time::Duration;
@@ -42,16 +43,20 @@ async fn update_record(service: &Service) -> Result<(), Failure> {
     if !is_due() {
         return Ok(());
     }
-    if !is_addition() {
+    let own = if is_addition() {
+        // One member's key may be the wrong one.
+        own.map(|own| BackupPolicy { key_id: None, ..own })
+    } else {
         let answers = service.reports().collect_backup_policies().await;
         if !answers.iter().all(|answer| answer.report.as_ref() == Ok(&own)) {
             return Ok(());
         }
-    }
+        own
+    };
     service.groups().propose(&GroupCommand::SetBackupPolicy(own.clone()), PROPOSE_TIMEOUT).await?;
     match own {
-        Some(BackupPolicy { location, is_encrypted }) => {
-            tracing::info!(location, encrypted = is_encrypted, "the cluster has recorded its backup settings");
+        Some(BackupPolicy { location, is_encrypted, key_id }) => {
+            tracing::info!(location, encrypted = is_encrypted, key_id, "the cluster has recorded its backup settings");
         }
         None => tracing::warn!("continuous backups are now off, because no member has --backup-to"),
     }
@@ -70,6 +75,7 @@ impl ContinuousBackup<'_> {
         self.settings().map(|settings| BackupPolicy {
             location: settings.location.trim_end_matches('/').to_owned(),
             is_encrypted: settings.key_file.is_some(),
+            key_id: self.key_id().filter(|_| self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_5),
         })
     }
 
@@ -79,18 +85,22 @@ impl ContinuousBackup<'_> {
 
     /// Says why the cluster's backups lack the writes of a group that this member leads.
     pub(in crate::service) fn describe_shortfall(self) -> Option<String> {
-        let BackupPolicy { location, is_encrypted } = self.recorded_policy()?;
+        let recorded = self.recorded_policy()?;
+        let BackupPolicy { location, is_encrypted, .. } = &recorded;
         Some(match self.own_policy() {
             None if LaterMutant::BackupMissesLeaderWithoutLocation.is_active() => return None,
             None => format!("this member leads without --backup-to, but the cluster is backed up to {location}"),
-            Some(own) if is_encrypted && !own.is_encrypted => {
+            Some(own) if *is_encrypted && !own.is_encrypted => {
                 "this member leads without --backup-key-file, but the cluster's backups are encrypted, so it uploads nothing"
                     .to_owned()
             }
-            Some(own) if own.location != location => {
+            Some(own) if own.location != *location => {
                 format!("this member leads with --backup-to {}, but the cluster is backed up to {location}", own.location)
             }
-            Some(_) => return None,
+            Some(own) => {
+                let (key_id, wanted) = (own.key_id?, recorded.find_key_id(location)?);
+                (key_id != wanted).then(|| describe_wrong_key(&key_id))?
+            }
         })
     }
 

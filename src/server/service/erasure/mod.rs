@@ -18,7 +18,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+const OUTCOME_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The parts of the data directory that no log or snapshot store keeps track of. The methods block.
 pub(crate) trait LooseFiles: Debug + Send + Sync {
@@ -117,6 +121,8 @@ impl EraseStatus {
 pub(super) struct ErasureState {
     files: OnceLock<Arc<dyn LooseFiles>>,
     report: Mutex<EraseReport>,
+    /// The id of the newest erasure that was started here and that some member has not completed.
+    incomplete_id: AtomicU64,
 }
 
 impl Erasure<'_> {
@@ -133,7 +139,16 @@ impl Erasure<'_> {
         self.core.read_barrier(context).await?;
         let (id, table) = (self.core.view().applied().map_or(0, |at| at.index), self.core.group_table());
         let order = EraseOrder { id, table_version: table.last_version, replicas_issued: table.replicas_issued };
-        Ok(self.ask_members(Some(order)).await)
+        let status = self.ask_members(Some(order)).await;
+        self.core.parts().tasks.spawn_until_stop("erasure", record_outcome(self.service.clone(), id));
+        Ok(status)
+    }
+
+    /// Whether the newest erasure has left data behind: on this member, or on any if it was started here.
+    pub(crate) fn is_incomplete(self) -> bool {
+        let report = self.state.report.lock();
+        let is_newest = |order: EraseOrder| order.id == self.state.incomplete_id.load(Ordering::Relaxed);
+        report.progress.state() == EraseState::Incomplete || report.order.is_some_and(is_newest)
     }
 
     pub(crate) async fn fetch_status(self, context: &Context) -> Result<EraseStatus, Failure> {
@@ -176,6 +191,21 @@ impl Erasure<'_> {
             }
         }
         Ok(EraseReport { backup_location, ..report.clone() })
+    }
+}
+
+/// A member that is down or restarts does not know that it has missed the erasure, so this one has to.
+async fn record_outcome(service: Service, id: u64) {
+    loop {
+        let status = service.erasure().ask_members(None).await;
+        match status.state() {
+            EraseState::Running if status.id == id => tokio::time::sleep(OUTCOME_CHECK_INTERVAL).await,
+            EraseState::Incomplete => {
+                service.erasure().state.incomplete_id.fetch_max(id, Ordering::Relaxed);
+                return;
+            }
+            _ => return,
+        }
     }
 }
 

@@ -307,7 +307,9 @@ impl Past<'_> {
             CompactTarget::Revision(revision) => revision,
             CompactTarget::KeepRevisions(keep) => current.saturating_sub(keep),
             CompactTarget::KeepAge(age) => {
-                view.revision_reached_by(view.now_ms().saturating_sub(to_millis(age))).unwrap_or(compacted)
+                // Log time stands still while nothing is written, as when the store is full.
+                let now_ms = view.now_ms().max(self.core.parts().clock.wall_ms());
+                view.revision_reached_by(now_ms.saturating_sub(to_millis(age))).unwrap_or(compacted)
             }
         };
         // Keeping more history than exists is a no-op. Only an explicit revision can be an error.

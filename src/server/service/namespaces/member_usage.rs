@@ -35,6 +35,10 @@ struct Table {
 }
 
 impl Shares {
+    pub(super) fn get(&self, namespace: NamespaceId) -> Option<Arc<NamespaceShare>> {
+        self.0.read().shares.get(&namespace).cloned()
+    }
+
     pub(in crate::service) fn get_or_insert(
         &self,
         namespace: NamespaceId,

@@ -13,6 +13,8 @@ use std::sync::Arc;
 /// One request, in the unit of `TokenBucket::left`.
 const TOKEN: u64 = 1_000;
 const SECOND_MS: u64 = 1_000;
+/// How long a namespace counts as being at its limit after a refusal.
+const REFUSAL_MEMORY_MS: u64 = 60_000;
 
 /// Whose budget a request is charged to, besides the namespace's.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,9 +58,7 @@ impl NamespaceTable<'_> {
     ) -> Result<CountedRequest, Rejection> {
         let Some(limit) = self.core.view().namespace_limits().requests else { return Ok(CountedRequest::default()) };
         let (share, name) = (&self.core.namespace.share, &self.core.namespace.name);
-        // Shift the clock by a second, so that a new bucket is full.
-        let now_ms = to_millis(self.core.parts().clock.monotonic()).saturating_add(SECOND_MS);
-        let problem = match share.requests.lock().try_take(sender(), is_admitted, limit, now_ms) {
+        let problem = match share.requests.lock().try_take(sender(), is_admitted, limit, self.read_bucket_clock()) {
             Ok(()) => return Ok(CountedRequest(is_admitted.then(|| Arc::clone(share)))),
             Err(Exhausted::Namespace) => {
                 format!("namespace {name} has reached its limit of {limit} requests per second on this member")
@@ -69,6 +69,17 @@ impl NamespaceTable<'_> {
             ),
         };
         Err(RejectionKind::TooManyRequests.with_problem(problem))
+    }
+
+    /// Whether a namespace of this handle's group has lately had a request refused for its limit.
+    pub(in crate::service) fn is_at_request_limit(self, namespace: NamespaceId) -> bool {
+        let refused_at_ms = self.state.get(namespace).and_then(|share| share.requests.lock().refused_at_ms);
+        refused_at_ms.is_some_and(|at_ms| self.read_bucket_clock().saturating_sub(at_ms) < REFUSAL_MEMORY_MS)
+    }
+
+    /// The clock is shifted by a second, so that a new bucket is full.
+    fn read_bucket_clock(self) -> u64 {
+        to_millis(self.core.parts().clock.monotonic()).saturating_add(SECOND_MS)
     }
 }
 
@@ -84,11 +95,13 @@ pub(in crate::service) struct RequestBudget {
     senders: BTreeMap<Sender, TokenBucket>,
     /// Buckets that are full again are dropped whenever the table doubles.
     sweep_at: usize,
+    refused_at_ms: Option<u64>,
 }
 
 impl RequestBudget {
     fn try_take(&mut self, sender: Sender, is_admitted: bool, limit: u64, now_ms: u64) -> Result<(), Exhausted> {
         if is_admitted && !self.namespace.refill(limit, now_ms) {
+            self.refused_at_ms = Some(now_ms);
             return Err(Exhausted::Namespace);
         }
         if self.senders.len() >= self.sweep_at {

@@ -8,7 +8,7 @@ use crate::machine::RequiredRights;
 use crate::machine::{LimitUsage, View};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Caller, Revision};
+use crate::model::{Caller, NamespaceId, Revision};
 use crate::raft::{DamageReport, DivergenceStatus, LISTED_KEYS_MAX};
 use crate::service::cluster::capacity::Resource;
 use crate::service::{Certificates, Check, Context, Health, Service, Status, to_millis};
@@ -75,6 +75,20 @@ impl HealthState {
     pub(in crate::service) fn new(started: Duration) -> Self {
         Self { started, ..Self::default() }
     }
+}
+
+/// Returns the usage of the limits that hold for each member by itself.
+fn list_usage_of_member(replica: &Service, id: NamespaceId, view: &View) -> impl Iterator<Item = LimitUsage> + use<> {
+    let (limits, used) = (view.namespace_limits(), replica.core.parts().hubs.stream_count_in(id) as u64);
+    let watches = limits.watches.map(|limit| LimitUsage { name: "watches", used, limit, is_reached: used >= limit });
+    // A rate limit only slows its namespace down, so it never counts as reached.
+    let requests = limits.requests.filter(|_| replica.namespace_table().is_at_request_limit(id));
+    watches.into_iter().chain(requests.map(|limit| LimitUsage {
+        name: "requests",
+        used: limit,
+        limit,
+        is_reached: false,
+    }))
 }
 
 impl<'a> Health<'a> {
@@ -162,12 +176,12 @@ impl<'a> Health<'a> {
     }
 
     /// Calls `visit` for each namespace on this member, other than `default` and those that are closed for a move.
-    fn for_each_namespace(self, mut visit: impl FnMut(Arc<str>, &View)) {
+    fn for_each_namespace(self, mut visit: impl FnMut(&Service, NamespaceId, Arc<str>, &View)) {
         for replica in self.list_replicas() {
             let readers = replica.core.parts().consensus.readers();
             for (namespace, id) in replica.core.cluster_view().namespaces() {
                 if let Some(view) = readers.get(id).map(|reader| reader.view()).filter(|view| !view.is_closed()) {
-                    visit(namespace, &view);
+                    visit(&replica, id, namespace, &view);
                 }
             }
         }
@@ -176,7 +190,7 @@ impl<'a> Health<'a> {
     /// Returns the names of the namespaces on this member that are read-only because their data is damaged.
     pub(crate) fn list_stopped_namespaces(self) -> Vec<Arc<str>> {
         let mut stopped = Vec::new();
-        self.for_each_namespace(|namespace, view| stopped.extend(view.is_stopped().then_some(namespace)));
+        self.for_each_namespace(|_, _, namespace, view| stopped.extend(view.is_stopped().then_some(namespace)));
         stopped.truncate(NAMESPACE_SERIES_MAX);
         stopped
     }
@@ -184,8 +198,9 @@ impl<'a> Health<'a> {
     /// Returns the limits that the namespaces on this member have reached or are near, the fullest first.
     pub(crate) fn list_near_limits(self) -> Vec<LimitSample> {
         let mut near = Vec::new();
-        self.for_each_namespace(|namespace, view| {
-            let usages = view.list_limit_usage().filter(|of| of.is_reached || of.percent() >= NEAR_LIMIT_PERCENT);
+        self.for_each_namespace(|replica, id, namespace, view| {
+            let usages = view.list_limit_usage().chain(list_usage_of_member(replica, id, view));
+            let usages = usages.filter(|of| of.is_reached || of.percent() >= NEAR_LIMIT_PERCENT);
             near.extend(usages.map(|usage| (Arc::clone(&namespace), usage)));
         });
         near.sort_by_key(|(_, usage)| Reverse((usage.is_reached, usage.percent())));

@@ -8,7 +8,7 @@ pub(super) mod members;
 
 use crate::args::Doctor;
 use crate::client::without_namespace;
-use crate::commands::configuration::stored_schemas::report_false_schemas;
+use crate::commands::configuration::stored_schemas::report_schema_problems;
 use crate::exit::{self, CliError};
 use crate::node::doctor::facts::ClusterFacts;
 use crate::node::doctor::{Finding, Level, build_json_report, run_checks};
@@ -30,9 +30,10 @@ pub(crate) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliE
         .await
         .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;
     let mut findings = run_checks(&examined);
-    // This only adds notes, and must not hold up an emergency.
-    if findings.iter().all(|finding| finding.level != Level::Now) {
-        tokio::time::timeout(SCHEMAS_TIMEOUT, Box::pin(report_false_schemas(session, &mut findings))).await.ok();
+    // This adds nothing critical, and must not hold up the report of an outage.
+    if examined.leader().is_some() {
+        tokio::time::timeout(SCHEMAS_TIMEOUT, Box::pin(report_schema_problems(session, &mut findings))).await.ok();
+        findings.sort_by_key(|finding| finding.level);
     }
     match mode {
         Mode::Human => print_findings(session, &examined, &findings)?,

@@ -280,7 +280,10 @@ pub(super) fn convert_shared_value(name: &str, text: &str) -> Option<String> {
             Err(_) => text.to_owned(),
         },
         "log-format" if text == "console" => "text".to_owned(),
-        "log-level" if matches!(text, "panic" | "dpanic" | "fatal") => "error".to_owned(),
+        "log-level" if !text.contains('=') => match text.to_ascii_lowercase().as_str() {
+            "panic" | "dpanic" | "fatal" => "error".to_owned(),
+            level => level.to_owned(),
+        },
         _ => text.to_owned(),
     })
 }

@@ -20,8 +20,9 @@ const SCRUB_OVERDUE_MS: u64 = 2 * 24 * 3_600_000;
 pub(super) fn check_lost_keys(examined: &ClusterFacts) -> Vec<Finding> {
     let reports = || examined.member_reports().map(|(_, own)| own);
     let listed: BTreeSet<&LostKey> = reports().flat_map(|own| &own.status.lost_keys).collect();
-    let location = reports().map(|own| own.setting("backup-to")).find(|to| !to.is_empty());
-    let mut findings: Vec<_> = listed.iter().map(|lost| describe_lost_key(lost, location, &examined.view.id)).collect();
+    let backup_options = reports().find_map(MemberReport::format_backup_options);
+    let mut findings: Vec<_> =
+        listed.iter().map(|lost| describe_lost_key(lost, backup_options.as_deref(), &examined.view.id)).collect();
     let count = reports().map(|own| own.metrics_after.whole_value("tenure_lost_keys")).max().unwrap_or(0);
     if let Some(unlisted @ 1..) = count.checked_sub(listed.len() as u64) {
         let more = if listed.is_empty() { "key" } else { "more key" };
@@ -32,7 +33,7 @@ pub(super) fn check_lost_keys(examined: &ClusterFacts) -> Vec<Finding> {
     findings
 }
 
-fn describe_lost_key(lost: &LostKey, location: Option<&str>, cluster: &str) -> Finding {
+fn describe_lost_key(lost: &LostKey, backup_options: Option<&str>, cluster: &str) -> Finding {
     let decoded = lost.key_base64.as_ref().and_then(|encoded| BASE64_STANDARD.decode(encoded).ok());
     let key = decoded.as_deref().or(lost.key.as_deref().map(str::as_bytes)).unwrap_or_default();
     // A printed command can name only this part of the key.
@@ -48,12 +49,10 @@ fn describe_lost_key(lost: &LostKey, location: Option<&str>, cluster: &str) -> F
          backup can be taken"
     );
     let finding = Finding::new(Level::Now, "values-damaged", problem);
-    match location.map(|location| quote(location.as_bytes())) {
-        Some(from) => {
-            finding.with_advice("write it again, delete the key, or get the value from the backup:").with_command(
-                format!("tenure{option} restore --from {from} --prefix={word} --lost-values --confirm {cluster}"),
-            )
-        }
+    match backup_options {
+        Some(backups) => finding
+            .with_advice("write it again, delete the key, or get the value from the backup:")
+            .with_command(format!("tenure{option} restore{backups} --prefix={word} --lost-values --confirm {cluster}")),
         None if is_text => {
             let end_of_options = if text.starts_with('-') { "-- " } else { "" };
             finding

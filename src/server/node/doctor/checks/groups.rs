@@ -2,7 +2,6 @@
 
 use super::LAG_ENTRIES_MAX;
 use super::autopilot::{is_autopilot, join_startable_members};
-use crate::model::quote;
 use crate::node::doctor::facts::{ClusterFacts, GroupFacts, MoveFacts};
 use crate::node::doctor::finding::{Finding, Level, join_with_and};
 
@@ -107,20 +106,19 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
 }
 
 fn advise_on_lost_group(examined: &ClusterFacts, finding: Finding, id: u64) -> Finding {
-    let location = examined.member_reports().map(|(_, own)| own.setting("backup-to")).find(|to| !to.is_empty());
-    let Some(location) = location else {
+    let Some(backups) = examined.member_reports().find_map(|(_, own)| own.format_backup_options()) else {
         return finding.with_advice(
             "no backups are configured, so recover them from a surviving member of the group. The steps are under \
              \"Lost group\" in docs/on-call.md",
         );
     };
-    let (location, cluster) = (quote(location.as_bytes()), &examined.view.id);
+    let cluster = &examined.view.id;
     finding
         .with_advice(
             "restore these namespaces from the backup. Any writes that were not backed up will be lost. The command \
              includes this cluster's ID as confirmation:",
         )
-        .with_command(format!("tenure restore --from {location} --lost-group {id} --confirm {cluster}"))
+        .with_command(format!("tenure restore{backups} --lost-group {id} --confirm {cluster}"))
 }
 
 /// Reports a replica that, even after the pause, is far behind where another was before it.

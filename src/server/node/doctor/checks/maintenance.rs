@@ -12,7 +12,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
-/// Warning periods before a certificate expires: time to renew it by hand, and time to verify that renewal works.
+/// Warning periods before a certificate expires: the last days, time to renew it by hand, and time to verify that
+/// renewal works.
+const CERTIFICATE_NOW: Duration = Duration::from_secs(2 * 24 * 3_600);
 const CERTIFICATE_SOON: Duration = Duration::from_secs(14 * 24 * 3_600);
 const CERTIFICATE_NOTE: Duration = Duration::from_secs(30 * 24 * 3_600);
 /// Missing backups are only a note until a member has been up for this long.
@@ -119,6 +121,7 @@ fn check_certificate_expiry(
     let left = parse_timestamp(not_after)?.saturating_sub(now);
     let (level, when) = match Duration::from_millis(left) {
         Duration::ZERO => (Level::Now, "has expired, so TLS connections that rely on it fail".to_owned()),
+        now if now < CERTIFICATE_NOW => (Level::Now, format!("expires in {}", format_rough_duration(left))),
         soon if soon < CERTIFICATE_SOON => (Level::Soon, format!("expires in {}", format_rough_duration(left))),
         later if later < CERTIFICATE_NOTE => (Level::Note, format!("expires in {}", format_rough_duration(left))),
         _ => return None,
@@ -262,6 +265,8 @@ fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
     let (problem, advice) = if why.contains("this member leads with") {
         let advice = format!("restart {name} with the cluster's backup settings. To change those, restart all members");
         (format!("the latest writes are not being backed up by {name}: {why}"), advice)
+    } else if why.contains("a copy of this cluster") {
+        (format!("two stores share one backup location: {why}"), "see \"Timelines\" in docs/backups.md".to_owned())
     } else if why.contains("the key object") || why.contains("age-keygen") {
         (
             format!("there is a problem with the backup encryption key: {why}"),
@@ -276,7 +281,7 @@ fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
         };
         (format!("continuous backup is failing: {why}"), advice)
     };
-    Finding::new(Level::Soon, "backup-behind", problem).with_members([name]).with_advice(advice)
+    Finding::new(Level::Now, "backup-behind", problem).with_members([name]).with_advice(advice)
 }
 
 /// Reports an overdue full image. A restore needs the newest image and the log since then.
@@ -302,17 +307,17 @@ fn check_backup_image_age(leader: &MemberReport, taken: f64, of_group: &str) -> 
     };
     let advice = "check the leader's log for backup errors. To see the state of the backups, run:";
     let finding = Finding::new(Level::Soon, "backup-image", problem).with_advice(advice);
-    Some(finding.with_command(format!(
-        "tenure backup status --from {}",
-        crate::model::quote(leader.setting("backup-to").as_bytes())
-    )))
+    Some(finding.with_command(format!("tenure backup status{}", leader.format_backup_options()?)))
 }
 
-/// Reports missing backups when `backup-to` is not set. Snapshot downloads count as manual backups.
+/// Reports missing backups when `backup-to` is not set. Snapshots of the whole cluster count as manual backups.
 fn check_missing_backups(examined: &ClusterFacts) -> Option<Finding> {
     let taken = |own: &MemberReport| {
-        own.metrics_after.sum("tenure_http_requests_total", &["operation=\"snapshotGet\"", "status=\"2xx\""])
-            + own.metrics_after.sum("grpc_server_handled_total", &["grpc_method=\"Snapshot\"", "grpc_code=\"OK\""])
+        // Up to 0.4.0, a member does not tell them from the snapshots of a namespace.
+        own.metrics_after.find_value("tenure_cluster_snapshots_sent").unwrap_or_else(|| {
+            own.metrics_after.sum("tenure_http_requests_total", &["operation=\"snapshotGet\"", "status=\"2xx\""])
+                + own.metrics_after.sum("grpc_server_handled_total", &["grpc_method=\"Snapshot\"", "grpc_code=\"OK\""])
+        })
     };
     if examined.member_reports().any(|(_, own)| taken(own) > 0.0) {
         return None;
@@ -369,11 +374,42 @@ pub(super) fn check_settings_match(examined: &ClusterFacts) -> Vec<Finding> {
             "the cluster may behave differently depending on which member handles a request. Set the same value on all \
              members, and restart them one at a time"
         };
-        let advice = format!("{remedy}. To see a member's settings, run:");
+        let advice = format!("{remedy}. To see the settings of the member that answers, run:");
         let finding = Finding::new(Level::Soon, "settings", problem).with_advice(advice);
-        findings.push(finding.with_command("tenure config show --endpoints URL"));
+        findings.push(finding.with_command("tenure config show"));
     }
     findings
+}
+
+/// Reports members whose cluster secrets differ. That would otherwise show only when one of them has to rejoin.
+pub(super) fn check_secrets_match(examined: &ClusterFacts) -> Vec<Finding> {
+    let mut holders: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
+    for (name, own) in examined.member_reports() {
+        holders.entry(own.metrics_after.whole_value("tenure_cluster_secret_checksum")).or_default().push(name);
+    }
+    let mut holders: Vec<_> = holders.split_off(&1).into_values().collect();
+    holders.sort_by_key(Vec::len);
+    let Some(most) = holders.pop().filter(|_| !holders.is_empty()) else { return Vec::new() };
+    let (others, most) = (holders.concat(), join_with_and(most));
+    let problem = format!(
+        "the cluster secret on {} differs from that on {most}, so a member that loses its disk may be unable to rejoin",
+        join_with_and(&others)
+    );
+    let advice = "copy the same --cluster-secret-file to all members, and restart the changed ones one at a time";
+    vec![Finding::new(Level::Soon, "cluster-secret", problem).with_members(others).with_advice(advice)]
+}
+
+pub(super) fn check_erasure(examined: &ClusterFacts) -> Vec<Finding> {
+    if examined.member_reports().all(|(_, own)| own.metrics_after.value("tenure_erasure_incomplete") == 0.0) {
+        return Vec::new();
+    }
+    let problem = "the last erasure is incomplete, so the files of some members may still hold the erased values";
+    let advice = "once all members are up, erase again. This discards no further history:";
+    vec![
+        Finding::new(Level::Soon, "erasure", problem)
+            .with_advice(advice)
+            .with_command("tenure compact --keep 3650d --erase"),
+    ]
 }
 
 /// Compares two values by meaning: `1GiB` equals 1073741824, and `60s` equals `1m`.

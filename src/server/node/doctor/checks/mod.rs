@@ -1,5 +1,7 @@
 //! Turns the collected facts into findings. Every check is a pure function of its argument.
 
+#[cfg(test)]
+mod alert_tests;
 mod autopilot;
 mod connectivity;
 mod damage;
@@ -54,6 +56,8 @@ const CHECKS: &[Check] = &[
     resources::check_rejected_requests,
     connectivity::check_leader_changes,
     maintenance::check_settings_match,
+    maintenance::check_secrets_match,
+    maintenance::check_erasure,
     connectivity::check_versions,
     voters::check_voters_and_learners,
     maintenance::check_panics_and_audit_loss,

@@ -6,8 +6,9 @@ use crate::node::doctor::facts::{ClusterFacts, MemberReport};
 use crate::node::doctor::finding::{Finding, Level, format_count};
 use std::collections::BTreeMap;
 
-/// Quota usage that triggers a finding.
+/// Quota usage that triggers a finding, and an urgent one.
 const QUOTA_PERCENT: u64 = 80;
+const QUOTA_URGENT_PERCENT: u64 = 95;
 /// The shares of a member's memory limit that trigger a finding, and an urgent one.
 const MEMORY_PERCENT: u64 = 80;
 const MEMORY_URGENT_PERCENT: u64 = 92;
@@ -17,6 +18,7 @@ const RESERVE_PERCENT: u64 = 5;
 /// The latency above which an fsync counts as slow. Every write waits for one, and members that hear nothing for 300 ms
 /// elect a new leader.
 const SLOW_FSYNC_THRESHOLD: (&str, &str) = ("0.1", "100 ms");
+const URGENT_FSYNC_BOUND: &str = "1.0";
 const FSYNC_SAMPLES_MIN: f64 = 100.0;
 const SLOW_FSYNC_SHARE: f64 = 0.01;
 /// Watch lag, in revisions, that triggers a finding. Even a fast reader may have fewer in flight.
@@ -53,7 +55,7 @@ fn check_quota(own: &MemberReport, has_full_disk: bool) -> Option<Finding> {
         let problem = format!(
             "the store uses {used} of its {quota} quota ({share}%). When it is full, writes that add data will be refused"
         );
-        (Level::Soon, problem)
+        (if share >= QUOTA_URGENT_PERCENT { Level::Now } else { Level::Soon }, problem)
     };
     let advice = "to raise the quota, increase quota-bytes in each member's configuration file and send SIGHUP. To free \
                   space instead, delete keys (`tenure top` shows the largest prefixes) and then compact the history:";
@@ -68,31 +70,40 @@ pub(super) fn check_namespace_limits(examined: &ClusterFacts) -> Vec<Finding> {
             let [namespace, what] = values[..] else { continue };
             let [used, limit, is_reached] = ["usage", "limit", "limit_reached"]
                 .map(|name| page.whole_value(&format!("tenure_namespace_{name}{labels}")));
-            let (level, outcome) = match is_reached {
-                0 => (Level::Soon, "Writes that exceed the limit will be refused"),
-                _ => (Level::Now, "Writes that exceed the limit are being refused"),
-            };
-            let (amount, advice) = match what {
-                "bytes" => (
-                    format!("{} of its {} quota", format_size(used), format_size(limit)),
-                    "delete keys and compact the history".to_owned(),
-                ),
-                _ => {
-                    (format!("{used} of its {limit} allowed {what}"), format!("remove {what} that they no longer need"))
-                }
-            };
-            let problem = format!("namespace {namespace} uses {amount} ({}%). {outcome}", percent(used, limit));
-            let finding = Finding::new(level, "namespace-limit", problem)
-                .with_advice(format!("ask its users to {advice}, or raise the limit:"))
-                .with_command(format!("tenure ns set {namespace} --max-{what} N"));
+            let finding = describe_namespace_limit(namespace, what, used, limit, is_reached > 0);
             // Only a member that has applied a refused write knows of it, so the most urgent report counts.
             let known = findings.entry(labels).or_insert_with(|| finding.clone());
-            if level < known.level {
+            if finding.level < known.level {
                 *known = finding;
             }
         }
     }
     findings.into_values().collect()
+}
+
+fn describe_namespace_limit(namespace: &str, what: &str, used: u64, limit: u64, is_reached: bool) -> Finding {
+    let (level, tense) = if is_reached { (Level::Now, "are being") } else { (Level::Soon, "will be") };
+    let describe = |amount: String, refused: &str| {
+        format!("uses {amount} ({}%). {refused} that exceed the limit {tense} refused", percent(used, limit))
+    };
+    let count = format!("{used} of its {limit} allowed {what}");
+    let (problem, advice) = match what {
+        "bytes" => (
+            describe(format!("{} of its {} quota", format_size(used), format_size(limit)), "Writes"),
+            "delete keys and compact the history".to_owned(),
+        ),
+        "requests" => (
+            format!("has had requests refused in the last minute, at its limit of {limit} per second and member"),
+            "send fewer requests".to_owned(),
+        ),
+        "watches" => {
+            (describe(count + " on one member", "Watches"), "close watches that they no longer need".to_owned())
+        }
+        _ => (describe(count, "Writes"), format!("remove {what} that they no longer need")),
+    };
+    Finding::new(level, "namespace-limit", format!("namespace {namespace} {problem}"))
+        .with_advice(format!("ask its users to {advice}, or raise the limit:"))
+        .with_command(format!("tenure ns set {namespace} --max-{what} {}", used.max(limit).max(1).saturating_mul(2)))
 }
 
 fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {
@@ -181,7 +192,9 @@ pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
         );
         let advice = "slow fsyncs can delay every write. Check what else uses the disk (`iostat -x 1`), or move the \
                       data directory to a dedicated local SSD";
-        Some(Finding::new(Level::Soon, "flush", problem).with_members([name]).with_advice(advice))
+        let far_above: f64 = LOGS.iter().map(|log| own.metrics_after.count_above(log, URGENT_FSYNC_BOUND)).sum();
+        let level = if far_above < all * SLOW_FSYNC_SHARE { Level::Soon } else { Level::Now };
+        Some(Finding::new(level, "flush", problem).with_members([name]).with_advice(advice))
     };
     examined.member_reports().filter_map(slow).collect()
 }

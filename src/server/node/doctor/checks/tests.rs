@@ -54,7 +54,7 @@ fn healthy_member_report(name: &str, is_leader: bool) -> MemberReport {
     }
 }
 
-fn set_memory_percent(report: &mut MemberReport, percent: u64) {
+pub(super) fn set_memory_percent(report: &mut MemberReport, percent: u64) {
     let page = format!("tenure_memory_used_bytes {}\ntenure_memory_limit_bytes {}\n", percent << 20, 100 << 20);
     report.metrics_after = Metrics::parse(&page);
 }
@@ -244,7 +244,8 @@ fn scarce_resources_are_reported() {
         (
             |all| {
                 report_mut(all, 3).metrics_after = Metrics::parse(
-                    "tenure_wal_fsync_duration_seconds_count 400\ntenure_wal_fsync_duration_seconds_bucket{le=\"0.1\"} 300\n",
+                    "tenure_wal_fsync_duration_seconds_count 400\ntenure_wal_fsync_duration_seconds_bucket{le=\"0.1\"} 300\n\
+                     tenure_wal_fsync_duration_seconds_bucket{le=\"1.0\"} 400\n",
                 )
             },
             Level::Soon,
@@ -329,7 +330,7 @@ fn key_that_all_members_have_lost_gets_one_finding_with_its_command() {
     assert!(finding.problem.contains(r"'ab\xffc'") && finding.command.contains(" --prefix=ab "), "{finding:?}");
 }
 
-fn certificates_expiring_at(not_after: &str) -> Vec<Certificate> {
+pub(super) fn certificates_expiring_at(not_after: &str) -> Vec<Certificate> {
     let (usage, subject) = ("server".to_owned(), "CN=n1".to_owned());
     vec![Certificate { usage, subject, not_after: not_after.to_owned() }]
 }
@@ -381,7 +382,7 @@ fn certificate_backup_and_config_problems_are_reported() {
                 let leader = report_mut(all, 1);
                 (leader.status.alarms, leader.backup_warning) = (vec!["backup-behind".to_owned()], "403".to_owned());
             },
-            Level::Soon,
+            Level::Now,
             "backup-behind",
             "403",
         ),
@@ -433,6 +434,50 @@ fn certificate_backup_and_config_problems_are_reported() {
             "2000 times",
         ),
     ]);
+}
+
+#[test]
+fn differing_secrets_and_unfinished_work_are_reported() {
+    fn set_checksums(all: &mut ClusterFacts, checksums: [u32; 3]) {
+        for (at, checksum) in (1..).zip(checksums) {
+            let page =
+                format!("tenure_backup_image_time_seconds 1797764400\ntenure_cluster_secret_checksum {checksum}");
+            report_mut(all, at).metrics_after = Metrics::parse(&page);
+        }
+    }
+    assert_single_findings(&[
+        (|all| set_checksums(all, [7, 9, 7]), Level::Soon, "cluster-secret", "on n2 differs from that on n1 and n3"),
+        (
+            |all| report_mut(all, 2).metrics_after = Metrics::parse("tenure_erasure_incomplete 1"),
+            Level::Soon,
+            "erasure",
+            "incomplete",
+        ),
+        (
+            |all| {
+                (1..=3).for_each(|at| set_setting(report_mut(all, at), "backup-to", ""));
+                let of_namespace = "tenure_http_requests_total{operation=\"snapshotGet\",status=\"2xx\"} 1\n\
+                                    tenure_cluster_snapshots_sent 0";
+                report_mut(all, 3).metrics_after = Metrics::parse(of_namespace);
+            },
+            Level::Soon,
+            "backup-none",
+            "no snapshot has been saved",
+        ),
+    ]);
+    let mut same = healthy_cluster(3);
+    set_checksums(&mut same, [7, 0, 7]);
+    assert_eq!(run_checks(&same), []);
+}
+
+#[test]
+fn commands_name_the_backups_by_absolute_paths() {
+    let setting = |name, value| serde_json::json!({ "name": name, "value": value, "source": "flag" });
+    let settings = [setting("backup-to", "backups"), setting("backup-key-file", "/etc/key")];
+    let document = serde_json::json!({ "settings": settings, "directory": "/srv" });
+    let settings = serde_json::from_value::<crate::node::doctor::facts::Settings>(document).unwrap().index_by_name();
+    let options = MemberReport { settings, ..MemberReport::default() }.format_backup_options();
+    assert_eq!(options.unwrap(), " --from /srv/backups --backup-key-file /etc/key");
 }
 
 #[test]

@@ -1,0 +1,20 @@
+# shellcheck shell=bash
+# A real Kubernetes API server on three members. For changes to etcd's API, to watches or to compaction.
+
+KUBERNETES_VERSION=1.34.3
+KUBERNETES_DIR=$TOOLS/kubernetes-$KUBERNETES_VERSION
+
+prepare() {
+    require_program python3 python3
+    require_program openssl openssl
+    if [ ! -x "$KUBERNETES_DIR/bin/kube-apiserver" ]; then
+        require_program micromamba
+        micromamba create --quiet --yes --prefix "$KUBERNETES_DIR" --channel conda-forge \
+            "kubernetes-server=$KUBERNETES_VERSION"
+    fi
+    build_binary
+}
+
+check() {
+    scripts/kubernetes.py "$KUBERNETES_DIR/bin/kube-apiserver"
+}

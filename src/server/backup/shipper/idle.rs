@@ -1,0 +1,77 @@
+//! Keeps the cost of idle groups low: they look at the location rarely, and group 0 uploads one object for all of them.
+//!
+//! This module must not know how the groups' progress is collected.
+
+use super::{GroupShipper, RETRY_MAX, TermState};
+use crate::backup::error::BackupError;
+use crate::backup::idle_marks;
+use crate::model::backup_periods::IdleMarks;
+use crate::model::group::GROUP_0;
+use std::time::Duration;
+
+/// A group is idle once it has applied nothing for this long, and its backup has everything.
+const IDLE_AFTER: Duration = Duration::from_secs(120);
+/// How often an idle group checks that its objects are still there. A bucket charges for each request.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(600);
+
+impl GroupShipper {
+    /// Waits for `pause`, and longer while the group stays idle.
+    pub(super) async fn pause_between_checks(&self, pause: Duration) {
+        tokio::time::sleep(pause).await;
+        let Some(index) = self.lag.lock().find_settled_index(self.clock.monotonic(), IDLE_AFTER) else { return };
+        let mut applied = self.consensus.reads().watch_applied();
+        let next_entry = applied.wait_for(|applied| applied.covers(index.saturating_add(1)));
+        drop(tokio::time::timeout(IDLE_CHECK_INTERVAL.saturating_sub(pause), next_entry).await);
+    }
+
+    pub(super) async fn ship_idle_marks(&self, work: &TermState) {
+        let (mut collected, mut stored) = (self.links.idle_marks.clone(), None);
+        collected.mark_changed();
+        while self.group == GROUP_0 && collected.changed().await.is_ok() {
+            let marks = collected.borrow_and_update().clone();
+            if marks.is_empty() {
+                continue;
+            }
+            let uploaded = self.upload_idle_marks(work, stored.take(), marks).await;
+            self.record_attempt(&mut self.alarms.lock().idle_marks, uploaded.as_ref().err());
+            stored = uploaded.ok().flatten();
+            if stored.is_none() {
+                tokio::time::sleep(RETRY_MAX).await;
+                collected.mark_changed();
+            }
+        }
+    }
+
+    /// `stored` is the number and the content of the newest object, if this leader knows them. Returns the same.
+    async fn upload_idle_marks(
+        &self,
+        work: &TermState,
+        stored: Option<(u64, IdleMarks)>,
+        marks: IdleMarks,
+    ) -> Result<Option<(u64, IdleMarks)>, BackupError> {
+        let (number, before) = match stored {
+            Some(stored) => stored,
+            None => idle_marks::fetch(&self.place, work.timeline).await?,
+        };
+        // A group that has stalled keeps its last mark, so that no moment ceases to be restorable.
+        let mut all = before.clone();
+        for (group, mark) in marks {
+            all.entry(group).and_modify(|known| *known = mark.max(*known)).or_insert(mark);
+        }
+        if all == before {
+            return Ok(Some((number, all)));
+        }
+        let number = number.saturating_add(1);
+        Ok(idle_marks::put(&self.place, work.timeline, number, &all).await?.then_some((number, all)))
+    }
+
+    pub(super) async fn delete_old_idle_marks(&self, work: &TermState) {
+        if self.group != GROUP_0 || self.links.idle_marks.borrow().is_empty() {
+            return;
+        }
+        let Ok(mut numbers) = idle_marks::list_numbers(&self.place, work.timeline).await else { return };
+        numbers.pop_last();
+        let to_name = |number: &u64| idle_marks::object_name(work.timeline, *number);
+        self.delete_objects(work, &Vec::from_iter(numbers), to_name).await;
+    }
+}
