@@ -69,6 +69,8 @@ impl Drop for DropAfterPing {
     fn drop(&mut self) {
         let (lines, relay) = (self.lines.take(), self.relay.clone());
         self.tasks.spawn_until_stop("end of a relayed hold", async move {
+            // If the relaying member is silent, its client may still be running. The mark must be set before the stream
+            // is dropped, which would otherwise revoke the client's lease.
             if tokio::time::timeout(RELAY_PING_TIMEOUT, relay.wait_for_client()).await.is_err() {
                 relay.mark_cut_off();
             }

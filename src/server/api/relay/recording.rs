@@ -91,6 +91,7 @@ impl Shared {
                 let bytes = if self.clock.is_some() { Bytes::copy_from_slice(bytes) } else { bytes.clone() };
                 self.kept.push_back(KeptChunk { offset, bytes, received_at: now, _budget: budget });
             }
+            // The older chunks go too, because a repeat that began in them would skip this one.
             None => self.kept.clear(),
         }
         let is_old = |chunk: &KeptChunk| now.saturating_sub(chunk.received_at) > COPY_AGE_MAX;
@@ -120,6 +121,8 @@ impl HttpBody for RecordedBody {
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let Self { shared, attempt, offset } = &mut *self;
         let mut shared = shared.lock();
+        // An older attempt must not take chunks from the newest one. It gets an error, because a clean end would make
+        // its part of the body look complete.
         if shared.attempt != *attempt {
             return Poll::Ready(Some(Err(axum::Error::new("the request has been sent elsewhere"))));
         }
@@ -130,6 +133,7 @@ impl HttpBody for RecordedBody {
         let frame = ready!(Pin::new(&mut shared.rest).poll_frame(cx));
         match &frame {
             Some(Ok(frame)) => frame.data_ref().into_iter().for_each(|chunk| shared.keep(chunk)),
+            // A repeat would not see this error, and could take the truncated body for a whole one.
             Some(Err(_)) => shared.is_final = true,
             None => shared.rest = Body::empty(),
         }

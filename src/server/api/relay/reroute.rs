@@ -94,13 +94,16 @@ impl RepeatableRequest {
         {
             return false;
         }
+
         state.service.groups().try_catch_up().await;
         let group = route(&self.parts).find_group_of_movable_namespace(&self.parts, state).await;
+        // The count starts again in each new group, so that a request can follow several moves in a row.
         self.repeats = if group == self.group { self.repeats + 1 } else { 0 };
         self.group = group;
         if self.repeats == REPEATS_MAX {
             return false;
         }
+
         if self.repeats > 0 {
             tokio::time::sleep(PAUSE_STEP * self.repeats).await;
         }
@@ -109,6 +112,7 @@ impl RepeatableRequest {
 
     /// Prepares the attempt that continues a stream.
     pub(super) fn prepare_resume(&mut self) -> bool {
+        // A stream may outlive many moves, so the repeats for an earlier one must not count against this one.
         self.group = None;
         self.try_rewind()
     }

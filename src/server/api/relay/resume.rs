@@ -76,29 +76,39 @@ impl Resumer {
     async fn next_frame(&mut self) -> Option<Result<Frame<Bytes>, axum::Error>> {
         loop {
             let end = match self.body.frame().await?.map(Frame::into_trailers) {
+                // `into_trailers` gives a data frame back as its error. The stream itself has not failed.
                 Ok(Err(data)) => return Some(Ok(data)),
                 Ok(Ok(trailers)) => Ok(trailers),
                 Err(error) => Err(error),
             };
+
+            // Trailers or an error end this body. It is dropped now, so that it is not polled again and holds nothing
+            // while the next stream opens.
             self.body = Body::empty();
+            // A broken stream does not say where to continue, so the client gets the error and must reconnect.
             let Ok(mut trailers) = end else { return end.err().map(Err) };
+
+            // This removes the resume point from the trailers even if no stream follows, so the client never sees it.
             match self.open_next_stream(&mut trailers).await {
                 Some(body) => self.body = body,
-                // What is left is the status of a gRPC stream.
+                // Any trailers that are left are the status of a gRPC stream, which its client needs.
                 None => return (!trailers.is_empty()).then(|| Ok(Frame::trailers(trailers))),
             }
         }
     }
 
     async fn open_next_stream(&mut self, trailers: &mut HeaderMap) -> Option<Body> {
+        // The trailers give either progress or new query parameters. With neither, the stream has really ended.
         if !self.request.take_progress(trailers) {
             replace_params(&mut self.request.parts, trailers.remove(RESUME_WITH)?.to_str().ok()?)?;
         }
         if !self.request.prepare_resume() {
             return None;
         }
+
         let sent = (self.send)(&mut self.request);
         let (parts, body) = sent.await.into_parts();
+        // Only the first response is attached to the client's connection, so the new probe could not ping the client.
         if let (Some(first), Some(next)) = (&self.probe, parts.extensions.get::<ClientProbe>()) {
             next.share_connection_of(first);
         }

@@ -38,6 +38,7 @@ impl Route<'_> {
     /// Returns `None` if this member should answer.
     pub(in crate::api) async fn find_destination(self, parts: &Parts, state: &State) -> Option<Destination> {
         let Parts { uri, headers, extensions, .. } = parts;
+        // A relayed request is never relayed again, because members whose tables differ could pass it back and forth.
         if self.required_access.scope == Scope::Member
             || extensions.get::<Relayed>().is_some()
             || extensions.get::<OverCapacity>().is_some()
@@ -66,24 +67,35 @@ impl Route<'_> {
     async fn find_group(self, parts: &Parts, named: Option<&str>, state: &State) -> Option<GroupId> {
         let RequiredAccess { admits, scope, .. } = self.required_access;
         let credentials = match self.protocol {
+            // A public operation ignores credentials, so stale or malformed ones must not change where it goes.
             _ if admits == Admits::Anybody => Credentials::Nothing,
             Protocol::Rest => Credentials::from_rest(&parts.headers).ok()?,
             Protocol::Etcd => Credentials::from_grpc(&parts.headers).ok()?,
         };
+
+        // The other operations are public or need a user of the cluster, so the user's namespace does not matter.
         let may_be_namespace_user = admits == Admits::Users || (scope == Scope::Namespace && admits != Admits::Anybody);
         let home = match &credentials {
             Credentials::Token(token) | Credentials::Cookie(token) => {
+                // Only its own group can check a namespace's token, even if the request names another namespace. Any
+                // member can check a token of the cluster, so that request is routed by what it names.
                 if let Some(group) = state.service.login().find_token_group(token).await {
                     return Some(group);
                 }
                 None
             }
+            // Without credentials or a certificate, there is no user to look up in the header's namespace.
             Credentials::Nothing if find_certified_name(&parts.extensions, state.options.client_naming).is_none() => {
                 None
             }
+            // A password or a certificate does not say which namespace its user is in, so a header does. The guard
+            // reads that header only for REST.
             _ if may_be_namespace_user && self.protocol == Protocol::Rest => parts.headers.get(USER_NAMESPACE_HEADER),
             _ => None,
         };
+
+        // This mirrors the guard: a named namespace counts only for an operation on a namespace, and then takes
+        // precedence over the user's own.
         let named = named.or(self.namespace_in_path).filter(|_| scope == Scope::Namespace);
         match named.or_else(|| home?.to_str().ok()) {
             Some(name) => state.service.groups().find_group_of(name).await,

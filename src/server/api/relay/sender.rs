@@ -62,6 +62,7 @@ impl Relay {
             namespace: namespace.map(|name| name.to_string()),
             is_from_gateway: parts.extensions.get::<ByGateway>().is_some(),
         };
+
         let has_client_failed = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&has_client_failed);
         let body = Body::new(body.map_err(move |error| {
@@ -69,11 +70,13 @@ impl Relay {
             error
         }));
         let mut request = envelope::seal(head, body).map_err(|error| Failure::Fault(error.to_string()))?;
+
         // The first holder is chosen at random, so that members do not all relay to the same one.
         let first = *self.turns.lock().entry(group).or_insert_with(|| state.entropy.next_u64() >> 32);
         let in_turn = holders.iter().cycle().skip(usize::try_from(first).unwrap_or(0) % holders.len().max(1));
         for (turn, holder) in (first..).zip(in_turn).take(holders.len()) {
             let (why, unsent) = match self.exchange(*holder, request).await {
+                // This holder has handled the request, so only later requests go to another one.
                 Ok((response, should_try_another)) => {
                     if should_try_another {
                         self.end_turn(group, turn);
@@ -81,9 +84,13 @@ impl Relay {
                     return Ok(response);
                 }
                 Err(RelayError::NotSent { why, body }) => (why, body.ok_or(Outcome::NotProposed)),
+                // The holder may have applied the request, so sending it to another could apply it twice.
                 Err(RelayError::Lost(why)) => (why, Err(Outcome::Unknown)),
             };
+
             tracing::debug!(group, holder = format!("{holder:x}"), why, "failed to relay a request");
+            // A body that the client broke off is not the holder's fault. Changing holders without need could make
+            // other clients' stale reads go back in time.
             if !has_client_failed.load(Ordering::Relaxed) {
                 self.end_turn(group, turn);
             }

@@ -69,6 +69,8 @@ impl Autopilot<'_> {
         if table.settings.mode == AutopilotMode::Off {
             return Err(refusal("autopilot is off, and it does the draining: turn it on first".to_owned()));
         }
+
+        // Members that are departing or have never started cannot take anything over.
         let mut others = self.core.cluster().roster().list();
         others.retain(|id, other| {
             *id != member && !table.departures.contains_key(id) && !other.incarnation.is_awaiting_join()
@@ -81,7 +83,9 @@ impl Autopilot<'_> {
                 "without {name}, the cluster would not survive a failure: add another member first, or force the drain"
             )));
         }
+
         let departure = if options.removes { Departure::Leaving } else { Departure::Draining };
+        // Apply refuses a guarded drain below this feature level, so there the check above is the only guard.
         let command = if options.is_forced || self.core.cluster_view().feature_level() < FEATURE_LEVEL_0_5 {
             AutopilotCommand::SetDeparture { member, departure: Some(departure) }
         } else {

@@ -102,6 +102,7 @@ impl Observation {
 
 impl Observations {
     fn find_leader(&self, group: GroupId) -> Option<u64> {
+        // A silent member's last report is kept, and may still claim groups that it no longer leads.
         let answering = self.members.iter().filter(|(_, seen)| seen.silent_since.is_none());
         let claims = answering.filter_map(|(id, seen)| Some((*seen.report.as_ref()?.led_terms.get(&group)?, *id)));
         // A deposed leader may not have noticed yet.
@@ -183,15 +184,19 @@ impl Autopilot<'_> {
         let is_newer =
             |seen: &Observations, age| seen.collected_at.is_some_and(|at| self.now().saturating_sub(at) < age);
         let term = cluster.state().term;
+        // A silent member may have been running while this one did not lead or did not ask. Counting that time could
+        // declare it dead too early.
         if observed.term != term || !is_newer(&observed, OBSERVATION_GAP_MAX) {
             *observed = Observations { term, ..Observations::default() };
         }
+
         let reports = if is_newer(&observed, age_max) { None } else { Some(self.collect_reports().await?) };
         if let Some(reports) = &reports {
             let leaderless = self.list_leaderless_receivers(reports).await;
             let find_since = |copy| (copy, observed.leaderless_since.get(&copy).copied().unwrap_or(self.now()));
             observed.leaderless_since = leaderless.into_iter().map(find_since).collect();
         }
+
         // This proves that a majority still follows this member.
         cluster.read_barrier(BARRIER_TIMEOUT).await?;
         let states = cluster.roster().local_states().ok_or(Failure::not_proposed(Why::NoLeader))?;
@@ -203,6 +208,7 @@ impl Autopilot<'_> {
             }
             observed.collected_at = Some(now);
         }
+
         let groups = self.core.group_table();
         let table = groups.autopilot.clone().unwrap_or_default();
         let facts = ClusterFacts {

@@ -37,6 +37,7 @@ impl Autopilot<'_> {
         cluster.read_barrier(TIMEOUT).await?;
         let (table, departure) = (self.read_table(), Departure::Replaced { name: name.clone() });
         match cluster.roster().list().into_iter().find(|(_, known)| known.name == name) {
+            // The member was added but has never started, so it has lost nothing and joins in the ordinary way.
             Some((_, known)) if known.incarnation.is_awaiting_join() => return Ok(Readmission::NotApplicable),
             // The answer to an earlier request was lost.
             Some((_, known)) if known.incarnation.is_same_directory(new.incarnation) => {}
@@ -58,6 +59,7 @@ impl Autopilot<'_> {
                 return cluster.membership().change(rekey, TIMEOUT).await.map(Readmission::Accepted);
             }
             Some((old, _)) => self.set_aside(old, &name).await?,
+            // An earlier attempt has freed the name, but was interrupted before it added the new member.
             None if table.departures.values().any(|known| *known == departure) => {}
             None => return Ok(Readmission::NotApplicable),
         }
@@ -79,6 +81,7 @@ impl Autopilot<'_> {
 
     /// Marks a member as replaced, and frees its name.
     async fn set_aside(self, old: u64, name: &str) -> Result<(), Failure> {
+        // The mark comes first. After the rename, it is all that tells a retry that this name may rejoin.
         let departure = Some(Departure::Replaced { name: name.to_owned() });
         self.propose(AutopilotCommand::SetDeparture { member: old, departure }, TIMEOUT).await?;
         let renamed = format!("{name}-lost-{:04x}", old & 0xffff);

@@ -63,11 +63,14 @@ impl Autopilot<'_> {
             *setbacks = Setbacks::default();
             return Ok(IDLE_INTERVAL);
         }
+
+        // The zones go into the table, so that a later leader knows the zone of a member that no longer answers.
         let zones: BTreeMap<_, _> = facts.members.iter().map(|(id, member)| (*id, member.zone.clone())).collect();
         if zones != table.zones {
             let record = self.propose(AutopilotCommand::RecordMembers { version: table.version, zones }, STEP_TIMEOUT);
             return record.await.map(|()| BUSY_INTERVAL).map_err(|failure| format!("record the members: {failure}"));
         }
+
         let plan = plan_next_step(&facts);
         setbacks.record_waits(plan.waits, table.settings, self.now());
         let Some(step) = plan.next else {

@@ -166,6 +166,8 @@ impl Groups<'_> {
         new: u64,
     ) -> Result<bool, Failure> {
         let table = self.core.group_table();
+        // Such a group would end up with one member fewer. All groups are checked first, so that a refusal changes
+        // none.
         let has_both = |(_, group): &(GroupId, &Group)| group.members.contains(&old) && group.members.contains(&new);
         if let Some((id, _)) = table.list_groups_on(old).find(has_both) {
             let problem = format!("{} and its successor are both in group {id}", self.display_name(old));
@@ -175,6 +177,7 @@ impl Groups<'_> {
             table.list_groups_on(old).filter(|(_, group)| group.members.contains(&old))
         {
             let members = members.iter().map(|member| if *member == old { new } else { *member }).collect();
+            // `SetMembers` would pin the group, and autopilot would stop placing it.
             let command = match table.is_managed(group) {
                 true => GroupCommand::Autopilot(AutopilotCommand::HandOver { group, members }),
                 false => GroupCommand::SetMembers { group, members },

@@ -31,6 +31,7 @@ impl Groups<'_> {
         let id = self.core.group_id();
         let is_behind = |group: &Group| group.applied_version < group.version;
         while table.wait_for(|table| table.groups.get(&id).is_some_and(is_behind)).await.is_ok() {
+            // A follower gives the leader time, and then acts itself, because the leader may be cut off from group 0.
             if !self.core.is_leader() {
                 tokio::time::sleep(FOLLOWER_DELAY).await;
             }
@@ -57,6 +58,8 @@ impl Groups<'_> {
             self.core.propose(&context, Command::Group(GroupCommand::Follow(update)), None).await?;
             self.core.read_barrier(&context).await?;
         }
+
+        // The progress is reported even without an update, because an earlier attempt may have failed before this step.
         let view = self.core.view();
         let (version, revision_floor) = (view.group_table().copied_version, view.revision_floor());
         drop(view);
@@ -72,14 +75,18 @@ impl Groups<'_> {
             {
                 tracing::debug!(group = self.core.group_id(), %failure, "failed to change a group's membership, will retry");
             }
+
             let is_settled = self.find_own_group().is_some_and(|group| group.is_settled());
             let now = self.core.parts().clock.monotonic();
+            // A group that is lost during a change has no leader left to report its new voters, so every replica
+            // checks.
             if !is_settled && now >= next_loss_check {
                 next_loss_check = now + IDLE_INTERVAL;
                 if let Err(failure) = self.report_if_lost(STEP_TIMEOUT).await {
                     tracing::debug!(group = self.core.group_id(), %failure, "failed to report a lost group, will retry");
                 }
             }
+
             let pause = if is_settled { IDLE_INTERVAL } else { BUSY_INTERVAL };
             if let Ok(Err(_)) = tokio::time::timeout(pause, table.changed()).await {
                 return;
@@ -109,6 +116,7 @@ impl Groups<'_> {
         let roster = self.core.parts().consensus.roster();
         let (states, membership) = (roster.local_states()?, roster.settled_membership()?);
         let group = self.find_own_group()?;
+        // The table must record each change before the next one is made, because requests are routed by its voters.
         let mut recorded = group.clone();
         recorded.record_membership(&membership);
         if recorded != group {
@@ -116,6 +124,7 @@ impl Groups<'_> {
                 GroupCommand::RecordMembership { group: self.core.group_id(), version: group.version, membership };
             return Some(Work::Report(report));
         }
+
         let wanted = group.replicas.iter().filter(|(member, _)| group.members.contains(member));
         let wanted = wanted.filter_map(|(member, replica)| {
             Some((*replica, build_replica_node(*member, self.core.cluster().roster().get(*member)?.name)))

@@ -44,6 +44,7 @@ impl Groups<'_> {
             let replicas = self.list_replicas(group);
             for replica in replicas.all.into_iter().filter(|replica| replicas.voters.contains(&replica.id)) {
                 match transport.fetch_namespace(group, replica, namespace).await {
+                    // Another voter may answer, or the namespace may have moved, which the next pass will see.
                     Err(Failure::Unavailable { .. }) => {}
                     settled => return settled.map(Some),
                 }

@@ -50,6 +50,8 @@ impl Groups<'_> {
                 Err(failure) => (failure.to_string(), true),
             },
         };
+        // Once a replica has caught up, its trouble no longer makes the member unready. One group's outage would
+        // otherwise take the member's other groups out of service.
         let is_starting = is_expected && !self.state.caught_up.read().contains(&group);
         Some(Trouble { text: format!("group {group}: {why}"), is_starting })
     }

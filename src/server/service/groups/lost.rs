@@ -40,16 +40,21 @@ impl Groups<'_> {
             Some((self.core.group_table().groups.get(&id).filter(|group| !self.is_lost(group))?.clone(), lost))
         };
         let Some((group, _)) = find_unreported() else { return Ok(()) };
+
         // A replica with an older log may have voters that are still there.
         let (question, survivors) = (Question::Voters { group: id }, group.replicas.keys());
         let answers = survivors.filter(|member| self.is_member(**member)).map(|at| self.ask_member(*at, &question));
         let answers = join_all(answers).await;
+
         // A member that has just joined must not be taken for one that was removed.
         self.core.cluster().read_barrier(timeout).await?;
+        // A survivor that does not answer might still be elected, so it prevents the report.
         let is_lost_for_all = answers.into_iter().all(|sets| sets.and_then(|sets| self.find_lost_set(sets)).is_some());
+        // The answers count only if the group has not changed in the table while they were collected.
         let Some((_, lost)) = find_unreported().filter(|(now, _)| *now == group && is_lost_for_all) else {
             return Ok(());
         };
+
         let voters: BTreeSet<ReplicaId> = lost.into_keys().collect();
         let learners = roster.list().into_keys().filter(|replica| !voters.contains(replica)).collect();
         let membership = GroupMembership { index: roster.latest_index(), voters, learners };

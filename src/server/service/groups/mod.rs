@@ -96,6 +96,7 @@ impl Groups<'_> {
         if let Some(group) = if name == DEFAULT_NAME { Some(GROUP_0) } else { look_up() } {
             return Some(group);
         }
+        // The namespace may have just been created through another member.
         Box::pin(self.try_catch_up()).await;
         look_up()
     }
@@ -111,6 +112,7 @@ impl Groups<'_> {
     pub(crate) fn find_other_holders(self, id: GroupId) -> Option<Vec<u64>> {
         let table = self.core.group_table();
         let group = table.groups.get(&id)?;
+        // A replica that runs here is not enough: a learner may still be copying, and a removed one gets no updates.
         let is_holder = |replica| group.voters.contains(&replica) && group.has_replica(replica);
         if self.find_running(id).is_some_and(|running| is_holder(running.core.raft_id())) {
             return None;
@@ -171,6 +173,7 @@ impl Groups<'_> {
     /// Refuses a name while a group may still be serving a deleted namespace under it.
     pub(super) fn ensure_name_is_free(self, name: &str) -> Result<(), Rejection> {
         let table = self.core.group_table();
+        // A lost group never confirms a deletion, and would block the name for good.
         match table.groups.iter().find(|(_, group)| group.pending_deletions.contains_key(name) && !self.is_lost(group))
         {
             Some((id, _)) => {
@@ -209,6 +212,7 @@ impl Groups<'_> {
     fn list_groups_in_use(self, table: &GroupTable) -> Vec<&Group> {
         let has_namespaces =
             |id, group: &Group| !group.pending_deletions.is_empty() || table.list_namespaces_in(id).next().is_some();
+        // A lost group never applies another version, so waiting for it would make every change of rights time out.
         let in_use = table.groups.iter().filter(|(id, group)| has_namespaces(**id, group) && !self.is_lost(group));
         in_use.map(|(_, group)| group).collect()
     }
@@ -223,6 +227,8 @@ impl Groups<'_> {
             return Ok(());
         }
         self.core.cluster().read_barrier(context.timeout).await.map_err(mark_outcome_unknown)?;
+        // After the barrier, this version includes the caller's change. It is read once, so that later changes do not
+        // prolong the wait.
         let version = version_of(&self.core.group_table());
         let is_applied = |table: &GroupTable| groups_of(table).iter().all(|group| group.applied_version >= version);
         self.wait_for_table(context.timeout, is_applied).await.map_err(mark_outcome_unknown)

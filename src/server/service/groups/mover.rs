@@ -34,6 +34,8 @@ impl Groups<'_> {
                 }
                 std::future::pending().await
             };
+            // Any change of the move cancels the work on it, so that nothing is delivered or timed for a stage that is
+            // over.
             let is_running = tokio::select! {
                 biased;
                 changed = table.wait_for(|table| table.current_move != current) => changed.is_ok(),
@@ -92,6 +94,7 @@ impl Groups<'_> {
     }
 
     async fn wait_until_leading_frozen_source(self, current: Move) -> Service {
+        // An image from before the source has applied the freeze could miss writes that it still acknowledges.
         let is_frozen = |source: &Service| source.core.view().group_table().outgoing_move() == Some(current);
         loop {
             let source =
@@ -105,6 +108,7 @@ impl Groups<'_> {
 
     pub(super) fn list_replicas(self, id: GroupId) -> TargetReplicas {
         let (table, roster) = (self.core.group_table(), self.core.cluster().roster());
+        // Group 0 has no entry in the table. It runs on all members.
         let Some(group) = table.groups.get(&id) else {
             let all = roster.list().into_iter().map(|(id, member)| Peer { id, member });
             return TargetReplicas { all: all.collect(), voters: roster.voters() };

@@ -28,7 +28,9 @@ impl Groups<'_> {
         self.core.cluster().read_barrier(context.timeout).await?;
         let table = self.core.group_table();
         let (id, max_pause) = match table.current_move.filter(|current| current.namespace == namespace) {
+            // An earlier request may have finished the move, but the target may not have opened the namespace yet.
             None if table.group_of_namespace(namespace) == to => return self.wait_until_applied(context, to).await,
+            // A repeated request waits for the move that is under way, instead of being refused because of it.
             Some(current) if current.to == to => (current.id, Duration::from_millis(current.max_pause_ms)),
             _ => {
                 // While another move is under way, the proposal is refused anyway.
@@ -39,6 +41,8 @@ impl Groups<'_> {
                 (self.propose(&begin, context.timeout).await?, max_pause)
             }
         };
+
+        // The move goes on without this request, so a failure to wait says nothing about its outcome.
         let patience = PREPARE_TIMEOUT + max_pause + context.timeout;
         self.wait_for_table(patience, |table| table.is_move_over(id)).await.map_err(mark_outcome_unknown)?;
         self.confirm_outcome(context, namespace, to).await

@@ -51,10 +51,13 @@ impl Supervisor {
         let this = Arc::new(self);
         let core = &this.service.core;
         this.service.groups().state.raft.get_or_init(|| this.groups.clone());
+        // Stored replicas start whatever the table says. The table may be behind, and their groups may need their
+        // votes.
         let mut due = match this.use_store(|store| store.list_groups()).await {
             Ok(stored) => stored,
             Err(fault) => return (this.fatal)(&fault),
         };
+
         let (mut applied, mut supervised) = (core.cluster().reads().watch_applied(), BTreeSet::new());
         let published = watch::Sender::new(core.group_table());
         let (mover, table) = (Arc::clone(&this), published.subscribe());
@@ -91,6 +94,7 @@ impl Supervisor {
             return Ok(());
         };
         let (running, is_new) = started?;
+
         let id = running.service.core.raft_id();
         self.backups.iter().for_each(|backups| running.start_backups(&**backups, table.clone()));
         self.service.core.record_other_group();
@@ -98,11 +102,15 @@ impl Supervisor {
         self.service.groups().state.loaded_at.write().entry(group).or_insert(now);
         self.groups.insert(group, id, running.consensus().clone());
         self.service.groups().state.running.write().insert(group, Arc::downgrade(&running.service.state));
+
         let Some(removed) = stopping.run_until_cancelled(run_until_removed(&running, is_new, table)).await else {
+            // The member is stopping. The replica is still in its group, so its files must stay.
             running.wait_for_tasks().await;
             return Ok(());
         };
         removed?;
+
+        // The replica stops first, so that nothing writes to its files while they are deleted.
         self.service.groups().state.running.write().remove(&group);
         self.groups.remove(group, id);
         running.stop().await;
@@ -128,6 +136,8 @@ impl Supervisor {
         loop {
             let is_wanted =
                 |table: &Arc<GroupTable>| table.groups.get(&group).is_some_and(|group| group.members.contains(&member));
+            // If the table lists a replica here, this member has no log for it. Under that id it could vote twice in a
+            // term, so it asks for a new one.
             let replaces = wait_for_table(table, is_wanted).await.groups[&group].replicas.get(&member).copied();
             let enrolled = match replaces {
                 Some(old) if LaterMutant::BlankReplicaKeepsNumber.is_active() => Ok(old),
@@ -162,6 +172,8 @@ async fn run_until_removed(running: &RunningReplica, mut is_blank: bool, table: 
     let core = &running.service.core;
     let (group, id, member) = (core.group_id(), core.raft_id(), core.member());
     loop {
+        // Only the founder creates a log, because two first logs would split the group. A replica that was loaded from
+        // disk has one already.
         let has_work = |group: &Group| (is_blank && group.founder() == Some(id)) || group.is_missing_voter(id);
         let is_due = |table: &Arc<GroupTable>| {
             table.is_replica_removed(group, id) || table.groups.get(&group).is_some_and(has_work)
@@ -171,6 +183,7 @@ async fn run_until_removed(running: &RunningReplica, mut is_blank: bool, table: 
             return Ok(());
         }
         if table.groups[&group].is_missing_voter(id) {
+            // The files have turned up while their id still votes, and the group may need that vote for a majority.
             let reinstate = GroupCommand::Reinstate { group, member: member.id, replica: id };
             if let Err(failure) = running.service.groups().propose(&reinstate, ENROL_TIMEOUT).await {
                 tracing::debug!(group, %failure, "failed to reinstate a replica, will retry");

@@ -93,6 +93,7 @@ pub(super) fn plan_next_step(facts: &ClusterFacts) -> Plan {
         plan.add_wait(wait);
         return plan;
     }
+
     let unstable = facts.select_members(|member| member.is_staying() && member.health != MemberHealth::Stable);
     // A member that was added but never started holds up nothing.
     let matters = |member: &u64| facts.health_of(*member).is_responding() || facts.holds_anything(*member);
@@ -107,6 +108,7 @@ pub(super) fn plan_next_step(facts: &ClusterFacts) -> Plan {
     remove_departed_members(facts, &mut plan);
     replicas::remove_unwanted_groups(facts, &mut plan);
     let has_stalled_copy = replicas::note_stalled_copies(facts, &mut plan);
+    // Most of the rules below can start a copy, and only one should run at a time.
     if let Some(text) = replicas::describe_running_copy(facts) {
         plan.wait(text);
         return plan;
@@ -132,12 +134,14 @@ fn find_reason_to_stop(facts: &ClusterFacts) -> Option<Wait> {
         let text = format!("only {healthy} of {} voters are healthy, which is not a majority", voters.len());
         return Some(Wait { text, needs_operator: false });
     }
+
     let staying = facts.members.values().filter(|member| member.is_staying());
     let versions: BTreeSet<&str> = staying.filter_map(|member| member.version.as_deref()).collect();
     if versions.len() > 1 {
         let text = format!("an upgrade is under way: members run {}", Vec::from_iter(versions).join(" and "));
         return Some(Wait { text, needs_operator: false });
     }
+
     // So many failures suggest a fault of the network or of a zone, which copying data would make worse.
     let mut counted = facts.select_members(|member| member.departure.is_none());
     counted.retain(|member| facts.holds_anything(*member) || facts.health_of(*member).is_responding());
@@ -170,6 +174,7 @@ fn remove_departed_members(facts: &ClusterFacts, plan: &mut Plan) {
     for (id, member) in facts.members.iter().filter(|(id, _)| !facts.holds_anything(**id)) {
         let reason = match &member.departure {
             Some(Departure::Replaced { .. }) => facts.explain_departure(*id),
+            // A member that still runs would exit when it is removed, so this waits until the operator has stopped it.
             Some(Departure::Leaving) if !member.health.is_responding() => "it was drained and has stopped".to_owned(),
             _ => continue,
         };

@@ -143,6 +143,8 @@ pub(super) fn replace_departing_members(facts: &ClusterFacts, plan: &mut Plan) {
 fn replace_departing_member(facts: &ClusterFacts, id: GroupId, old: u64, plan: &mut Plan) {
     let (group, reason) = (&facts.groups[&id], facts.explain_departure(old));
     let successor = facts.find_successor(old).filter(|new| !group.members.contains(new) && can_hold(facts, *new, id));
+
+    // Only a group's leader can change its voters, so a new placement would have no effect.
     if group.leader.is_none() {
         let may_return = |voter: &&u64| facts.health_of(**voter).is_responding() || facts.is_staying(**voter);
         return match group.voters.iter().filter(may_return).count() > group.voters.len() / 2 {
@@ -155,23 +157,32 @@ fn replace_departing_member(facts: &ClusterFacts, id: GroupId, old: u64, plan: &
             "{reason}, but group {id} is pinned to specific members: use `tenure group set`"
         ));
     }
+
     // The previous change ends first, unless its new replica is the one that has to go.
     let is_changing = group.members.iter().any(|member| !group.voters.contains(member) && facts.is_staying(*member));
+    // A departing leader first passes on the leadership, in `leaders::move_off_departing_members`.
     let can_pass_leadership = group.leader == Some(old) && group.voters.iter().any(|voter| facts.is_staying(*voter));
-    if (is_changing && group.voters.contains(&old)) || can_pass_leadership {
+    let must_wait = (is_changing && group.voters.contains(&old)) || can_pass_leadership;
+    if must_wait {
         return;
     }
+
+    // A member that has rejoined after losing its disk gets its own replicas back, so no other member is considered. It
+    // need not be stable yet, because the group lacks a replica until then.
     if let Some(successor) = successor {
         if facts.health_of(successor).is_healthy() {
             offer_move(facts, id, old, successor, reason, plan);
         }
         return;
     }
+
     let rest = omit_member(&group.members, old);
     let best = choose_member(facts, id, &rest, MemberHealth::Unready);
     // While the old replica serves, there is time to wait for the best member.
     let is_urgent = !facts.health_of(old).is_responding();
     let stable = choose_member(facts, id, &rest, MemberHealth::Stable).filter(|new| is_urgent || Some(*new) == best);
+    // Without a replacement, only an operator's drain may shrink the group. A dead member keeps its place, because it
+    // may return.
     if let Some(new) = stable {
         offer_move(facts, id, old, new, reason, plan);
     } else if facts.members.get(&old).is_some_and(|old| old.is_drained()) && choose_size(facts) < group.members.len() {
@@ -229,9 +240,11 @@ pub(super) fn remove_unwanted_groups(facts: &ClusterFacts, plan: &mut Plan) {
             .members
             .iter()
             .filter(|member| !facts.is_staying(**member) && !facts.health_of(**member).is_responding());
+        // A group that is still forming may depend on any one member, because its founder starts it alone.
+        let gone_max = if group.is_formed { group.members.len() / 2 } else { 0 };
         let reason = if count > wanted {
             format!("the target number of groups is {wanted}, and the cluster has {count}")
-        } else if group.leader.is_none() && gone.count() > if group.is_formed { group.members.len() / 2 } else { 0 } {
+        } else if group.leader.is_none() && gone.count() > gone_max {
             "it has no namespaces, and too few of its members are left".to_owned()
         } else {
             continue;
@@ -272,6 +285,7 @@ pub(super) fn rebalance(facts: &ClusterFacts, plan: &mut Plan) {
         let zone_gain = facts.count_zone_mates(old, &rest).checked_sub(facts.count_zone_mates(new, &rest))?;
         let (held, new_held) = (count_replicas_on(facts, old), count_replicas_on(facts, new));
         let rank = (zone_gain, held, Reverse(new_held), weigh_for_rendezvous(id, &facts.name_of(new)));
+        // With a difference of only one, the two members would swap their counts and the replica could move back.
         (zone_gain > 0 || held > new_held + 1).then_some((rank, id, old, new))
     });
     let Some(((zone_gain, held, Reverse(new_held), _), id, old, new)) = moves.max() else { return };
