@@ -100,6 +100,8 @@ impl Groups {
 impl Delivery {
     async fn stage_on_majority(&self, image: &SnapshotHandle) -> Result<(), Failure> {
         let mut sends: FuturesUnordered<_> = self.target.all.iter().map(|peer| self.stage_on(peer, image)).collect();
+        // The target applies nothing after the adoption until it has the image. So the image must survive the same
+        // failures as a committed entry, and learners do not count.
         let mut missing = self.target.voters.len() / 2 + 1;
         while missing > 0 {
             let staged = sends.next().await.ok_or(Failure::not_proposed(Why::NotStaged))?;
@@ -138,6 +140,8 @@ impl Delivery {
             while let Some(answer) = answers.next().await {
                 let Ok(answer) = answer else { continue };
                 match codec::decode("the answer to an adoption", &answer)? {
+                    // `NotStaged` means that the leader lacks the image. Asking again cannot help, so the caller has to
+                    // deliver it again.
                     Err(Failure::Unavailable { why, .. }) if why != Why::NotStaged => {}
                     settled => return settled,
                 }

@@ -55,6 +55,7 @@ pub(crate) fn plan_membership_step(
     if let Some(unwanted) = learners.iter().find(|learner| !wanted.contains_key(&learner.id)) {
         return Some(MembershipStep::RemoveLearner(unwanted.id));
     }
+
     let mut unwanted: Vec<_> = voters.iter().copied().filter(|voter| !wanted.contains_key(&voter.id)).collect();
     // An unreachable voter goes first, and the leader last.
     unwanted.sort_by_key(|voter| (voter.in_reach, voter.leads));
@@ -63,10 +64,14 @@ pub(crate) fn plan_membership_step(
         let to_ids = |states: &[&MemberState]| states.iter().map(|state| state.id).collect::<BTreeSet<_>>();
         let (leaving, joining) = (to_ids(unwanted.get(..leaving)?), to_ids(ready.get(..joining)?));
         let reachable = voters.iter().filter(|voter| voter.in_reach && !leaving.contains(&voter.id)).count();
+        // Without a reachable majority of the new voters, the group could commit nothing, not even a way back.
         let has_quorum = reachable + joining.len() > (voters.len() + joining.len() - leaving.len()) / 2;
         let is_change = leaving.len() + joining.len() > 0;
         (has_quorum && is_change).then_some(MembershipStep::ChangeVoters { leaving, joining })
     };
+
+    // An unwanted voter leaves without a successor only if the group is too large. Otherwise the group would tolerate
+    // fewer failures until the successor has caught up.
     let surplus = (voters.len() + usize::from(LaterMutant::ReplicaRemovedEarly.is_active())).saturating_sub(size);
     let shrink = (surplus.min(unwanted.len()), 0);
     // The only voter needs a second one to which it can pass the leadership.
@@ -77,6 +82,7 @@ pub(crate) fn plan_membership_step(
     if let Some(step) = [shrink, replace, grow].into_iter().find_map(change) {
         return Some(step);
     }
+
     // Only one learner is sent the data at a time.
     let may_add = learners.iter().all(|learner| !learner.in_reach || learner.is_caught_up());
     let is_due = |(id, node): &(&ReplicaId, &Member)| {
@@ -102,6 +108,7 @@ pub(crate) async fn take_membership_step(
         }
         MembershipStep::ChangeVoters { leaving, joining } => (leaving, joining),
     };
+
     let old = consensus.roster().voters();
     let new = &(&old - &leaving) | &joining;
     wait_until_applied(consensus, &new, &joining, timeout).await?;

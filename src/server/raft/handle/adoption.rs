@@ -37,9 +37,11 @@ impl Restores {
             if version == 0 || swept_at == now {
                 continue;
             }
+
             let Ok(images) = self.list_staged_images(move |id| table.is_move_over(id)).await else { continue };
             images.iter().for_each(|digest| self.replica.link.applier.discard_prepared_backup(digest));
             if !images.is_empty() {
+                // A replica that is behind may still need the image, even if its entry is purged here.
                 if !self.have_all_applied(purged).await {
                     continue;
                 }

@@ -145,9 +145,11 @@ impl Consensus {
         let Parts { wal, recovered, snapshots, new_store, machine, transport, publisher, clock, metrics, tasks, fatal } =
             parts;
         let raft_config = settings::build_raft_config(&options)?;
+        // A rolled-back member may have forgotten a vote, so it could vote twice in one term.
         if snapshots.is_rolled_back()? {
             return Err(rollback::rolled_back_error().into());
         }
+
         let log = LogStore::new(wal.clone(), &recovered)?;
         let snapshots = Snapshots::new(
             &options,
@@ -158,6 +160,7 @@ impl Consensus {
             metrics.clone(),
         );
         let restored = restore_or_fetch(&snapshots, &log, fetch_transport).await?;
+
         let agreement = Agreement::new(snapshots.load_suspect_flag()?);
         let applier = Arc::new(Applier::new(
             restored,
@@ -172,11 +175,13 @@ impl Consensus {
                 fatal: fatal.clone(),
             },
         ));
+
         let network = Network::new(transport.clone(), log.clone(), metrics.peers.clone());
         let start_raft = || {
             let state_machine = StateMachine { applier: applier.clone(), snapshots: snapshots.clone() };
             Raft::new(options.id, raft_config.clone(), network.clone(), log.clone(), state_machine)
         };
+        // Raft applies the committed entries before it returns, so one that cannot be applied would hang the start.
         let started = tokio::select! {
             biased;
             raft = start_raft() => Some(raft),
@@ -188,6 +193,7 @@ impl Consensus {
             // A committed entry needs something that only other members have. We can ask them once Raft is running.
             None => {
                 applier.blockage.unmark(|index| !applier.progress().covers(index));
+                // Otherwise the second start would wait at the same entry.
                 log.forget_committed();
                 start_raft().await
             }
@@ -195,6 +201,7 @@ impl Consensus {
         let raft = raft.map_err(start_error)?;
         // Until Raft first publishes its metrics, they show an empty log and no members.
         raft.metrics().changed().await.map_err(start_error)?;
+
         let heard = LeaderContact::new(clock.clone(), LEADER_SILENCE_FACTOR * options.election_max);
         let link = Arc::new(Link {
             id: options.id,
@@ -211,6 +218,7 @@ impl Consensus {
             #[cfg(feature = "planted-bugs")]
             acceptances: network.acceptances.clone(),
         });
+
         let answering = TaskSet::new();
         let batcher = Batcher::start(link.clone(), clock, metrics.clone(), &answering);
         let (done, recovered) = watch::channel(false);
@@ -254,6 +262,7 @@ impl Consensus {
         tasks.spawn_until_stop("rollback watch", rollback::exit_when_rolled_back(replica.clone(), fatal.clone()));
         let (lead, leading) = watch::channel(None);
         tasks.spawn_until_stop("raft watch", leadership::monitor_raft_state(replica.clone(), lead, fatal));
+
         let roster = Arc::new(Roster::new(replica.clone()));
         let leadership = Arc::new(Leadership::new(replica.clone(), roster.clone(), leading));
         let reachability = Arc::new(Reachability::new(replica.clone(), roster.clone(), leadership.clone()));
@@ -272,6 +281,7 @@ impl Consensus {
         tasks.spawn_until_stop("damage repair", repairs.clone().run_repair_loop());
         tasks.spawn_until_stop("stuck entries", unblock::run(repairs.clone(), integrity.clone()));
         tasks.spawn_until_stop("scrub", disk_scrub::run(repairs.clone()));
+
         let questions = Questions::new(replica.clone(), roster.clone());
         let storage = Storage { replica: replica.clone() };
         let inner = Inner {
@@ -412,6 +422,7 @@ impl Consensus {
     pub async fn shutdown(&self) {
         self.0.leadership.resign().await;
         self.0.replica.batcher.drain(self.0.replica.options.election_max).await;
+        // Set this first, or `monitor_raft_state` would take the end of Raft for a fatal fault.
         self.0.replica.shutting_down.store(true, Ordering::SeqCst);
         drop(self.0.replica.link.raft.shutdown().await);
         self.0.replica.request_tasks.stop(TASK_STOP_TIMEOUT).await;

@@ -79,6 +79,7 @@ async fn check_files(repairs: &Repairs) -> Result<u64, Fault> {
             damaged += 1;
         }
     }
+
     if let Err(fault) = read_newest_snapshot_with_values(repairs).await {
         tracing::debug!(%fault, "the newest snapshot needs damaged values");
         snapshots.mark_outdated();
@@ -120,15 +121,18 @@ async fn mend_snapshots(repairs: &Repairs, damaged_snapshots: u64) -> Result<(),
         snapshots.snapshot_applied_state(&link.raft, &link.applier, SNAPSHOT_TIMEOUT).await?;
     }
     repairs.report.lock().repaired += damaged_snapshots;
+
     let Some(purged) = link.log.purged_position() else { return Ok(()) };
     let (store, voided) = (snapshots.store().clone(), link.applier.blockage.list_voided());
     let tidy_up = move || {
+        // An entry that is still in the log may be applied again, and then needs its marker to be voided again.
         let mut past = voided.into_iter().filter(|(index, _)| *index <= purged.index);
         past.try_for_each(|(index, position)| store.set_voided(index, position, false))?;
         store.second_newest_verified()
     };
     let older = snapshots.run_blocking(tidy_up).await?.snapshot;
     link.applier.blockage.forget_amendments_up_to(purged.index);
+
     // After a snapshot was received, the older one no longer reaches the log.
     if level >= FEATURE_LEVEL_0_5 && older.is_none_or(|older| older.meta.last.index < purged.index) {
         repairs.replica.ensure_writable()?;

@@ -134,9 +134,12 @@ impl<'a> Eraser<'a> {
     pub(crate) async fn replace_log_and_snapshots(self, last_value_file: u64) -> Result<(), EraseError> {
         let (wal, snapshots) = (self.0.wal().clone(), &self.replica().snapshots);
         let segment = wal.cut_segment()?;
+        // Two snapshots are kept, and the log is purged only up to the older one, so it takes two new ones.
         let older_snapshot = self.write_newer_snapshot().await?;
+        // Otherwise the log could be kept for a follower that is behind.
         self.replica().erased_index.store(older_snapshot, Ordering::Relaxed);
         self.write_newer_snapshot().await?;
+
         self.wait_until_deleted(move || wal.find_segment_before(segment)).await?;
         self.unstage_files().await?;
         let snapshots = Arc::clone(snapshots);
@@ -153,6 +156,8 @@ impl<'a> Eraser<'a> {
         let list =
             move || Ok(store.list_staged()?.into_iter().map(|file| (file, read_move_id(&store, &file))).collect());
         let staged: Vec<_> = self.run_blocking(list).await?;
+
+        // A member that has logged a restore or a move cannot get past that entry without the file.
         let deadline = self.now() + QUORUM_PATIENCE;
         while !staged.is_empty() && !restores.have_all_applied(self.0.state().purged).await {
             if self.now() >= deadline {
@@ -160,8 +165,10 @@ impl<'a> Eraser<'a> {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+
         // The image of a move is removed by the task that knows whether the move is over.
         for (digest, _) in staged.into_iter().filter(|(_, move_id)| move_id.is_none()) {
+            // The log does not refer to the file of a restore that is not yet activated, so `unstage` would remove it.
             let awaited = *self.replica().snapshots.staging().awaited.lock();
             if let Some((_, until)) = awaited.filter(|(awaited, until)| *awaited == digest && self.now() < *until) {
                 let minutes = until.saturating_sub(self.now()).as_secs().div_ceil(60);

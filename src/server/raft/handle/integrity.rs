@@ -86,6 +86,7 @@ impl Integrity {
         let voters = self.roster.voters();
         let mut others = self.roster.list();
         others.remove(&own);
+
         let asked = others.iter().map(|(&id, member)| {
             let peer = Peer { id, member: member.clone() };
             async move {
@@ -97,6 +98,7 @@ impl Integrity {
         let answers: Vec<Option<(MemberId, u128)>> = join_all(asked).await;
         let hashes = answers.into_iter().flatten().chain([(own, hash)]).collect();
         self.replica.metrics.state_comparisons.inc();
+
         let told = compute_verdicts(at.index, &voters, &hashes).into_iter().map(|(id, verdict)| {
             let member = others.get(&id).cloned();
             async move {
@@ -127,6 +129,7 @@ impl Integrity {
                     continue;
                 }
                 DivergenceStatus::Sound => self.replica.snapshots.store_suspect_flag(false).await,
+                // Only a comparison may clear the flag. Otherwise a restart would serve an unconfirmed state.
                 DivergenceStatus::Undecided | DivergenceStatus::Rebuilt => {}
             }
             if standing.changed().await.is_err() {
@@ -137,13 +140,18 @@ impl Integrity {
 
     async fn rebuild_from_peer(&self) -> Result<(), String> {
         let link = &self.replica.link;
+        // Store the flag first, so that a restart during the rebuild does not serve the diverged state.
         self.replica.snapshots.store_suspect_flag(true).await;
+
+        // A leader that stops applying would answer no write, so it must hand over before it pauses.
         if link.is_leader() {
             self.leadership.transfer().await;
             if link.is_leader() {
                 return Err("no other voter takes the lead from it".to_owned());
             }
         }
+
+        // The state can only be replaced at exactly the snapshot's entry, so apply must not run past that.
         let at_least = link.applier.pause();
         self.request_snapshot_from(link.agreement.findings().majority_members, at_least).await
     }
@@ -177,9 +185,11 @@ impl Integrity {
         within: Duration,
     ) -> Result<SnapshotOf<Types, SnapshotHandle>, Failure> {
         let Replica { link, snapshots, .. } = &*self.replica;
+        // The receiver replaces its state with this one, so a divergence here would spread.
         if self.divergence_status() != DivergenceStatus::Sound {
             return Err(Failure::not_proposed(Why::Diverged));
         }
+
         let not_ready = || Failure::not_proposed(Why::NotReady);
         // The other member may find a peer that is further along, or less damaged.
         let caught_up = tokio::time::timeout(CATCH_UP_TIMEOUT, link.wait_until_applied(at_least)).await;
@@ -224,6 +234,9 @@ impl Integrity {
                 Ok((restored, local, import))
             })
             .await?;
+
+        // Raft does not know of this snapshot and goes on with the next entry, so apply must first reach exactly the
+        // snapshot's entry. An outvoted member applies its log up to there, and a blocked one skips it.
         let is_outvoted = self.divergence_status() == DivergenceStatus::Outvoted;
         if is_outvoted {
             applier.resume_up_to(at.index);
@@ -244,6 +257,7 @@ impl Integrity {
             () = skip_log => {}
             applied = apply_log => applied.map_err(|_| Fault::Invariant("this member is ending".into()))?,
         }
+
         let agreed = self.replica.link.agreement.findings().agreed_index;
         let publishing = snapshots.clone();
         let replaced = snapshots
@@ -252,6 +266,8 @@ impl Integrity {
                     return Ok(false);
                 }
                 import.publish()?;
+                // Snapshots after the last agreed entry may hold the diverged state, which a restart would load. They
+                // go only now that the peer's is on disk, so that a crash leaves one to start from.
                 publishing.store().discard(|id| is_outvoted && id.index > agreed && id.index != at.index)?;
                 publishing.set_newest(local);
                 if is_outvoted {
@@ -263,6 +279,7 @@ impl Integrity {
         if !replaced {
             return Err(Fault::Invariant(format!("this member has gone past entry {}", at.index)));
         }
+
         tracing::info!(at = at.index, agreed, "rebuilt this member's state from a peer's snapshot");
         if is_outvoted {
             self.replica.link.agreement.mark_rebuilt();

@@ -187,6 +187,7 @@ pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sende
         };
         let term = leads.then_some(term);
         lead.send_if_modified(|leading| std::mem::replace(leading, term) != term);
+
         let now = link.leader_contact.clock.monotonic();
         leads_since = if leads { leads_since.or(Some(now)) } else { None };
         let heard = match leads_since {
@@ -198,17 +199,21 @@ pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sende
             None => link.leader_contact.is_recent(),
         };
         link.has_lost_quorum.store(leads && !heard, Ordering::Relaxed);
+
         metrics.has_leader.set(i64::from(leader.is_some() && heard));
         metrics.is_leader.set(i64::from(leads && heard));
         if leader.is_some() && leader != known {
             metrics.leader_changes.inc();
             known = leader;
         }
+
+        // Silence changes nothing in Raft's server metrics, so only the timer reveals a lost quorum.
         tokio::select! {
             changed = server.changed() => if changed.is_err() { break },
             _ = looks.tick() => {}
         }
     }
+
     if !replica.is_shutting_down() {
         let why = link.raft.metrics().borrow_watched().running_state.clone();
         let why = why.map_or_else(|error| error.to_string(), |()| "for no known reason".into());

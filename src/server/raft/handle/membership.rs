@@ -128,10 +128,12 @@ impl Membership {
     /// vote stay as learners.
     pub(crate) async fn set_voters(&self, old: BTreeSet<MemberId>, new: BTreeSet<MemberId>) -> Result<(), Failure> {
         let _one_at_a_time = self.change_lock.try_lock().map_err(|_| Rejection::ChangeInProgress)?;
+        // `new` was planned from `old`, so it would undo any change that was made since.
         if require_stable_voters(&self.replica.link.raft.metrics().borrow_watched())? != old {
             return Err(Rejection::ChangeInProgress.into());
         }
         self.require_reachable_quorum(&new, false).await?;
+
         // With this flag, a member would get its vote back at once.
         let mut flagged = self.roster.list();
         flagged.retain(|id, member| old.contains(id) && !new.contains(id) && member.incarnation.has_auto_promote());
@@ -150,6 +152,7 @@ impl Membership {
         if !self.replica.link.is_leader() {
             return Err(Failure::not_proposed(Why::NoLeader));
         }
+
         // Wait without the lock, because the learner may still have to join, which is a change too.
         match change {
             Change::Promote { id, max_lag, wait_ms } => {
@@ -160,6 +163,7 @@ impl Membership {
             }
             _ => {}
         }
+
         let Ok(_one_at_a_time) = self.change_lock.try_lock() else {
             return Err(Rejection::ChangeInProgress.into());
         };
@@ -204,10 +208,14 @@ impl Membership {
             .or_else(|| find(&|_, other| other.incarnation.is_awaiting_join() && other.name == member.name))
             .or_else(|| find(&|_, other| other.incarnation.is_awaiting_join() && other.peer_url == member.peer_url));
         let Some((&id, other)) = found else { return self.add_learner(id, member).await };
+
+        // Another data directory lacks the member's log and vote, so it must not take over the member's id.
         let is_same = other.incarnation.is_same_directory(member.incarnation) || other.incarnation.is_awaiting_join();
-        if !is_same || known.iter().any(|(other_id, other)| *other_id != id && other.name == member.name) {
+        let is_name_taken = || known.iter().any(|(other_id, other)| *other_id != id && other.name == member.name);
+        if !is_same || is_name_taken() {
             return Err(Rejection::MemberExists(member.name).into());
         }
+
         let mut member = match other.incarnation.has_auto_promote() {
             true => Member { incarnation: member.incarnation.with_auto_promote(), ..member },
             false => member,
@@ -253,10 +261,13 @@ impl Membership {
         if !is_member {
             return Err(member_not_found_error(id));
         }
+
+        // A learner is part of no quorum, so removing it cannot cost the cluster its majority.
         if !voters.contains(&id) {
             self.submit_change(ChangeMembers::RemoveNodes([id].into())).await?;
             return Ok(id);
         }
+
         let rest: BTreeSet<MemberId> = voters.iter().copied().filter(|voter| *voter != id).collect();
         self.require_reachable_quorum(&rest, force).await?;
         if id == self.replica.link.id {
@@ -276,6 +287,7 @@ impl Membership {
         }
         let rest: BTreeSet<MemberId> = voters.iter().copied().filter(|voter| *voter != old).chain([new]).collect();
         self.require_reachable_quorum(&rest, false).await?;
+        // A leader cannot complete its own removal. `NoLeader` makes `change` try again with the next leader.
         if old == self.replica.link.id {
             self.leadership.transfer().await;
             return Err(Failure::not_proposed(Why::NoLeader));
@@ -325,6 +337,7 @@ impl Membership {
                 if state.matched.is_some() && state.in_reach && lag <= max_lag {
                     return Ok(Some(Peer { id, member: state.member.clone() }));
                 }
+
                 // A newly elected leader has not heard from any member yet.
                 let unheard = || clock.monotonic().saturating_sub(began);
                 let silence = state.last_contact_ms.map_or_else(unheard, Duration::from_millis);
@@ -336,6 +349,7 @@ impl Membership {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
+
         let waited = tokio::time::timeout(wait, waiting).await;
         let Some(learner) = waited.unwrap_or_else(|_| Err(learner_behind_error(lag, true)))? else { return Ok(()) };
         // Promoting a learner that has just stopped could cost the cluster its majority.
@@ -352,6 +366,7 @@ impl Membership {
         loop {
             let states = self.roster.local_states().ok_or(Failure::not_proposed(Why::NoLeader))?;
             let in_reach = states.iter().filter(|state| voters.contains(&state.id) && state.in_reach).count();
+            // Not even `force` may remove the last voter, because nothing could ever be committed again.
             if !voters.is_empty() && (in_reach >= needed || force) {
                 return Ok(());
             }
@@ -473,6 +488,7 @@ fn map_write_error(error: ClientWriteError<Types>) -> Failure {
             ChangeMembershipError::LearnerNotFound(missing) => member_not_found_error(missing.node_id),
             other => Fault::Invariant(format!("membership change: {other}")).into(),
         },
+        // The entry was appended here, so another member may have it and commit it as the next leader.
         ClientWriteError::LogEntryDiscarded(_) => {
             Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown }
         }

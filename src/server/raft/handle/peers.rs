@@ -47,9 +47,11 @@ impl Responder<'_> {
         let call = codec::decode::<Call>("peer's request", &request).map_err(to_transport_error)?;
         let is_for_raft =
             matches!(call, Call::Vote(_) | Call::PreVote(_) | Call::TransferLeader(_) | Call::Heartbeat(_));
+        // A rolled-back member may have forgotten its vote, and must not vote again before the process ends.
         if is_for_raft && !replica.takes_part_in_raft() {
             return Err(to_transport_error("this member shuts down"));
         }
+
         match call {
             Call::Vote(vote) => encode_response(&self.answer_vote(vote).await?.to_wire()),
             Call::PreVote(vote) => {
@@ -66,6 +68,8 @@ impl Responder<'_> {
                 let response = replica.link.raft.append_entries(beat).await.map_err(to_transport_error)?;
                 match response {
                     Ok(_) => replica.link.leader_contact.record(),
+                    // A heartbeat names an entry that this member has acknowledged, so a conflict means that its disk
+                    // has lost that entry.
                     Err(AppendError::Conflict { .. }) => replica.rolled_back.cancel(),
                     Err(AppendError::HigherVote(_)) => {}
                 }
@@ -201,11 +205,14 @@ impl Responder<'_> {
 
     /// Refuses an unwanted snapshot before any of it is sent.
     async fn open_spool(self, head: &Head) -> Result<Spool, TransportError> {
+        // openraft panics if it is given a snapshot that contradicts the committed log or the sender's vote.
         match &head.purpose {
             Purpose::Install(vote) => {
                 let Some(last) = head.meta.last_log_id else { return Err(to_transport_error("a snapshot of nothing")) };
                 let committed = self.0.replica().link.raft.metrics().borrow_watched().local_committed;
-                if committed.is_some_and(|committed| last > committed && last.index <= committed.index) {
+                let contradicts_committed =
+                    committed.is_some_and(|committed| last > committed && last.index <= committed.index);
+                if contradicts_committed {
                     return Err(to_transport_error("the snapshot contradicts what is committed here"));
                 }
                 if !vote.committed || last.leader_id > vote.leader_id {
@@ -234,7 +241,9 @@ impl Responder<'_> {
                 let snapshot = Snapshot { meta: head.meta, snapshot: SnapshotHandle::Received(import.into()) };
                 let link = &self.0.replica().link;
                 link.leader_contact.record();
-                // Raft installs it after the entries that it has already passed on to be applied.
+
+                // Raft installs it after the entries that it has already passed on to be applied. If one of those is
+                // stuck on a damaged value, it must be skipped, or the snapshot would wait behind it.
                 let skip_stuck_entries = async {
                     link.applier.blockage.wait_until_blocked().await;
                     link.applier.abandon_state_for(index);

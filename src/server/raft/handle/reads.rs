@@ -46,6 +46,7 @@ impl Reads {
 
     pub(super) async fn wait_for_barrier(&self, timeout: Duration) -> Result<(), Failure> {
         self.replica.ensure_ready()?;
+        // No other member can depose a sole voter, so it has already applied every acknowledged write.
         if self.replica.link.is_leader_and_sole_voter() || mutant::is_active(Mutant::LocalReads) {
             return Ok(());
         }

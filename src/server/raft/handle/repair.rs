@@ -167,12 +167,15 @@ impl Repairs {
     /// Answers `Call::FindCopies`.
     pub(super) async fn find_copies(&self, namespace: NamespaceId, places: Vec<Place>) -> Option<Copies> {
         let (link, state) = (&self.replica.link, self.replica.state());
+        // The asker has no hash to check an older version against, so it would accept a diverged copy.
         if link.agreement.divergence_status() != DivergenceStatus::Sound {
             return None;
         }
+
         // A member that needs a snapshot gets none while the asker waits for its answer.
         let is_final = state.applied >= state.committed && !link.applier.has_long_command()
             || link.applier.blockage.find_stuck().is_some_and(|stuck| stuck.fault.is_value_lost());
+
         let Some(reader) = link.applier.readers().get(namespace) else {
             return Some(Copies::without_store(&places, is_final));
         };
@@ -194,6 +197,7 @@ impl Repairs {
             if is_requested || stores.is_empty() {
                 (schedule.pause, schedule.next_round) = Default::default();
             }
+
             let has_round = !stores.is_empty() && self.replica.clock().monotonic() >= schedule.next_round;
             if has_round && let Err(fault) = self.run_round(stores, &mut schedule).await {
                 tracing::warn!(%fault, "failed to repair damaged data, will retry");
@@ -216,6 +220,7 @@ impl Repairs {
         let (Replica { snapshots, link, .. }, clock) = (&*self.replica, self.replica.clock());
         schedule.pause = (schedule.pause * 2).clamp(POLL_INTERVAL / 2, SEARCH_PAUSE_MAX);
         schedule.next_round = clock.monotonic() + schedule.pause;
+
         let own = Arc::clone(&stores);
         snapshots.run_blocking(move || own.iter().try_for_each(|(_, repair)| repair.salvage())).await?;
         let mut lacked_by_all = Vec::new();
@@ -225,10 +230,14 @@ impl Repairs {
         if clock.monotonic() >= schedule.next_own_search && !self.search_own_files(Arc::clone(&stores)).await? {
             schedule.next_own_search = clock.monotonic() + SEARCH_PAUSE_MAX;
         }
+
+        // A record is not lost while this member's own files may still have it. Marking it as lost would allow a
+        // snapshot, and then the purge of its last copy.
         for ((_, repair), mut lost) in stores.iter().zip(lacked_by_all) {
             repair.list_wanted(Some(Search::NotHere)).iter().for_each(|open| _ = lost.remove(open));
             repair.advance_search(&Vec::from_iter(lost), Search::Lost);
         }
+
         // Members of earlier releases send no copies, and until they are upgraded this one can send them no snapshot.
         let is_unrepaired = || stores.iter().any(|(_, repair)| !repair.list_wanted(None).is_empty());
         if link.applier.feature_level() < FEATURE_LEVEL_0_5 && is_unrepaired() {
@@ -248,12 +257,16 @@ impl Repairs {
     async fn ask_peers(&self, namespace: NamespaceId, repair: &Repair) -> Result<BTreeSet<Place>, Fault> {
         let (wanted, mut voters, now) =
             (repair.list_wanted(None), self.roster.voters(), self.replica.clock().monotonic());
+        // A voter that waits for this member's snapshot cannot answer, and the snapshot waits for this search.
         voters.retain(|id| self.stateless.lock().get(id).is_none_or(|asked| now > *asked + STATELESS_TIME));
+
         let ask = async |peer: Peer| (voters.contains(&peer.id), self.ask_peer(peer, namespace, repair, &wanted).await);
         let mut answers: FuturesUnordered<_> = self.roster.other_members().map(ask).collect();
         let mut lacked_by_all = BTreeSet::from_iter(wanted.iter().copied());
         while let Some((is_voter, lacking)) = answers.next().await {
             let lacking = lacking?;
+            // A voter that has not answered lists nothing as lacking, so no record is given up while it may have a
+            // copy. Learners are asked for copies, but one that is down must not hold snapshots back.
             if is_voter && !LaterMutant::RepairGivesUpEarly.is_active() {
                 lacked_by_all.retain(|place| lacking.contains(place));
             }
@@ -316,15 +329,18 @@ impl Repairs {
         if counts.repaired_records > 0 {
             tracing::info!(versions = counts.repaired_records, "repaired damaged data");
         }
+        // The newest snapshot may still refer to the damaged blocks, which the next start would read.
         if counts.found_blocks > 0 || counts.repaired_records > 0 {
             snapshots.mark_outdated();
         }
+
         let mut losses = Vec::new();
         if !stores.is_empty() {
             let count = move || Ok(stores.iter().map(|(id, repair)| (*id, repair.count_losses())).collect());
             losses = snapshots.run_blocking(count).await.unwrap_or_default();
         }
         let is_repairing = self.report.lock().update(counts.repaired_records, losses, link.applier.feature_level());
+        // A snapshot would let the log and older snapshots go, and they may have the last copy of a record.
         snapshots.set_repairing(is_repairing || link.applier.blockage.is_blocked());
         if snapshots.store().take_failed_read() && !snapshots.is_outdated() {
             self.is_scrub_urgent.store(true, Ordering::Relaxed);

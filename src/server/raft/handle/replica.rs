@@ -157,6 +157,7 @@ pub(super) async fn retry_until_leader<T, F: Future<Output = Result<T, Failure>>
 ) -> Result<T, Failure> {
     let retrying = async {
         loop {
+            // An attempt with an unknown outcome may have taken effect, so it must not be repeated.
             match attempt().await {
                 Err(Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::NotProposed }) => {}
                 settled => return settled,
@@ -165,5 +166,6 @@ pub(super) async fn retry_until_leader<T, F: Future<Output = Result<T, Failure>>
         }
     };
     let settled = tokio::time::timeout(timeout, retrying).await;
+    // The timeout may have interrupted an attempt that the leader has already received.
     settled.unwrap_or(Err(Failure::Unavailable { why: Why::Timeout, outcome: Outcome::Unknown }))
 }

@@ -109,6 +109,8 @@ impl Restores {
             };
             match sent {
                 Ok(()) => None,
+                // A member that has only missed the file can fetch it later. One that rejects it could not apply the
+                // entry, so a single rejection stops the restore.
                 Err(Failure::Rejected(rejection)) => Some(Err(rejection.into())),
                 Err(failure) => {
                     tracing::warn!(member = name, %failure, "failed to send the backup to a member for a restore");
@@ -148,9 +150,12 @@ impl Restores {
     /// Removes the files of earlier restores, then stages this one and loads it as a trial.
     pub(super) async fn stage_locally(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<(), Failure> {
         let (store, digest) = (self.replica.snapshots.store().clone(), import.summary().digest);
+        // A member that is behind may still need the file of an entry that is purged here. The image of a move is left
+        // to `remove_images_of_past_moves`, because the entry that adopts it may still arrive.
         if self.have_all_applied(self.replica.state().purged).await {
             self.unstage_unless_logged(move |staged| *staged != digest && read_move_id(&store, staged).is_none()).await;
         }
+
         // Staging on the other members may take this long, and so may the activation.
         let until = self.replica.clock().monotonic() + 2 * STAGE_TIMEOUT;
         *self.replica.snapshots.staging().awaited.lock() = Some((digest, until));
@@ -295,6 +300,7 @@ impl Restores {
         let proposals = vec![Proposal { caller: Caller::System, idempotency: None, command }];
         let proposed_at_ms = self.find_log_time(wall_ms).await?;
         let bytes = Batch { proposed_at_ms, wall_ms, proposals }.encode(self.replica.link.applier.feature_level())?;
+
         // It bypasses the batcher, so that nothing else is in its entry.
         let write = self.replica.link.raft.client_write(LogBatch { bytes: bytes.into() });
         let unknown = |why| Failure::Unavailable { why, outcome: Outcome::Unknown };
@@ -304,8 +310,10 @@ impl Restores {
             Err(RaftError::APIError(openraft::errors::ClientWriteError::ForwardToLeader(_))) => {
                 return Err(Failure::not_proposed(Why::NoLeader));
             }
+            // The entry may have been appended, and then the next leader may still commit it.
             Err(_) => return Err(unknown(Why::NoLeader)),
         };
+
         match outcomes.into_iter().next().map(|outcome| outcome.result) {
             Some(Ok(Reply::Restored { revision })) => Ok(revision),
             Some(Err(rejection)) => Err(rejection.into()),

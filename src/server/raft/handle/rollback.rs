@@ -21,6 +21,7 @@ pub(super) fn rolled_back_error() -> Fault {
 /// Waits until a heartbeat reveals a rollback. Then marks the data directory, and ends the process.
 pub(super) async fn exit_when_rolled_back(replica: Arc<Replica>, fatal: Fatal) {
     replica.rolled_back.cancelled().await;
+    // The marker keeps a restart from rejoining. Even without it, this process must not go on.
     if let Err(fault) = replica.snapshots.mark_rolled_back().await {
         tracing::warn!(%fault, "failed to mark the data directory as rolled back");
     }

@@ -102,6 +102,7 @@ impl Roster {
         }
         let server = self.replica.link.server_metrics.borrow_watched();
         let known = |nodes: &openraft::alias::StoredMembershipOf<Types>| nodes.get_node(&id).is_some();
+        // A member shuts down when it is told `false`, and a removal that is not committed may still be undone.
         Some(known(&server.membership_config) || known(&server.committed_membership_config))
     }
 

@@ -39,6 +39,8 @@ impl Storage {
             .run_blocking(move || log.read_raw_entries(from, applied.saturating_add(1), bytes_max))
             .await;
         let mut entries = read.unwrap_or_else(|| Err(Fault::Invariant("reading the log panicked".to_owned())))?;
+
+        // The log still has voided proposals as they were written. A backup would replay writes that were refused.
         let voided = self.replica.link.applier.blockage.list_voided();
         for logged in &mut entries {
             logged.bytes = entry::without_voided(logged, &voided)?;
@@ -92,6 +94,7 @@ impl Storage {
         loop {
             applier.wait_for_long_commands().await;
             let machines = applier.lock_whole_machines()?;
+            // Another long command may have begun before the lock was taken, and its store is detached meanwhile.
             if !applier.readers().ids().into_iter().any(|id| applier.is_applying_long_command(id)) {
                 return Ok(machines.image());
             }

@@ -43,6 +43,8 @@ pub(super) fn find_fate(replica: &Replica, proposal: ProposalId) -> ProposalFate
         return ProposalFate::Voided;
     }
     match applier.blockage.find_stuck() {
+        // While the value may still be repaired, this member may yet apply the proposal unchanged. It must not report
+        // `Stuck` then, because that lets the others amend it.
         Some(stuck) if stuck.proposal == proposal && stuck.fault.is_value_lost() => {
             ProposalFate::Stuck { may_have_applied: replica.link.log.had_entry_at_startup(index) }
         }
@@ -54,13 +56,19 @@ pub(super) fn find_fate(replica: &Replica, proposal: ProposalId) -> ProposalFate
 
 /// `fates` has the answers of this member and of the others.
 fn choose_way(own: MemberId, voters: &BTreeSet<MemberId>, fates: &BTreeMap<MemberId, ProposalFate>) -> Way {
+    // A member that has voided the proposal never takes that back, so all must follow or their states would differ.
     if fates.values().any(|fate| *fate == ProposalFate::Voided) {
         return Way::Void;
     }
+
+    // Once any member has applied it, even a learner, its client may have the reply, so it must not be amended.
     let ahead: Vec<_> = fates.iter().filter(|(_, fate)| **fate == ProposalFate::Applied).map(|(id, _)| *id).collect();
     if !ahead.is_empty() {
         return Way::RebuildFrom(ahead);
     }
+
+    // Amending needs every voter, not just a majority: one that is silent or pending may have the value, or may have
+    // applied the proposal already.
     let ask = |voter| {
         if let Some(ProposalFate::Stuck { may_have_applied }) = fates.get(voter) {
             Some(*may_have_applied)
@@ -69,6 +77,7 @@ fn choose_way(own: MemberId, voters: &BTreeSet<MemberId>, fates: &BTreeMap<Membe
         }
     };
     match voters.iter().map(ask).collect::<Option<Vec<bool>>>().filter(|_| voters.contains(&own)) {
+        // It may have been acknowledged before a restart, so its writes must be kept.
         Some(may_have_applied) if may_have_applied.contains(&true) => Way::DropReads,
         Some(_) => Way::Void,
         None => Way::Wait,
@@ -113,16 +122,19 @@ async fn take_next_step(repairs: &Repairs, integrity: &Integrity) -> Result<(), 
         // The snapshot for which the state was given up has not been installed.
         return integrity.request_snapshot_from(roster.list().into_keys().collect(), through).await;
     }
+
     let Some(Stuck { proposal, fault, was_amended, .. }) = blockage.find_stuck() else { return Ok(()) };
     let answers = join_all(roster.other_members().map(|peer| ask_for_fate(replica, peer, proposal))).await;
     let fates = answers.into_iter().flatten().chain([(link.id, find_fate(replica, proposal))]).collect();
     let (index, position) = proposal;
+
     match choose_way(link.id, &roster.voters(), &fates) {
         Way::RebuildFrom(ahead) => {
             let applied = link.applier.progress().applied.map_or(0, |at| at.index);
             return integrity.request_snapshot_from(ahead, applied.max(index)).await;
         }
         Way::Void => {
+            // Store the marker first, or a restart could apply a write whose client was told that it had failed.
             let store = replica.snapshots.store().clone();
             let marked = replica.snapshots.run_blocking(move || store.set_voided(index, position, true)).await;
             marked.map_err(|fault| fault.to_string())?;
@@ -132,6 +144,7 @@ async fn take_next_step(repairs: &Repairs, integrity: &Integrity) -> Result<(), 
         Way::DropReads if blockage.find_amendment(proposal).is_none() => {
             blockage.add_amendment(proposal, Amendment::DropReads);
         }
+        // It has failed even without the reads for its reply, so its writes depend on the lost value.
         Way::DropReads if was_amended => {
             let detail = format!(
                 "entry {index} may have been acknowledged, but cannot be applied again: {fault}. Run `tenure recover` \
