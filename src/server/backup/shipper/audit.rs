@@ -57,6 +57,7 @@ impl GroupShipper {
     /// A restore takes the timeline that began last. If that is a clone's, nothing in this store's own timeline shows it.
     /// Starting another one would not help, because the clone would do the same.
     async fn report_later_timeline(&self, own: Timeline) -> Result<(), BackupError> {
+        // If the cluster has changed its timeline during the request, the later one may be its own.
         let later = own.find_later(&self.place).await?.filter(|_| self.read_timeline() == own);
         self.alarms.lock().later_timeline = later.map(|later| {
             format!(
@@ -80,10 +81,13 @@ impl GroupShipper {
             if is_leader || leadership.name().is_some() {
                 led_at = now;
             }
+            // Without a leader, the last writes may never be shipped, and no alarm would say so unless the replicas
+            // check.
             let is_responsible = is_leader || now.saturating_sub(led_at) >= LEADERLESS_DELAY;
             if !self.is_responsible.send_replace(is_responsible) && is_responsible && !is_leader {
                 self.audit_wakeup.notify_one();
             }
+
             let (progress, mut lag) = (*self.consensus.reads().watch_applied().borrow(), self.lag.lock());
             // There is nothing to back up before the first command.
             if let Some(applied) = progress.applied.filter(|_| progress.now_ms > 0) {
@@ -94,6 +98,7 @@ impl GroupShipper {
             }
             let behind = if is_responsible { lag.measure(now) } else { Duration::ZERO };
             drop(lag);
+
             let alarm = self.alarms.lock().most_urgent_alarm(now, behind, is_leader, &timeout);
             self.metrics.backup_lag.set(behind.as_secs_f64());
             (self.told)(alarm.filter(|_| is_responsible));

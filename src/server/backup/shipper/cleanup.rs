@@ -24,6 +24,7 @@ impl GroupShipper {
         drop(self.place.remove_unfinished_files(&work.full_object_name("image", false)).await);
         for marker in catalog.upload_markers.iter().map(|name| work.full_object_name(name, false)) {
             match self.place.abort_upload(&marker).await {
+                // The marker is deleted only after the abort, because the next pass needs it to find the upload.
                 Ok(()) => self.delete_objects(work, &[marker], String::clone).await,
                 Err(error) => {
                     tracing::warn!(group = self.group, "cannot abort an unfinished upload; its parts remain: {error}")
@@ -44,6 +45,7 @@ impl GroupShipper {
     }
 
     fn has_time_left(&self, work: &TermState, begun: Duration) -> bool {
+        // Images are added by the task that cleans up, and writes may be unrestorable until a requested one is there.
         self.clock.monotonic() < begun + TIME_BUDGET && !work.wants_image.load(Ordering::Relaxed)
     }
 
@@ -54,6 +56,7 @@ impl GroupShipper {
         let image_index = catalog.newest_verified_image().map_or(0, |image| image.index);
         while let Some(parts) = runs.pop().filter(|_| self.has_time_left(work, begun)) {
             match self.merge_segment_run(work, seal, parts).await {
+                // The caller deletes these, so they are listed only once the merged segment is stored.
                 Ok(()) => merged.extend_from_slice(parts),
                 Err(error @ BackupError::Store { .. }) => {
                     tracing::warn!(
@@ -62,6 +65,7 @@ impl GroupShipper {
                     );
                     break;
                 }
+                // A restore from the newest image needs these segments, so it cannot reach the latest writes.
                 Err(error) if parts.iter().all(|part| part.first > image_index) => {
                     tracing::warn!(
                         group = self.group,
@@ -81,12 +85,15 @@ impl GroupShipper {
         let mut all = fetched.try_next().await?.unwrap_or_default();
         while let Some(part) = fetched.try_next().await? {
             let end = all.entries.last().map_or(0, |entry| entry.index);
+            // A merged segment keeps only the first part's link to the log before it, so a restore could no longer see
+            // that the history changes here.
             if part.departs_from(all.find_history_at(end), end) {
                 return Err(BackupError::damaged(&first.object_name(), "the log after it is of another history"));
             }
             all.entries.extend(part.entries);
             all.revision = part.revision;
         }
+
         self.upload_segment(
             work,
             seal,

@@ -61,13 +61,18 @@ impl GroupShipper {
         if (segments.is_empty() && images.is_empty()) || LaterMutant::BackupSplicesHistories.is_active() {
             return Ok(origin);
         }
+
+        // Without the barrier, a leader that has been replaced would take its successor's objects for foreign ones.
         let confirmed = self.consensus.read_barrier(CONSENSUS_TIMEOUT).await;
         confirmed.map_err(|failure| BackupError::store("comparing the backup with the log", failure))?;
         let progress = *self.consensus.reads().watch_applied().borrow();
         let mut ends = segments.iter().map(|segment| segment.last).chain(images.iter().map(|image| image.index));
+        // Only committed entries are backed up, and this member has now applied all that were committed before the
+        // listing. So an object that ends later is not from this history.
         if ends.any(|end| !progress.covers(end)) {
             return Ok(Origin::Foreign);
         }
+
         for segment in segments {
             origin = origin.max(self.find_origin_of_segment(work, segment).await?);
         }
@@ -81,6 +86,8 @@ impl GroupShipper {
         let seal = self.get_or_load_keys(work).await?;
         let content = match rebuild::fetch_segment(&self.place, seal, &work.folder, segment).await {
             Ok(content) => content,
+            // A failed request says nothing about the object, so the caller asks again. An unreadable object stays so,
+            // and waiting for it would stop the backups for good.
             Err(error @ BackupError::Store { .. }) => return Err(error),
             Err(_) => return Ok(Origin::Unknown),
         };
@@ -122,13 +129,16 @@ impl GroupShipper {
             let is_new = |index, at_ms| Some(index) > checked && !work.own_objects.lock().contains(&(index, at_ms));
             let segments: Vec<_> = segments.iter().filter(|segment| is_new(segment.last, segment.at_ms)).collect();
             let images: Vec<_> = images.iter().filter(|image| is_new(image.index, image.at_ms)).collect();
+
             // After an error, the next audit brings the same objects again.
             let Ok(origin) = self.find_origin(work, &segments, &images).await else { continue };
             match origin {
                 Origin::Foreign => return,
+                // A restore from a newer image does not depend on the objects that could not be judged.
                 Origin::Unknown => work.request_image(),
                 Origin::Own => {}
             }
+
             let mut own = work.own_objects.lock();
             own.extend(segments.iter().map(|segment| (segment.last, segment.at_ms)));
             own.extend(images.iter().map(|image| (image.index, image.at_ms)));
@@ -137,10 +147,13 @@ impl GroupShipper {
             let listed_images = &listing.catalog.images;
             own.retain(|(index, _)| *index >= image_index || listed_images.iter().any(|image| image.index == *index));
             drop(own);
+
+            // Something that was shipped cannot be restored, and only a new image repairs that.
             if self.lag.lock().restorable_index() < Some(work.shipped_index()) {
                 work.image_check_wakeup.notify_one();
             }
         }
+        // Returning would tell the caller that there is another writer, and make it leave the timeline.
         std::future::pending().await
     }
 
@@ -153,6 +166,7 @@ impl GroupShipper {
             self.group
         );
         self.alarms.lock().foreign_history = Some(reason.clone());
+
         let mut reserved = None;
         while self.read_timeline() == work.timeline {
             let switch = async {
@@ -160,6 +174,7 @@ impl GroupShipper {
                     let fix = "Upgrade all members, so that they can start a new timeline, or choose a new --backup-to";
                     return Err(BackupError::Wanted(format!("{reason}. {fix}")));
                 }
+                // A retry reuses the number. Otherwise each failed proposal would leave an empty timeline behind.
                 if reserved.is_none() {
                     let to = work.timeline.reserve_next(&self.place, &reason).await?.number;
                     tracing::warn!("{reason}. The backups continue in timeline {to}, with a new full image");

@@ -35,6 +35,7 @@ impl GroupShipper {
             let uploaded = self.upload_idle_marks(work, stored.take(), marks).await;
             self.record_attempt(&mut self.alarms.lock().idle_marks, uploaded.as_ref().err());
             stored = uploaded.ok().flatten();
+            // The upload failed, or an earlier leader took the number. Retry without waiting for the marks to change.
             if stored.is_none() {
                 tokio::time::sleep(RETRY_MAX).await;
                 collected.mark_changed();
@@ -70,6 +71,7 @@ impl GroupShipper {
             return;
         }
         let Ok(mut numbers) = idle_marks::list_numbers(&self.place, work.timeline).await else { return };
+        // The newest object stays. Without it, the backups of idle groups would seem to end at their last write.
         numbers.pop_last();
         let to_name = |number: &u64| idle_marks::object_name(work.timeline, *number);
         self.delete_objects(work, &Vec::from_iter(numbers), to_name).await;

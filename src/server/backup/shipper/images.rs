@@ -42,6 +42,7 @@ impl GroupShipper {
             let looked = self.add_image_if_due(work).await;
             self.record_attempt(&mut self.alarms.lock().image, looked.as_ref().err());
             let pause = if let Ok((seal, catalog)) = looked {
+                // Nothing is deleted while the check fails, because the older objects may then be the only usable ones.
                 self.merge_and_delete_objects(work, seal, &catalog).await;
                 backoff = RETRY_PAUSE_FIRST;
                 (self.retention.image_every / 4).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL)
@@ -59,6 +60,7 @@ impl GroupShipper {
 
     async fn add_image_if_due<'a>(&self, work: &'a TermState) -> Result<(&'a Seal, Catalog), BackupError> {
         let seal = self.get_or_load_keys(work).await?;
+        // This is read before the listing, or a segment that is shipped in between would seem to be lost.
         let shipped = work.shipped_index();
         let mut catalog = Catalog::fetch(&self.place, &work.folder).await?;
         self.abort_abandoned_uploads(work, &catalog).await;
@@ -69,11 +71,14 @@ impl GroupShipper {
                 "{place} has lost all its images, so earlier data cannot be restored; uploading a new one"
             );
         }
+
         let is_due = self.is_image_due(&catalog, shipped) || !self.check_newest_image_key(work, seal, &catalog).await?;
+        // The request is cleared before the snapshot is taken, so that one that arrives later gets its own image.
         let is_wanted = work.wants_image.swap(false, Ordering::Relaxed);
         if is_wanted || is_due {
             self.alarms.lock().is_adding_image = true;
             if let Err(error) = self.add_image(work, seal, &catalog).await {
+                // Whoever asked for the image may not ask again, so the request must outlast the failure.
                 work.wants_image.fetch_or(is_wanted, Ordering::Relaxed);
                 return Err(error);
             }
@@ -82,6 +87,7 @@ impl GroupShipper {
             self.audit_wakeup.notify_one();
             catalog.images = Catalog::fetch_images(&self.place, &work.folder).await?.images;
         }
+
         if let Some(newest) = catalog.newest_verified_image() {
             self.metrics.backup_image_time.set(i64::try_from(newest.at_ms / 1000).unwrap_or(i64::MAX));
         }
@@ -95,6 +101,7 @@ impl GroupShipper {
     fn is_image_due(&self, catalog: &Catalog, shipped: u64) -> bool {
         let Some(newest) = catalog.newest_verified_image() else { return true };
         let (reached, _) = catalog.last_restorable_entry(newest);
+        // A gap or a break stops a restore short of what was shipped. No later write is restorable without a new image.
         if reached < shipped {
             if catalog.last_contiguous_entry(newest).0 < shipped {
                 tracing::warn!(
@@ -105,6 +112,7 @@ impl GroupShipper {
             }
             return true;
         }
+
         let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
         let every_ms = u64::try_from(self.retention.image_every.as_millis()).unwrap_or(u64::MAX);
         let log_bytes: u64 = catalog.contiguous_segments_after(newest.index).iter().map(|segment| segment.bytes).sum();
@@ -134,6 +142,7 @@ impl GroupShipper {
                 }
                 self.copy_key_object(work, seal, newest).await.map(|()| true)
             }
+            // A failed request says nothing about the key, so it is no reason to upload a whole image.
             Err(error @ BackupError::Store { .. }) => Err(error),
             Ok(None) | Err(_) => Ok(false),
         }
@@ -151,6 +160,7 @@ impl GroupShipper {
         // A new image would let the retention delete the ones that still have the value.
         let is_whole = self.consensus.readers().require_current_values(None);
         is_whole.map_err(|fault| BackupError::store("writing an image", Failure::from(fault)))?;
+
         let expected = self.consensus.storage().recorded_state_hash(at);
         let last_write = self.find_last_write(at.index).await?;
         let at_ms = log_time(last_write.as_slice())?;
@@ -159,15 +169,19 @@ impl GroupShipper {
         let (store, id) = (self.snapshots.clone(), SnapshotId { index: at.index, term: at.term });
         let opened = self.tasks.run_blocking(move || Ok((store.read(id)?.meta().revision, store.read_raw(id)?))).await;
         let (revision, raw) = opened.unwrap_or_else(panic_fault)?;
+
         let image =
             Image { index: at.index, term: at.term, revision, at_ms, bytes: 0, is_sealed: false, is_proved: false };
         work.own_objects.lock().insert((at.index, at_ms));
         let image = match catalog.images.iter().find(|known| (known.index, known.term) == (at.index, at.term)) {
             Some(known) if known.is_proved => return Ok(()),
+            // An earlier attempt uploaded this image, but left no proof. It only needs to be verified.
             Some(known) => known.clone(),
             None => self.upload_image(work, seal, image, raw).await?,
         };
         self.copy_key_object(work, seal, &image).await?;
+
+        // The proof is written last, because it lets the retention delete older images in favor of this one.
         let proof = self.verify_uploaded_image(work, seal, &image, at, expected).await?;
         let history = last_write.map(|entry| HistoryDigest::from_entry(&entry).to_hex());
         let (keys, load_ms) = (proof.keys, proof.load_ms);
@@ -227,6 +241,7 @@ impl GroupShipper {
         let local = |error: io::Error| BackupError::store(&self.scratch.display().to_string(), error);
         self.remove_scratch_dir().await.map_err(local)?;
         std::fs::create_dir_all(&self.scratch).map_err(local)?;
+
         let fetched = verify::download_image(&self.place, seal, &work.folder, image, &self.scratch, &self.tasks).await;
         let loaded = match fetched {
             Ok(file) => {
@@ -245,16 +260,20 @@ impl GroupShipper {
             Err(error) => Err(error),
         };
         self.remove_scratch_dir().await.map_err(local)?;
+
         let loaded = loaded.and_then(|(found, took)| {
             let is_same = found.applied == Some(at) && expected.is_none_or(|expected| expected == found.state_hash);
             is_same
                 .then_some((found, took))
                 .ok_or_else(|| BackupError::damaged(&image.object_name(), "its state differs from this member's"))
         });
+        // A damaged image must go, or a retry at the same position would verify it again instead of replacing it. Other
+        // errors say nothing about the image.
         if let Err(BackupError::Damaged { .. } | BackupError::Fault(Fault::Corrupt { .. })) = &loaded {
             // If it is under retention, it stays without a proof, and so does not count.
             drop(self.place.delete(&work.full_object_name(&image.object_name(), image.is_sealed)).await);
         }
+
         let (Verified { state_hash: hash, keys, .. }, took) = loaded?;
         let load_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         Ok(Proof { keys, state_hash: format!("{hash:032x}"), load_ms })

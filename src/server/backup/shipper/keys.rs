@@ -52,7 +52,9 @@ impl GroupShipper {
         let Some(newest) = found.newest_verified_image() else { return Ok(()) };
         match verify::fetch_proof(&self.place, seal, &folder, newest).await {
             Err(BackupError::Wanted(_)) => Err(BackupError::Wanted(describe_wrong_key(key_id))),
+            // The key is still unchecked, and images made with a wrong one would displace those of the right one.
             Err(error @ BackupError::Store { .. }) => Err(error),
+            // A missing or damaged proof says nothing against the key, and must not stop the backups.
             _ => Ok(()),
         }
     }

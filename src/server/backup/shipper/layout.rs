@@ -22,6 +22,7 @@ impl GroupShipper {
             }
             (view.group_table().clone(), view.describe_layout())
         };
+
         // No restore needs an empty group. Recording it would show a gap until its first image.
         let is_needed = |id: GroupId| {
             table.placements.values().any(|placement| placement.group == id)
@@ -33,11 +34,13 @@ impl GroupShipper {
             self.put_marker(work, &markers::group_added_name(group, at_ms), Bytes::new()).await?;
             known.added_ms.insert(group, at_ms);
         }
+
         let is_gone = |id: &GroupId| !table.groups.contains_key(id) && !known.removed_ms.contains_key(id);
         for group in known.added_ms.keys().copied().filter(is_gone).collect::<Vec<_>>() {
             self.put_marker(work, &markers::group_removed_name(group, layout.at_ms), Bytes::new()).await?;
             known.removed_ms.insert(group, layout.at_ms);
         }
+
         if known.layouts.last().is_none_or(|newest| newest.version < table.last_version) {
             let seal = self.get_or_load_keys(work).await?;
             let object = LayoutObject {

@@ -225,9 +225,11 @@ impl GroupShipper {
         loop {
             let Ok(Some(term)) = leading.wait_for(Option::is_some).await.map(|term| *term) else { return };
             let work = TermState::new(term, self.read_timeline(), self.group);
+            // No entry counts as shipped until the end of the backup is known.
             self.consensus.storage().backup_work().set_next_entry(Some(0));
             self.is_responsible.send_replace(true);
             self.audit_wakeup.notify_one();
+
             let timeline_changes = async {
                 while self.read_timeline() == work.timeline {
                     tokio::time::sleep(TIMELINE_CHECK_INTERVAL).await;
@@ -238,6 +240,7 @@ impl GroupShipper {
                 () = timeline_changes => {}
                 () = Box::pin(self.continue_timeline(&work)) => {}
             }
+
             self.consensus.storage().backup_work().set_next_entry(None);
             self.alarms.lock().end_term();
         }
@@ -246,6 +249,7 @@ impl GroupShipper {
     /// Returns only after it has found another history, and the cluster has left the timeline.
     async fn continue_timeline(&self, work: &TermState) {
         let (found, origin) = self.fetch_end_of_backup(work).await;
+        // Nothing is added to another history, because a restore would replay this log on top of that state.
         if origin != Origin::Foreign {
             let end = found.newest_index();
             let mut next = end.map_or_else(|| self.consensus.storage().first_log_index(), |end| end.saturating_add(1));
@@ -258,6 +262,7 @@ impl GroupShipper {
             }
             work.shipped_index.store(end.unwrap_or(0), Ordering::Relaxed);
             work.markers.lock().await.clone_from(&found.markers);
+
             let ships = async {
                 tokio::join!(
                     Box::pin(self.ship_log(work, next)),
@@ -348,6 +353,7 @@ impl GroupShipper {
                 return;
             }
             let begun = self.clock.monotonic();
+            // A full segment may never get through a slow link within the timeout, so retries send less.
             let bytes_max = if pause == RETRY_MIN { SEGMENT_BYTES } else { SEGMENT_BYTES_AFTER_FAILURE };
             let sent = tokio::time::timeout(SEND_TIMEOUT, self.ship_segment(work, next, bytes_max)).await;
             let sent = sent.unwrap_or_else(|_| Err(self.place.timeout_error()));
@@ -374,24 +380,32 @@ impl GroupShipper {
         let progress = self.measure_default_namespace_progress();
         let applied = progress.applied.map_or(0, |at| at.index);
         let Some(mut entries) = self.consensus.storage().read_log(next, bytes_max).await? else {
-            // The log was purged before it could be sent.
+            // The log was purged before it could be sent. No retry can fill the gap, and a restore gets past it only
+            // from a newer image.
             let first = self.consensus.storage().first_log_index();
             tracing::warn!(group = self.group, next, first, "the backup's log has a gap; requesting a new full image");
             work.request_image();
             return Ok(ShipOutcome { last: first.saturating_sub(1), has_more: true });
         };
+
         // The revision is only known for index `applied`, so stop there.
         entries.retain(|entry| entry.index <= applied);
         let Some(last) = entries.last().map(|last| last.index) else {
             return Ok(ShipOutcome { last: next.saturating_sub(1), has_more: false });
         };
-        // This member may have only now caught up with a change of the timeline.
+
+        // This member may have only now caught up with a change of the timeline. The entries then belong in the new
+        // one, because the old one may hold another history.
         if self.read_timeline() != work.timeline {
             return Ok(ShipOutcome { last: next.saturating_sub(1), has_more: false });
         }
+
         let seal = self.get_or_load_keys(work).await?;
+        // The markers go before the segment. If this leader stopped in between, the backup would otherwise seem
+        // restorable past an entry that cannot be replayed, or without a group that it needs.
         let breaks = self.mark_breaks(work, &entries).await?;
         self.record_layout(work).await?;
+
         let before = match next.checked_sub(1) {
             Some(index) => self.find_last_write(index).await?,
             None => None,
@@ -400,6 +414,7 @@ impl GroupShipper {
         let segment = Segment { first: next, last, term: work.term, at_ms, bytes: 0, is_sealed: false };
         let (continues, revision) = (before.as_ref().map(HistoryDigest::from_entry), Some(progress.revision));
         let content = SegmentContent { continues, entries, revision: revision.filter(|_| last == applied) };
+
         self.upload_segment(work, seal, &segment, &content).await?;
         self.lag.lock().record_upload(ShippedRange { first: next, last, breaks });
         work.shipped_index.store(last, Ordering::Relaxed);
@@ -422,12 +437,17 @@ impl GroupShipper {
         let name = work.full_object_name(&segment.object_name(), seal.is_encryption_enabled());
         let is_long = content.entries.iter().map(|entry| entry.bytes.len()).sum::<usize>() > SLOW_ENCODING_BYTES;
         let bytes = block_in_place_if(is_long, || seal.encrypt(content.encode()))?;
+
+        // This comes first, because an audit may list the object before the upload returns, or after it has timed out.
         work.own_objects.lock().insert((segment.last, segment.at_ms));
         let Some(existing) = self.place.put_if_absent(&name, bytes).await? else { return Ok(()) };
-        // Compare the decrypted entries, because two encryptions of the same data differ.
+
+        // The object may be from an earlier attempt whose response was lost, or from a copy of this cluster. Compare
+        // the decrypted entries, because two encryptions of the same data differ.
         if block_in_place_if(is_long, || rebuild::decrypt_and_decode_segment(seal, &name, existing))?.entries
             != content.entries
         {
+            // The audit skips this member's own objects, and must see this one to notice the other writer.
             work.own_objects.lock().remove(&(segment.last, segment.at_ms));
             return Err(BackupError::damaged(
                 &name,

@@ -43,6 +43,7 @@ impl FormingClient {
         let failed = |fault: crate::model::Fault| fault.to_string();
         let joins = matches!(asked.question, Question::Join(_));
         let invitation = self.invitation.as_ref().filter(|_| joins && !self.settings.tls.is_by_authority);
+        // With credentials there is no fallback to plaintext, where the other side would prove nothing.
         let may_be_plain = self.secret.is_none() && invitation.is_none() && !self.settings.tls.is_by_authority;
         let visit = MeetClient::connect(url, &self.settings, may_be_plain).await?;
         let Some(key) = visit.key else {
@@ -51,18 +52,25 @@ impl FormingClient {
             let answer: Answer = codec::decode("peer's answer", &answer).map_err(failed)?;
             return Ok(PeerResponse { response: Told::new(answer), key: None });
         };
+
         let own = self.settings.tls.key().hash();
         if let Some((token, invitation)) = invitation {
+            // The token is a credential, and whoever listens at a wrong address must not get it.
             if !invitation.members.contains(&key) {
                 return Err(format!("{url}: the server there was not a member when the token was created"));
             }
             asked.token = Some(token.clone());
         }
         asked.proof = self.secret.as_ref().and_then(|secret| secret.create_proof(own, key));
+
         let (told, by) = visit.ask(codec::encode(&asked).map_err(failed)?.into(), REQUEST_TIMEOUT).await?;
         let told: Told = codec::decode("peer's answer", &told).map_err(failed)?;
-        if self.secret.as_ref().is_some_and(|secret| invitation.is_none() && !secret.verify_proof(told.proof, key, own))
-        {
+        // With a token, the peer was already recognized by its key, so it does not have to prove the secret.
+        let lacks_proof = self
+            .secret
+            .as_ref()
+            .is_some_and(|secret| invitation.is_none() && !secret.verify_proof(told.proof, key, own));
+        if lacks_proof {
             return Err(format!("{url}: the member there has no --cluster-secret-file, or a different secret"));
         }
         Ok(PeerResponse { response: told, key: by })
@@ -87,8 +95,10 @@ impl FormingClient {
     ) -> Result<(), NodeError> {
         let members = consensus.roster().list();
         let Some(own) = members.get(&id).filter(|_| members.len() > 1) else { return Ok(()) };
+        // A member may be unable to reach its own advertised address, and that must not keep it from starting.
         let Ok(heard) = self.send_question(&own.peer_url, Question::Session).await else { return Ok(()) };
         let is_itself = matches!(heard.response.answer, Answer::Session(there) if there == session);
+        // Only a copy of this data directory has the same key. Any other server at that address is not a duplicate.
         if is_itself || heard.key != Some(self.settings.tls.key().hash()) {
             return Ok(());
         }

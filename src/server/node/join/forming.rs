@@ -37,6 +37,8 @@ pub(in crate::node) async fn form_or_join_cluster(
     asker: &FormingClient,
 ) -> Result<FormedCluster, NodeError> {
     let identity = reception.identity();
+    // A member that was adopted or has joined gets its log from the leader. A founder without a log still has to
+    // initialise Raft, so its cluster id alone does not count.
     let begun = has_log || identity.bootstrapped || (identity.cluster_id != 0 && !identity.founder);
     if begun {
         return Ok(FormedCluster { identity, members: None });
@@ -59,9 +61,11 @@ async fn form_from_initial_cluster(
     others.sort();
     let first = others.first().filter(|(name, _)| *name < own.name);
     let mut progress = WaitLogger::new(asker);
+    // Only the lowest name founds the cluster. Two founders could each wait forever for the other to agree.
     if let Some((founder, url)) = first {
         return wait_for_founder(founder, url, members, reception, asker).await;
     }
+
     let mut found_others = BTreeMap::new();
     loop {
         let (mut missing, mut verdict) = (Vec::new(), Ok(()));
@@ -73,6 +77,8 @@ async fn form_from_initial_cluster(
                 Ok(found) => {
                     let card = &found.card;
                     if let Err(refusal) = reject_if_in_other_cluster(card, &reception.identity()) {
+                        // This is not final yet. That cluster may have been restored and await this member, or may
+                        // readmit it.
                         verdict = Err(refusal);
                         continue;
                     }
@@ -85,6 +91,7 @@ async fn form_from_initial_cluster(
         if missing.is_empty() && verdict.is_ok() {
             break;
         }
+
         match try_join_restored_cluster(members, reception, asker).await? {
             Some(JoinOutcome::Accepted { identity, met }) => {
                 return save_restored_membership(&identity, met, reception).await;
@@ -99,6 +106,7 @@ async fn form_from_initial_cluster(
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
+
     let cards = found_others.into_values().map(|found| (found.card.node_id, found)).collect();
     found_new_cluster(reception, asker, cards).await
 }
@@ -116,6 +124,7 @@ async fn try_rejoin(
     asker: &FormingClient,
 ) -> Result<Rejoin, NodeError> {
     let (card, mut outcome) = (reception.own_card(), Rejoin::Refused);
+    // Only the cluster secret or a certificate lets a member take the place of another.
     let has_credentials = asker.secret.is_some() || asker.settings.tls.is_by_authority;
     for (_, url) in members.iter().filter(|(name, _)| has_credentials && *name != card.name) {
         let Ok(PeerResponse { response, .. }) = asker.send_question(url, Question::Rejoin(card.clone())).await else {
@@ -207,6 +216,7 @@ async fn form_with_expected_count(
         if let Some(identity) = reception.identity_if_in_cluster() {
             return Ok(FormedCluster { identity, members: None });
         }
+
         let mut urls: Vec<String> = join.to_vec();
         urls.extend(reception.discovered_members().into_iter().map(|card| card.peer_url));
         urls.sort();
@@ -219,13 +229,17 @@ async fn form_with_expected_count(
             }
         }
         found.remove(&own.node_id);
+
         let own_cluster = reception.identity().cluster_id;
-        if found.values().any(|DiscoveredMember { card, .. }| card.begun && card.cluster_id != own_cluster)
-            && reception.identity_if_in_cluster().is_none()
-        {
+        let has_found_running_cluster =
+            found.values().any(|DiscoveredMember { card, .. }| card.begun && card.cluster_id != own_cluster);
+        // Founding a cluster next to a running one would split the store. But a founder may have adopted this member
+        // while the requests were in flight, and then it must not join anywhere else.
+        if has_found_running_cluster && reception.identity_if_in_cluster().is_none() {
             tracing::info!("found an existing cluster: joining it");
             return self::join_as_learner(&urls, reception, asker).await;
         }
+
         if found.len() + 1 >= expect {
             let order = |card: &Card| (card.name.clone(), card.node_id);
             let mut all: Vec<DiscoveredMember> = found.into_values().collect();
@@ -237,6 +251,7 @@ async fn form_with_expected_count(
                     own.name
                 )));
             }
+            // Every member sorts the same way, so members that have found each other agree on one founder.
             if lower == 0 {
                 let others = all.into_iter().take(expect - 1).map(|found| (found.card.node_id, found)).collect();
                 return self::found_new_cluster(reception, asker, others).await;
@@ -257,17 +272,22 @@ async fn found_new_cluster(
 ) -> Result<FormedCluster, NodeError> {
     let mut identity = reception.identity();
     if identity.cluster_id == 0 {
+        // If these members have lost their disks, they would form an empty store in place of their old cluster.
         if !others.is_empty() {
             wait_while_expected_elsewhere(reception, asker).await;
         }
         identity = identity.into_founder(&*asker.entropy);
+        // The id is saved before anybody hears of it. Members that have adopted it would refuse another one after a
+        // crash of the founder.
         reception.save_identity(identity.clone())?;
     }
+
     let mut progress = WaitLogger::new(asker);
     // If any member runs a release without keys, all are identified by incarnation number until it is upgraded.
     let by_key = others.values().all(|found| found.key.is_some());
     let own_key = asker.settings.tls.key().hash();
     let keys: Vec<u128> = others.values().filter_map(|found| found.key).chain([own_key]).filter(|_| by_key).collect();
+
     for DiscoveredMember { card, key } in others.values() {
         loop {
             let question = Question::Adopt {
@@ -279,6 +299,7 @@ async fn found_new_cluster(
             let why =
                 match asker.send_request(&card.peer_url, Asked { members: keys.clone(), ..Asked::new(question) }).await
                 {
+                    // The membership will hold the key that was seen earlier, and admits the member with no other.
                     Ok(heard) if heard.key == *key => break,
                     Ok(_) => "its key has changed".to_owned(),
                     Err(why) => why,
@@ -291,6 +312,7 @@ async fn found_new_cluster(
         let names: Vec<&str> = others.values().map(|found| found.card.name.as_str()).collect();
         tracing::info!(members = names.join(", "), "exchanged TLS keys with the new cluster's members");
     }
+
     let member = |DiscoveredMember { card, key }: DiscoveredMember| card.to_member(key.filter(|_| by_key));
     let mut members: BTreeMap<MemberId, Member> = others.into_iter().map(|(id, found)| (id, member(found))).collect();
     members.insert(identity.node_id, member(DiscoveredMember { card: reception.own_card(), key: Some(own_key) }));

@@ -131,6 +131,8 @@ impl Guard {
     }
 
     fn should_keep_serving(&self, uptime: Duration) -> bool {
+        // A visit may be a mistake, such as a reused address, and must not take down a store that is in use. So only a
+        // store that looks like it was just created by accident stops.
         let is_still_alone = self.was_founded_alone_now && self.consensus.roster().list().len() <= 1;
         let is_very_new = self.was_formed_with_others_now && uptime < NEW_CLUSTER_TIME;
         !(is_still_alone || is_very_new) || self.service.accounts().has_users()
@@ -140,6 +142,8 @@ impl Guard {
         tracing::error!("{reason}");
         self.service.health().take_out_of_service(reason.clone());
         self.disconnect.cancel();
+
+        // After a restart the store no longer counts as new, so without the file it would serve again.
         let dir = self.data_dir.clone();
         let saved = self.tasks.run_blocking(move || {
             let mut file = std::fs::File::create(dir.join(FILE))?;

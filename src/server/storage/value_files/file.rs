@@ -82,8 +82,10 @@ impl ValueFile {
             buffer.extend_from_slice(&(length - LENGTH_BYTES).to_le_bytes());
             buffer.extend_from_slice(block);
         }
+
         let written = self.files.note_space(self.file.write_at(&buffer, start));
         written.map_err(|error| self.io_fault("write", &error))?;
+        // The length grows only after a complete write, so a retry on a full disk overwrites the partial one.
         self.length.store(start + buffer.len() as u64, Ordering::Release);
         Ok(slots)
     }
@@ -98,7 +100,10 @@ impl ValueFile {
     /// Makes the file durable, and returns the offset up to which it is.
     pub(crate) fn sync(&self) -> Result<u64, Fault> {
         let mut synced_to = self.synced_to.lock();
+        // The length is read before the sync, because blocks that are appended during it may not become durable.
         let length = self.bytes();
+        // A failed sync is never retried. The kernel reports a lost write only once, so a retry could succeed although
+        // the data is gone.
         if synced_to.clone()? < length {
             let synced = if LaterMutant::ValueFileNotSynced.is_active() { Ok(()) } else { self.file.sync_data() };
             *synced_to = synced.map(|()| length).map_err(|error| self.io_fault("sync", &error));
@@ -134,6 +139,9 @@ impl ValueFile {
             blocks.push(StoredBlock { slot: Slot { offset, length, checksum }, block });
             offset += u64::from(length);
         }
+
+        // A damaged block ends the loop short of the extent's end. The checksum catches blocks that are intact, but are
+        // not those that the snapshot meant.
         let checksum = blocks.iter().fold(0, |checksum, stored| add_to_checksum(checksum, stored.slot));
         if (offset, checksum) != (extent.end(), extent.checksum) {
             return Err(damage_fault(self.display_name(), extent.offset));

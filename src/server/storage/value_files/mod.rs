@@ -104,9 +104,14 @@ impl ValueFiles {
         let mut registry = self.registry.lock();
         // The number of a missing file is not used again, so that an operator can put the file back.
         registry.last_number = registry.last_number.max(number);
+
         let path = || self.path(number, false);
+        // A file gets its final name before a snapshot refers to it, so a `.new` file cannot be the one that is meant.
         let entry = registry.files.get_mut(&number).filter(|entry| !entry.is_new);
         let entry = entry.ok_or_else(|| Fault::corrupt(path().display().to_string(), "the file is missing"))?;
+
+        // The registry tracks one handle per file. With a second one, the file could be removed while the first is
+        // still in use.
         if let Some(file) = entry.handle.upgrade() {
             return Ok(file);
         }
@@ -150,6 +155,8 @@ impl ValueFiles {
             self.disk.rename(&from, &to).map_err(|error| Fault::io(format!("rename {}", from.display()), &error))?;
             entry.is_new = false;
         }
+
+        // This is needed even if nothing was renamed here, because an earlier call may have failed after a rename.
         self.disk.sync_dir(&self.dir).map_err(|error| Fault::io("flush the snapshot directory", &error))
     }
 
@@ -171,11 +178,13 @@ impl ValueFiles {
 
     /// Removes a file unless it has a handle. No snapshot may refer to it.
     pub(crate) fn remove_if_idle(&self, number: u64) -> Result<(), Fault> {
+        // The entry is checked and taken under one lock, so that `open` cannot return a file that is being truncated.
         let taken = self.registry.lock().files.extract_if(number..=number, |_, entry| entry.is_idle()).next();
         let Some((_, entry)) = taken else { return Ok(()) };
         let path = self.path(number, entry.is_new);
         match remove_incrementally(&*self.disk, &path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                // Without its entry, nothing would try to remove the file again until the next start.
                 self.registry.lock().files.insert(number, entry);
                 Err(Fault::io(format!("remove {}", path.display()), &error))
             }

@@ -124,6 +124,7 @@ impl LogIndex {
                     left -= 1;
                 }
             }
+            // The purge is beyond the end of the log, as after installing a snapshot. The log continues after it.
             _ => {
                 self.locations.clear();
                 self.cache.clear();
@@ -144,6 +145,7 @@ impl LogIndex {
     pub(super) fn evict_cached(&mut self, written: Position, budget: usize) {
         while self.cache_bytes > budget {
             let oldest = self.locations.len() - self.cache.len();
+            // An entry that is still queued cannot be read from the disk, so it stays even if that exceeds the budget.
             if self.locations.get(oldest).is_none_or(|slot| slot.at >= written) {
                 return;
             }

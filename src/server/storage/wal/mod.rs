@@ -258,13 +258,17 @@ impl Wal {
     pub fn append(&self, entries: Vec<WalEntry>, done: CompletionCallback) {
         let crcs: Vec<u32> = entries.iter().map(|entry| record::payload_crc(&entry.bytes)).collect();
         let mut state = self.inner.shared.state.lock();
+        // A pumped writer runs only when the caller runs it, so waiting for it here would never end.
         if self.inner.options.threading == Threading::Own {
             while self.has_full_queue(&state) && matches!(state.life, Lifecycle::Open) {
                 self.inner.shared.room_available.wait(&mut state);
             }
         }
         drop(state);
+
         self.enqueue_change(done, |state| {
+            // All entries are checked before any is queued. A gap that reached the disk would make recovery refuse the
+            // whole log.
             let mut next = state.index.next_index();
             for entry in &entries {
                 let too_long = entry.bytes.len() > limits::WAL_RECORD_BYTES_MAX;
@@ -403,11 +407,13 @@ impl Wal {
             done(Err(fault));
             return;
         }
+
         if let Err(fault) = change(&mut state) {
             drop(state);
             shared.mark_failed(&fault, &*self.inner.options.fatal, vec![done]);
             return;
         }
+
         state.call_when_durable(done);
         let wake = state.writer_waits;
         drop(state);

@@ -30,13 +30,17 @@ pub(super) fn open(
 ) -> Result<(Wal, Recovered), WalError> {
     let io = |what: &str, error: &io::Error| Fault::io(format!("log: {what} {}", options.dir.display()), error);
     disk.create_dir_all(&options.dir).map_err(|error| io("create", &error))?;
+    // A crash could otherwise lose a new directory, and with it every segment that was synced inside it.
     if let Some(parent) = options.dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
         disk.sync_dir(parent).map_err(|error| io("sync the directory of", &error))?;
     }
+
     let names = disk.list(&options.dir).map_err(|error| io("list", &error))?;
     let found: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();
     let log = ReplayedLog::replay_segments(&*disk, &options, &found)?;
-    // A spare is created only once the segment before it has its name.
+
+    // A spare is created only once the segment before it has its name. So a spare further ahead shows that the newest
+    // segments are lost. The rest replays without an error, but may lack acknowledged entries and the latest vote.
     let is_beyond_gap = |name: &str| {
         let spare = name.strip_suffix(segment::SPARE_SUFFIX).and_then(segment::parse_file_name);
         spare.zip(found.last()).is_some_and(|(spare, last)| spare > last.saturating_add(1))
@@ -46,7 +50,9 @@ pub(super) fn open(
     {
         return Err(missing_end_error(*last));
     }
+
     let is_leftover = |name: &str| name.ends_with(segment::SPARE_SUFFIX) || name.ends_with(segment::DROPPED_SUFFIX);
+    // A spare beyond a gap stays, because it is the only evidence of the loss for the next start.
     for name in names.iter().filter(|name| is_leftover(name) && !is_beyond_gap(name)) {
         disk.remove(&options.dir.join(name)).map_err(|error| io("remove what is left of segments of", &error))?;
     }
@@ -97,12 +103,15 @@ impl ReplayedLog {
             Self { replay: Replay::new(options.cache_bytes, cut_damage), files: BTreeMap::new(), last_segment: None };
         let run = newest_consecutive_segments(found);
         let Some(oldest) = run.first().copied() else { return Ok(log) };
+
+        // The headers are read first, because a segment's end is checked against the header of the next one.
         let mut headers = Vec::with_capacity(run.len());
         for number in run {
             let (header, open) = open_segment(disk, options, *number)?;
             headers.push(header);
             log.files.insert(*number, open);
         }
+
         for (at, number) in run.iter().enumerate() {
             // Keep only one segment's bytes in memory at a time.
             log.last_segment = None;
@@ -110,6 +119,7 @@ impl ReplayedLog {
             let end = log.replay.replay_segment(*number, &bytes, headers.get(at + 1))?;
             log.last_segment = Some((*number, end, bytes));
         }
+
         match log.replay.check_no_entries_missing(oldest) {
             Err(WalError::MissingSegment { before, .. }) if run.len() < found.len() => {
                 Err(WalError::MissingSegment { before, missing: Missing::Between })
@@ -138,6 +148,7 @@ impl ReplayedLog {
             last_index: index.last_index(),
             torn_bytes: 0,
         };
+
         let mut tail = Tail::default();
         let mut active = None;
         let mut marked = false;
@@ -146,6 +157,7 @@ impl ReplayedLog {
         {
             recovered.torn_bytes = u64::from(end.torn_end - end.offset);
             marked = end.marked && recovered.torn_bytes == 0;
+            // Raft will treat all recovered entries as durable, but only a mark at the very end proves that they are.
             if !marked {
                 repair_and_sync_tail(&*disk, &options, &*open.file, end, bytes)?;
             }
@@ -153,6 +165,7 @@ impl ReplayedLog {
             tail = Tail { segment: *number, offset, limit, seed, last_crc };
             active = Some((*number, open.file.clone()));
         }
+
         let mut state = new_state(index, tail, &options, self.files);
         (state.vote, state.committed) = (self.replay.vote, self.replay.committed);
         if active.is_none() {
@@ -161,6 +174,7 @@ impl ReplayedLog {
         let first_group = if marked { Vec::new() } else { state.take_group_with_durable_mark() };
         state.marked = true;
         let needed = state.index.oldest_segment().unwrap_or(state.tail.segment);
+
         let shared = Arc::new(Shared {
             state: Mutex::new(state),
             work_available: Condvar::new(),
@@ -168,8 +182,11 @@ impl ReplayedLog {
         });
         let mut writer = Writer::new(shared.clone(), disk.clone(), options.clone(), active);
         finish_open(&mut writer, &shared, first_group)?;
+
+        // A crash may have interrupted a purge before it deleted its segments.
         remove_leftover_segments(&*disk, &options, newest_consecutive_segments(found), found)?;
         writer.drop_segments_before(needed)?;
+
         let runner = start_writer(writer, options.threading)?;
         Ok((Wal { inner: Arc::new(WalInner { shared, runner, disk, options }) }, recovered))
     }

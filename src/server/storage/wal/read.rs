@@ -82,6 +82,7 @@ fn read_batch_from_disk(run: &ReadBatch, entries: &mut Vec<WalEntry>) -> Result<
         let at = u64::from(start) + filled as u64;
         return Err(Fault::corrupt(format!("log file {name}"), format!("it ends at byte {at}")));
     }
+
     let buffer = Bytes::from(buffer);
     for (index, slot) in (run.first_index..).zip(&run.slots) {
         let within = (slot.at.offset - start) as usize;

@@ -62,6 +62,7 @@ fn find_later_durable_record(bytes: &[u8], seed: u32, bad: usize, end: usize) ->
     let candidates = (bad..end).step_by(record::ALIGNMENT).skip(1);
     candidates.map(|at| (saturating_offset(at), bytes.get(at..))).find_map(|(offset, rest)| {
         let header = record::decode_header(rest?, seed, offset)?;
+        // A record of the same group proves nothing, because a crash can leave any part of an unsynced write on disk.
         (header.group > saturating_offset(bad)).then_some(offset)
     })
 }
@@ -80,10 +81,13 @@ impl Replay {
         sealed: Option<&segment::Header>,
     ) -> Result<SegmentEnd, WalError> {
         let (header, seed) = decode_segment_header(number, bytes)?;
+        // A segment has its full length before it gets its name, so a crash cannot leave it shorter. Replaying what is
+        // left could silently drop acknowledged records.
         if bytes.len() > u32::MAX as usize || bytes.len() < header.allocated as usize {
             let expected = u64::from(header.allocated);
             return Err(WalError::Truncated { segment: number, expected, actual: bytes.len() as u64 });
         }
+
         let records = match sealed {
             Some(next) => bytes.get(..next.previous_end as usize).unwrap_or(bytes),
             None => bytes,
@@ -106,8 +110,10 @@ impl Replay {
             end.offset = end.offset.saturating_add(footprint);
             end.last_crc = header.crc;
             end.group = header.group;
+            // A mark that shares its write with earlier records does not prove that those were durable.
             end.marked = header.kind == Kind::Mark && header.group == at.offset;
         }
+
         self.validate_segment_end(number, records, &mut end, sealed)?;
         Ok(end)
     }
@@ -121,14 +127,19 @@ impl Replay {
     ) -> Result<(), WalError> {
         let damaged = |later| WalError::DamagedMiddle { segment: number, offset: end.offset, later };
         if let Some(next) = sealed {
+            // The next segment was started only after this one was durable, so this one cannot have a torn tail.
             let whole = end.offset == next.previous_end && end.last_crc == next.previous_crc;
             return if whole { Ok(()) } else { Err(damaged(Damage::NextSegment)) };
         }
+
         let bad = end.offset as usize;
         if end.offset == segment::FIRST_RECORD_OFFSET {
             // A segment only gets its name after its checkpoint is durable.
             return Err(damaged(Damage::Checkpoint));
         }
+
+        // A bad record that was once durable may have been acknowledged. Cutting the log there would lose it and every
+        // record after it.
         let data_end = find_nonzero_end(bytes, bad.min(bytes.len()));
         if let Some(later) = find_later_durable_record(bytes, end.seed, bad, data_end)
             && !self.cut_damage
@@ -173,18 +184,23 @@ impl Replay {
     }
 
     fn apply_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), &'static str> {
+        // The oldest checkpoint stands in for the deleted segments, so there is nothing to compare it with.
         if !self.has_checkpoint {
             self.has_checkpoint = true;
             self.index = LogIndex::from_checkpoint(&checkpoint);
             (self.vote, self.committed) = (checkpoint.vote, checkpoint.committed);
             return Ok(());
         }
+
         if checkpoint.vote != self.vote {
             return Err("the checkpoint's vote is not the one of the segments before");
         }
         if checkpoint.purged.as_ref() != self.index.last_purge() || checkpoint.live != self.index.live_range() {
             return Err("the checkpoint's range of entries is not the one of the segments before");
         }
+
+        // The committed position changes without a record of its own until the next write, so a checkpoint may be ahead
+        // of the records before it.
         self.committed = checkpoint.committed;
         Ok(())
     }

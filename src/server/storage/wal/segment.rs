@@ -82,11 +82,11 @@ pub(super) fn dropped_file_name(segment: u32) -> String {
     format!("{}{DROPPED_SUFFIX}", file_name(segment))
 }
 
-/// Returns the segment number in a file name, or `None` if the file is not a segment.
 pub(super) fn spare_file_name(segment: u32) -> String {
     format!("{}{SPARE_SUFFIX}", file_name(segment))
 }
 
+/// Returns the segment number in a file name, or `None` if the file is not a segment.
 pub(super) fn parse_file_name(name: &str) -> Option<u32> {
     let digits = name.strip_suffix(SUFFIX)?;
     let well_formed = digits.len() == 10 && digits.bytes().all(|byte| byte.is_ascii_digit());

@@ -157,6 +157,8 @@ impl State {
         let footprint = record::size_on_disk(payload.len()) as u64;
         let full = u64::from(self.tail.offset) + footprint > u64::from(self.tail.limit);
         if full {
+            // The checkpoint must describe the log before this record, so callers change the state only afterwards.
+            // Otherwise recovery would find that the checkpoint contradicts the previous segment.
             self.begin_segment();
         }
         self.encode_at_tail(kind, index, payload, payload_crc)
@@ -201,6 +203,8 @@ impl State {
     pub(super) fn purge(&mut self, upto: u64, position: Bytes) {
         self.queue_record(Kind::Purge, upto, &position, record::payload_crc(&position));
         self.index.purge(upto, position);
+        // The writer deletes the segments only once the purge is durable. If they went first, a crash would leave a log
+        // with missing entries, which recovery refuses.
         let oldest_needed = self.oldest_needed_segment();
         self.current_segment_write().delete_before = oldest_needed;
     }

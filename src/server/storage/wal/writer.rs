@@ -116,15 +116,19 @@ impl Writer {
                 return Some(state.take_write_group());
             }
             if matches!(state.life, Lifecycle::Closing) {
+                // Without a final mark, the next start would take damage in the last group for a torn write, and drop
+                // acknowledged records.
                 let done = state.marked && !state.committed_unsaved;
                 return if done { None } else { Some(state.take_group_with_durable_mark()) };
             }
             if self.find_freeable_segment().is_some() {
+                // An empty group makes `write_group` free more of the segment, so an idle log also gets its space back.
                 return Some(Vec::new());
             }
             if !wait {
                 return None;
             }
+
             state.writer_waits = true;
             let idle = match idle_mark {
                 Some(idle) if !state.marked => self.shared.work_available.wait_for(&mut state, idle).timed_out(),
@@ -134,6 +138,7 @@ impl Writer {
                 }
             };
             state.writer_waits = false;
+            // The lock was released during the wait. A mark proves nothing about records that share its write.
             if idle && state.pieces.is_empty() && matches!(state.life, Lifecycle::Open) {
                 return Some(state.take_group_with_durable_mark());
             }
@@ -149,19 +154,24 @@ impl Writer {
             let result = self.write_and_sync_segment(&piece);
             let done = std::mem::take(&mut piece.done);
             if let Err(fault) = result {
+                // There is no retry, because a second sync can succeed although the kernel has dropped the data.
                 self.fail_log(fault, done.into_iter().chain(pieces.flat_map(|piece| piece.done)).collect());
                 return false;
             }
+
             let delete_before = piece.delete_before;
             self.advance_written_position(piece);
             for done in done {
                 done(Ok(()));
             }
+
+            // Old segments go only now that the purge or checkpoint that replaces them is durable.
             if let Err(fault) = self.drop_segments_before(delete_before) {
                 self.fail_log(fault, pieces.flat_map(|piece| piece.done).collect());
                 return false;
             }
         }
+
         if rotated && let Err(fault) = self.ensure_spare_segment() {
             self.fail_log(fault, Vec::new());
             return false;
@@ -174,6 +184,7 @@ impl Writer {
     }
 
     fn write_and_sync_segment(&mut self, piece: &SegmentWrite) -> Result<(), Fault> {
+        // Such a piece has only callbacks, and everything that was queued before them is already durable.
         if piece.bytes.is_empty() {
             return Ok(());
         }
@@ -230,14 +241,18 @@ impl Writer {
             Some(file) => file,
             None => self.allocate_spare_segment(piece.segment).map_err(|error| fault("allocate", &error))?,
         };
+
         let dir = &self.options.dir;
         file.write_at(&piece.bytes, 0).map_err(|error| fault("write", &error))?;
         let written_to = self.write_zeros_ahead(&*file, piece)?;
         self.options.observer.syncing();
         self.check_sync_result(file.sync_data(), piece.segment)?;
+
         let path = dir.join(segment::file_name(piece.segment));
         self.disk.rename(&self.spare_path(piece.segment), &path).map_err(|error| fault("name", &error))?;
+        // If a crash undid the rename, the next start would delete the file as a spare, with its acknowledged records.
         self.check_sync_result(self.disk.sync_dir(dir), piece.segment)?;
+
         self.active_segment = Some((piece.segment, file.clone()));
         self.written_to = written_to;
         let mut state = self.shared.state.lock();
@@ -304,6 +319,7 @@ impl Writer {
         if dropped.is_empty() {
             return Ok(());
         }
+
         self.options.observer.started();
         for segment in dropped.keys() {
             let path = self.options.dir.join(segment::file_name(*segment));
@@ -321,6 +337,7 @@ impl Writer {
 
     /// Returns the index in `dropped_segments` of a segment that has no readers left.
     fn find_freeable_segment(&self) -> Option<usize> {
+        // A read that began before the purge may still hold the file, and would report it as corrupt if it shrank.
         self.dropped_segments.iter().position(|(_, file)| Arc::strong_count(file) == 1)
     }
 
@@ -339,6 +356,7 @@ impl Writer {
         self.options.observer.finished(0);
         if gone {
             self.dropped_segments.swap_remove(at);
+            // The spare may be missing because the disk was full, and there may be room for it now.
             return self.ensure_spare_segment();
         }
         Ok(())

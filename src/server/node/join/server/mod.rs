@@ -338,6 +338,7 @@ impl JoinHandler {
         let Credentials { key: own, secret, .. } = &self.0.credentials;
         let failed = |fault: crate::model::Fault| fault.to_string();
         let Some(key) = key else {
+            // A plaintext request has no key and no proof, so it would bypass the checks below.
             if self.requires_tls() {
                 return Err(
                     "this cluster requires TLS between members, but the caller does not use it: its release may be \
@@ -349,12 +350,15 @@ impl JoinHandler {
             let told = self.dispatch_request(asked, Requester { key: None, has_proven_secret: false }).await?;
             return codec::encode(&told.answer).map(Bytes::from).map_err(failed);
         };
+
         let asked: Asked = codec::decode("peer's question", question).map_err(failed)?;
         let is_proven = secret.as_ref().is_some_and(|secret| secret.verify_proof(asked.proof, key, own.hash()));
+        // A join may bring a token instead of the secret, and `handle_join` checks its credentials.
         let forms = !matches!(asked.question, Question::Join(_) | Question::Session);
         if forms && secret.is_some() && !is_proven {
             return Err(format!("{} accepts only members that have the same --cluster-secret-file", self.0.card.name));
         }
+
         let mut told = self.dispatch_request(asked, Requester { key: Some(key), has_proven_secret: is_proven }).await?;
         told.proof = secret.as_ref().and_then(|secret| secret.create_proof(own.hash(), key));
         codec::encode(&told).map(Bytes::from).map_err(failed)
@@ -368,6 +372,7 @@ impl JoinHandler {
 
     async fn dispatch_request(&self, asked: Asked, visitor: Requester) -> Result<Told, String> {
         match asked.question {
+            // Its card would look like that of a new member, and the sender could try to form an empty cluster with it.
             Question::Describe(_) if matches!(self.restore_report().stage, Stage::Waiting | Stage::Starting) => {
                 Err(format!("{} was restored from a backup and is not serving yet", self.0.card.name))
             }
@@ -412,12 +417,15 @@ impl JoinHandler {
         met: Met,
     ) -> Result<(), String> {
         let own = self.identity();
+        // The founder puts the identity that it saw into the membership. Another directory could never fill that place.
         if (own.node_id, own.incarnation) != (node_id, incarnation) {
             return Err(format!("{} now has a different data directory", self.0.card.name));
         }
+        // The founder asks again after a lost response or a restart, and cannot go on until it gets a yes.
         if own.cluster_id == cluster_id {
             return Ok(());
         }
+        // The first cluster may already count this member as a voter, even if it has no log yet.
         if own.cluster_id != 0 {
             return Err(format!(
                 "{} already belongs to cluster {:x}: give it an empty data directory, or correct the members' settings",
@@ -427,9 +435,11 @@ impl JoinHandler {
         if !self.0.is_adoptable {
             return Err(format!("{} is not waiting for a cluster to be created", self.0.card.name));
         }
+
         let identity = Identity { cluster_id, ..own };
         let by_key = !met.members.is_empty();
         self.0.was_adopted.store(true, Ordering::Relaxed);
+        // The id must be durable before the answer, or another founder could adopt this member after a crash.
         self.save_identity_and_peers(identity, met).await.map_err(|error| error.to_string())?;
         let cluster = format!("{cluster_id:x}");
         tracing::info!(cluster, founder, by_key, "joined a newly created cluster");
@@ -444,12 +454,16 @@ impl JoinHandler {
         if card.begun && card.cluster_id != self.identity().cluster_id {
             return Err(format!("{} and {} belong to different clusters", card.name, self.0.card.name));
         }
+
         let members = consensus.roster().list();
         // While members are identified by incarnation number, one of them may run a release without keys.
         let key = visitor.key.filter(|_| self.is_identified_by_key(&members));
         let member = card.to_member(key);
+
+        // A known member is retrying or has new URLs. The membership identifies it, so it needs no token.
         let is_known = members.values().any(|known| known.incarnation.is_same_directory(member.incarnation));
         let place = if is_known { None } else { self.authorize_join(token, visitor, consensus, &members).await? };
+        // This may be a member that has lost its disk. Adding it would fail, because its name is taken.
         if !is_known && place.is_none() {
             match self.readmit(&card, visitor).await {
                 Readmission::Accepted(id) => return self.build_welcome(id, key).await,
@@ -457,6 +471,7 @@ impl JoinHandler {
                 Readmission::NotApplicable => {}
             }
         }
+
         let joined = consensus.membership().add_joining(place.unwrap_or(card.node_id), member, JOIN_TIMEOUT).await;
         let refused = |failure: crate::model::Failure| match failure {
             crate::model::Failure::Unavailable { why: Why::NoLeader, .. } => "the cluster has no leader now".to_owned(),
@@ -505,6 +520,7 @@ impl JoinHandler {
             invitation.check(self.identity().cluster_id, members, key, now)?;
             return Ok(Some(invitation.place));
         }
+
         // Authentication may have been turned on a moment ago.
         consensus.read_barrier(JOIN_TIMEOUT).await.map_err(|failure| failure.to_string())?;
         let (is_auth_enabled, _) = consensus.reader().view().auth_status();

@@ -140,8 +140,11 @@ impl JoinHandler {
             {
                 node_id = *id
             }
+            // A directory that took over a filled slot would lack the votes and entries that its owner acknowledged.
             Some(_) => return Ok(Told::new(Answer::NameTaken)),
             None => {
+                // Having the backup admits a member only under an awaited name. Otherwise any copy of the backup would
+                // be a permanent credential for this cluster.
                 if !(is_awaited && mark.origin.verify_proof(other.proof, key)) {
                     self.authorize_join(None, visitor, consensus, &members).await?;
                 }
@@ -152,6 +155,7 @@ impl JoinHandler {
                 node_id = added.map_err(|failure| failure.to_string())?;
             }
         }
+
         let met = self.build_introduction(consensus, node_id, key).await?;
         Ok(Told { met, ..Told::new(Answer::Welcome { cluster_id: self.identity().cluster_id, node_id }) })
     }
