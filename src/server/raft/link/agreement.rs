@@ -37,6 +37,8 @@ impl DivergenceStatus {
             (Verdict::Agreed { .. }, _) => Self::Sound,
             (Verdict::Outvoted { .. }, _) => Self::Outvoted,
             (Verdict::Undecided, Self::Sound) => Self::Undecided,
+            // `Undecided` allows reads, so a member that was outvoted or rebuilt would serve a state that no majority
+            // has confirmed.
             (Verdict::Undecided, other) => other,
         }
     }
@@ -88,11 +90,13 @@ impl Agreement {
         }
         let agreed = known.agreed_index;
         drop(known);
+
         let before = self.divergence_status();
         let after = before.with_verdict(verdict);
         if before == after {
             return;
         }
+
         match after {
             DivergenceStatus::Sound => tracing::info!(agreed, "this member's state matches the majority's again"),
             DivergenceStatus::Undecided => tracing::error!(
@@ -121,11 +125,15 @@ pub(crate) fn compute_verdicts(
     for (id, hash) in hashes {
         groups.entry(*hash).or_default().insert(*id);
     }
+
+    // The majority is of all voters, not of those that responded. Otherwise a few members with a wrong state could have
+    // the sound ones rebuilt from it.
     let majority = groups.values().find(|group| group.intersection(voters).count() > voters.len() / 2);
     let verdict = |id: &MemberId| match majority {
         Some(group) if group.contains(id) => Some(Verdict::Agreed { at }),
         Some(group) => Some(Verdict::Outvoted { sound: group.iter().copied().collect() }),
         None if groups.len() > 1 => Some(Verdict::Undecided),
+        // The hashes match, but too few voters responded to confirm them.
         None => None,
     };
     hashes.keys().filter_map(|id| Some((*id, verdict(id)?))).collect()

@@ -93,6 +93,7 @@ impl Barrier {
     pub(crate) async fn wait(&self, timeout: Duration) -> Result<u64, Failure> {
         let round = {
             let mut next = self.0.next.lock();
+            // No task is left to complete a round, and a waiter may have no timer of its own.
             if next.is_shut_down {
                 return Err(shutdown_error());
             }
@@ -100,6 +101,7 @@ impl Barrier {
             next.round.get_or_insert_default().clone()
         };
         self.0.round_requested.notify_one();
+
         // The rounds have their own timeout, so most waiters need no timer.
         if timeout > self.0.wait_max {
             return round.wait().await;
@@ -132,9 +134,13 @@ impl RoundRunner {
                 }
                 tokio::task::yield_now().await;
             }
+
+            // Close the round before its leadership check begins. A reader that joined later could miss a write that
+            // was acknowledged after the check.
             let next = std::mem::take(&mut *self.shared.next.lock());
             let Some(round) = next.round else { continue };
             last = next.waiters;
+            // Keep the round where `drop` finds it, so that its waiters are failed if this task is stopped.
             self.current = Some(round);
             let result = confirm_with_retries(&*raft, patience).await;
             if let Some(round) = self.current.take() {

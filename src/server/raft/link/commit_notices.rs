@@ -75,6 +75,8 @@ impl<S: Stream<Item = Append> + Unpin> Coalescer<S> {
             }
             return Some(append);
         }
+
+        // A read on a follower may be waiting for this commit index, so the notice must not be held.
         if self.follower_reads.borrow_and_update().has_changed() {
             self.run_length = 0;
         }
@@ -104,6 +106,9 @@ impl<S: Stream<Item = Append> + Unpin> Coalescer<S> {
                 () = &mut timeout => break,
             }
         }
+
+        // If the run ended soon after notices began to wait, the next write may have depended on the notice. Require a
+        // longer run next time, so that such a client is rarely delayed.
         let has_paid_off = self.run_length - self.required_length >= RUN_LENGTH_MIN;
         self.required_length =
             if has_paid_off { RUN_LENGTH_MIN } else { (2 * self.required_length).min(RUN_LENGTH_MAX) };

@@ -150,6 +150,7 @@ impl Link {
         match self.call(leader, lane, call, timeout).await {
             Ok(answer) => answer,
             Err(TransportError::Unreachable(_)) => Err(no_leader_error()),
+            // The leader may have acted on the call, so a retry could make it take effect twice.
             Err(TransportError::Failed(_)) => {
                 Err(Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown })
             }
@@ -159,6 +160,7 @@ impl Link {
 
 /// Returns the time since a quorum last acknowledged this member as its leader.
 pub(crate) fn time_since_quorum_ack(metrics: &RaftMetrics<Types>) -> Option<Duration> {
+    // A sole voter is its own quorum, so it needs no acknowledgement.
     let alone = metrics.state == ServerState::Leader && metrics.membership_config.voter_ids().count() == 1;
     if alone { Some(Duration::ZERO) } else { metrics.last_quorum_acked.as_ref().map(|at| at.elapsed()) }
 }
@@ -190,6 +192,8 @@ impl batcher::Log for Link {
         let asked =
             others.into_iter().map(|peer| self.call::<u64>(peer, Lane::Control, &Call::WallClock, WALL_CLOCK_TIMEOUT));
         let mut asked: FuturesUnordered<_> = asked.collect();
+
+        // Stop at a quorum, so that a member that is down does not delay the first write of the term.
         let mut walls_ms = vec![own_ms];
         while walls_ms.len() < quorum {
             if let Ok(wall_ms) = asked.next().await? {

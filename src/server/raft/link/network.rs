@@ -70,6 +70,8 @@ impl Network {
 
     fn build_client(&mut self, id: MemberId, member: &Member, append_lane: Lane) -> Client {
         let term = self.log.vote_term();
+        // An acknowledgement holds only within its term. A later leader may have replaced those entries, and the
+        // conflict would then be mistaken for lost entries.
         self.acknowledged.retain(|(acknowledged_in, _), _| *acknowledged_in == term);
         Client {
             transport: self.transport.clone(),
@@ -306,6 +308,7 @@ impl NetSnapshot<Types> for Client {
                 option.soft_ttl(),
             );
             let offer = offer.await.map_err(map_transport_error)?;
+
             // An interrupted transfer is resumed, even if its snapshot is old.
             if offer.offset == 0 && !self.has_refreshed_snapshot && stored.is_too_stale_to_send() {
                 drop(offer);
@@ -316,10 +319,12 @@ impl NetSnapshot<Types> for Client {
                     "the log was too long for the snapshot there was".into(),
                 )));
             }
+
             stored.note_sent_to(self.peer.id);
             let response = offer.send_remaining().await.map_err(map_transport_error)?;
             SnapshotResponse::from_wire(response).map_err(map_codec_error)
         };
+
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             result = exchange => result.map_err(StreamingError::from),

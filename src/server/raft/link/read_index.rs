@@ -58,6 +58,8 @@ impl Link {
     pub(crate) async fn confirm_read_index_with_follower(&self, asker: Requester) -> Result<Option<u64>, Failure> {
         let LeaderState { term, committed, membership } = self.require_leader_state().await?;
         let agreed = BTreeSet::from([self.id, asker.id]);
+        // The follower read its term after its readers arrived, so that term counts as its confirmation. If either
+        // member has seen a later term, another leader may have committed writes that `committed` lacks.
         let is_sure = asker.term.max(self.log.vote_term()) <= term && is_quorum(membership.membership(), &agreed);
         Ok(is_sure.then_some(committed))
     }
@@ -79,6 +81,7 @@ impl Link {
         });
         let Ok(state) = state.await else { return Err(Failure::not_proposed(Why::ShuttingDown)) };
         let Some((term, committed, membership)) = state else { return Err(no_leader_error()) };
+
         // A leader does not know what earlier leaders committed until an entry of its own term is committed. If it
         // restarted and continues its term, everything that was in its log at startup must be committed too.
         let recovered = self.log.startup_last_index_in_term(term);
@@ -89,9 +92,11 @@ impl Link {
 
     /// Asks a quorum whether `term` is still the latest. If so, no member has led in a later term before this call.
     async fn confirm_term_with_quorum(&self, term: u64, membership: &Membership) -> bool {
+        // This member counts towards the quorum below, so it must pass the same check as the others.
         if self.log.vote_term() > term {
             return false;
         }
+
         let mut agreed = BTreeSet::from([self.id]);
         let mut hoped = agreed.clone();
         let mut others = self.other_voters(membership);
@@ -101,7 +106,10 @@ impl Link {
         let mut asked = FuturesUnordered::new();
         let hedge = tokio::time::sleep(HEDGE_DELAY);
         tokio::pin!(hedge);
+
         while !is_quorum(membership, &agreed) {
+            // `hoped` has the members that have agreed or still may. Ask just enough for a quorum, and the rest after
+            // the delay, so that one hanging member does not hold up reads until its call times out.
             while (!is_quorum(membership, &hoped) || hedge.is_elapsed())
                 && let Some(peer) = others.pop()
             {
@@ -112,12 +120,14 @@ impl Link {
                 biased;
                 answer = asked.next() => match answer {
                     Some((id, Ok(true))) => drop(agreed.insert(id)),
+                    // A member has seen a later term, so another may lead by now, or nobody is left to ask.
                     Some((_, Ok(false))) | None => return false,
                     Some((id, Err(_))) => drop(hoped.remove(&id)),
                 },
                 () = &mut hedge, if !others.is_empty() => {}
             }
         }
+
         *self.confirmed_by.lock() = agreed;
         true
     }
@@ -128,6 +138,8 @@ impl Link {
 }
 
 fn is_quorum(membership: &Membership, agreed: &BTreeSet<MemberId>) -> bool {
+    // A joint membership needs a majority of each voter set, because the next leader may be elected by either set
+    // alone.
     membership.get_joint_config().iter().all(|voters| voters.intersection(agreed).count() * 2 > voters.len())
 }
 
@@ -166,6 +178,8 @@ impl FollowerReadIndex {
             }
         };
         let answer = self.link.call::<Result<u64, Failure>>(leader, Lane::Control, &question, READ_INDEX_TIMEOUT).await;
+        // The leader may run a release that does not know `ReadIndexFor`. Without the fallback, every linearizable read
+        // on this member would then fail.
         if let Err(TransportError::Failed(_)) = answer {
             self.fallbacks_left.store(FALLBACK_REQUESTS, Ordering::Relaxed);
         }

@@ -64,10 +64,12 @@ pub(crate) async fn announce_snapshot(
         transport.call(peer.clone(), Lane::Control, probe.into(), timeout).await?;
         bytes = stored.measure_sent_bytes().await.map_err(to_transport_error)?;
     }
+
     let head = codec::encode(&Head { purpose, meta, digest, bytes, is_assembled }).map_err(to_transport_error)?;
     let (tell, told) = oneshot::channel();
     let pieces = stream::once(told).flat_map(move |offset| match offset {
         Ok(offset) => stored.clone().into_chunks(offset),
+        // The `Offer` was dropped, so the file is not to be sent.
         Err(_) => stream::empty().boxed(),
     });
     let sent_bytes = Arc::new(AtomicU64::new(0));
@@ -76,6 +78,7 @@ pub(crate) async fn announce_snapshot(
         counter.fetch_add(piece.len() as u64, Ordering::Relaxed);
     });
     let requests = stream::once(std::future::ready(Bytes::from(head))).chain(pieces).boxed();
+
     let mut answers = transport.stream(peer, Lane::Snapshot, requests, timeout).await?;
     let offset = read_response(&mut answers).await?;
     Ok(Offer { offset, bytes, sent_bytes, offset_sender: tell, responses: answers })

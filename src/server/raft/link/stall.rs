@@ -96,6 +96,7 @@ pub(crate) async fn run_watchdog(stall: DiskStall, raft: Arc<impl TransferLeader
                 fatal(&Fault::Io { context: "log".into(), message });
             }
         }
+
         if matches!(step, Action::ReportStart | Action::RetryTransfer) {
             // Raft itself may be blocked on the disk, so the watchdog must not wait for it indefinitely.
             let handed_over = tokio::time::timeout(after, raft.request_transfer()).await;

@@ -58,8 +58,11 @@ impl Link {
         };
         let (heir_at, mut passed) = (Peer { id: heir, member }, TransferOutcome::Declined);
         let (term, mut server) = (self.term(), self.raft.server_metrics());
+
         for _ in 0..TRANSFER_ATTEMPTS {
             let mut round = pin!(tokio::time::sleep(patience / TRANSFER_ATTEMPTS));
+            // Ask first, because a leader that has started a transfer accepts no more writes in its term, even if the
+            // target never takes over.
             let willing = tokio::select! {
                 willing = self.call(heir_at.clone(), Lane::Control, &Call::WouldLead, patience) => willing,
                 () = &mut round => continue,
@@ -67,11 +70,13 @@ impl Link {
             match willing {
                 Ok(true) => {}
                 Ok(false) | Err(TransportError::Unreachable(_)) => break,
+                // Wait out the round, or calls that fail at once would use up all attempts in a moment.
                 Err(TransportError::Failed(_)) => {
                     round.await;
                     continue;
                 }
             }
+
             if self.raft.trigger().transfer_leader(heir).await.is_err() {
                 // Raft has stopped on this member, so another one will lead.
                 return TransferOutcome::SteppedDown;
@@ -82,10 +87,12 @@ impl Link {
                 () = round => {}
             }
         }
+
         if passed == TransferOutcome::Declined || (self.is_leader() && self.term() == term) {
             return passed;
         }
         match self.wait_for_leader_after(term, patience).await {
+            // The target did not take over, and this member was elected again.
             Some(leader) if leader == self.id => TransferOutcome::Incomplete,
             _ => TransferOutcome::SteppedDown,
         }

@@ -39,6 +39,7 @@ impl FlushTracker {
     /// Records that all entries before index `next` are durable. Ignored if `generation` is out of date.
     pub(crate) fn record_flushed(&self, generation: u64, next: u64) {
         let written = self.submitted.lock();
+        // After a truncation, these indexes may belong to new entries that are not on disk yet.
         if written.generation == generation {
             self.first_unflushed.send_if_modified(|mark| {
                 let higher = next > *mark;

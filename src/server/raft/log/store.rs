@@ -57,12 +57,15 @@ impl LogStore {
             Some(index) => Some(read_log_id(&wal, index)?),
             None => purged,
         };
+
+        // Committed entries are never truncated, so this log has lost some, and they may have been acknowledged.
         if committed.map(|id| id.index) > last.map(|id| id.index) {
             return Err(Fault::corrupt(
                 "log",
                 format!("entries up to {committed:?} were committed, but the log ends at {last:?}"),
             ));
         }
+
         let flushed = Arc::new(FlushTracker::new(next_index(last)));
         let state = Arc::new(Mutex::new(State { vote, committed, purged, last }));
         Ok(Self { wal, flush_tracker: flushed, state, last_at_startup: last })
@@ -99,12 +102,18 @@ impl LogStore {
 
     /// Makes the log fit a peer's snapshot that ends at the committed entry `at`. Call it before Raft starts.
     pub(crate) async fn make_way_for_snapshot(&mut self, at: LogId) -> io::Result<()> {
+        // The vote must not be older than the snapshot's last entry. A later vote stays, or this member could vote
+        // twice in one term.
         let vote = Vote::new(at.leader_id.term, at.leader_id.node_id);
         if self.state.lock().vote.is_none_or(|own| own.leader_id < vote.leader_id) {
             self.save_vote(&vote).await?;
         }
+
+        // A different entry at the snapshot's index was never committed, nor was any after it. Otherwise the log stays,
+        // because this member may have acknowledged its later entries.
         let own = self.read_entries(at.index.saturating_sub(1), at.index + 1, READ_BYTES)?;
-        if own.last().is_some_and(|own| own.log_id.index == at.index && own.log_id != at) {
+        let is_contradicted = own.last().is_some_and(|own| own.log_id.index == at.index && own.log_id != at);
+        if is_contradicted {
             let before = own.first().map(|first| first.log_id).filter(|first| first.index < at.index);
             let purged = self.state.lock().purged;
             self.truncate_after(before.or(purged)).await?;
@@ -188,6 +197,7 @@ impl RaftLogReader<Types> for LogStore {
             Bound::Unbounded => u64::MAX,
         }
         .min(end);
+
         let mut found = Vec::new();
         while from < to {
             let more = self.read_entries(from, to, READ_BYTES)?;
@@ -234,6 +244,7 @@ impl RaftLogStorage<Types> for LogStore {
         let (done, wait) = new_flush_waiter();
         self.wal.save_vote(bytes.into(), done);
         wait.await?;
+        // Only a durable vote may be visible, because a crash would take back any other.
         self.state.lock().vote = Some(*vote);
         Ok(())
     }
@@ -262,13 +273,16 @@ impl RaftLogStorage<Types> for LogStore {
             logged.push(WalEntry { index: entry.log_id.index, bytes: entry::encode(&entry).map_err(to_io_error)? });
             last = Some(entry.log_id);
         }
+
         if last.is_some() {
             self.state.lock().last = last;
         }
+
         let next = next_index(last);
         let flushed = self.flush_tracker.clone();
         let generation = flushed.record_submitted(next);
         let done = Box::new(move |result: Result<(), Fault>| {
+            // Apply waits for this mark, so a failed write must not advance it.
             if result.is_ok() {
                 flushed.record_flushed(generation, next);
             }
@@ -285,12 +299,16 @@ impl RaftLogStorage<Types> for LogStore {
                 "the log's first entry contradicts the leader's: it belongs to another cluster",
             ));
         };
+
+        // Lower the durable mark first, so that it never covers the new entries that reuse these indexes.
         let generation = self.flush_tracker.record_truncation(keep.index + 1);
         self.state.lock().last = Some(keep);
         let flushed = self.flush_tracker.clone();
         let (done, wait) = new_flush_waiter();
         self.wal.truncate_after(keep.index, done);
         wait.await?;
+        // Appends that were still in flight have the old generation, so their flushes were ignored. The log writes in
+        // order, so the entries that were kept are durable now.
         flushed.record_flushed(generation, keep.index + 1);
         Ok(())
     }
@@ -302,12 +320,16 @@ impl RaftLogStorage<Types> for LogStore {
         let beyond = {
             let mut state = self.state.lock();
             state.purged = Some(log_id);
+            // A snapshot from another member can reach past the end of the log, which then continues after it.
             let beyond = state.last.is_none_or(|last| last.index <= log_id.index);
             if beyond {
                 state.last = Some(log_id);
             }
             beyond
         };
+
+        // No append will report the indexes that the log skips, so the purge does. Otherwise a task that waits for one
+        // of them to be durable would hang until the next append.
         let flushed = self.flush_tracker.clone();
         let generation = flushed.record_submitted(if beyond { log_id.index + 1 } else { 0 });
         let done = Box::new(move |result: Result<(), Fault>| {

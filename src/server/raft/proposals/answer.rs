@@ -49,6 +49,7 @@ impl Ticket {
                 true
             }
             State::Proposed(_) => true,
+            // The caller may have been told that nothing was proposed, so the proposal must not take effect.
             State::Answered(_) | State::Ended => false,
         }
     }
@@ -96,6 +97,7 @@ impl ResultReceiver {
         match std::mem::replace(&mut *state, State::Ended) {
             State::Answered(answer) => *answer,
             State::Queued(_) | State::Ended => Err(Failure::not_proposed(why)),
+            // Raft may still commit it, so a caller that took it for not proposed could make the write twice.
             State::Proposed(_) => Err(Failure::Unavailable { why, outcome: Outcome::Unknown }),
         }
     }

@@ -70,6 +70,8 @@ impl FairQueue {
 
     pub(super) fn push(&mut self, item: QueuedProposal) {
         let line = self.queues.entry(item.namespace).or_default();
+        // A paused namespace gets its turn back from `resume_paused`. With a turn now, this proposal could overtake the
+        // long command.
         if line.items.is_empty() && !self.paused.contains(&item.namespace) {
             self.order.push_back(item.namespace);
         }
@@ -85,14 +87,21 @@ impl FairQueue {
         while let Some(namespace) = self.order.front().copied() {
             let is_alone = self.order.len() == 1;
             let Some(line) = self.queues.get_mut(&namespace) else { break };
+            // Debt carries over, so that large proposals cost later turns. Unused credit does not, so that a namespace
+            // cannot save up for a burst.
             line.credit = if is_alone { i64::MAX } else { line.credit.min(0).saturating_add(TURN_BYTES) };
+
             while line.credit > 0
                 && let Some(item) = line.items.front()
             {
                 if item.is_long {
+                    // Another long command is in flight. Apply runs one at a time, so a second one in the log would
+                    // hold up every entry behind it.
                     if !self.paused.is_empty() {
                         break;
                     }
+                    // Apply moves a long command to another thread only if it is alone in its entry. If this batch has
+                    // other proposals already, the command starts the next one.
                     if taken.is_empty() {
                         taken.extend(line.items.pop_front());
                         self.waiting -= 1;
@@ -101,6 +110,8 @@ impl FairQueue {
                     }
                     return taken;
                 }
+
+                // The first proposal is taken whatever its size, or an oversized one would never be sent.
                 let is_full = taken.len() >= limits::BATCH_PROPOSALS_MAX
                     || !taken.is_empty() && bytes + item.encoded.len() > limits::BATCH_BYTES_MAX;
                 if is_full {
@@ -112,10 +123,13 @@ impl FairQueue {
                 taken.extend(line.items.pop_front());
                 self.waiting -= 1;
             }
+
             self.order.pop_front();
             if line.items.is_empty() {
                 self.queues.remove(&namespace);
             } else if line.items.front().is_some_and(|item| item.is_long) && !self.paused.is_empty() {
+                // This namespace cannot go on until the long command in flight is applied. Left in `order`, it would
+                // keep this loop spinning.
                 self.paused.insert(namespace);
             } else {
                 self.order.push_back(namespace);
@@ -137,6 +151,7 @@ impl FairQueue {
     /// Removes and returns the proposals that match the predicate, in order.
     pub(super) fn extract_if(&mut self, is_meant: impl Fn(&QueuedProposal) -> bool) -> Vec<QueuedProposal> {
         let all = std::mem::take(self);
+        // The long command is still in flight, so the pushes below must not give paused namespaces a turn.
         self.paused.clone_from(&all.paused);
         let mut extracted = Vec::new();
         for item in all.into_items() {

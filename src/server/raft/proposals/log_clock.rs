@@ -38,15 +38,19 @@ impl LogClock {
         let wall_us = i128::from(wall_ms) * 1_000;
         let applied_us = i128::from(applied_ms) * 1_000;
         if self.term == Some(term) {
+            // Within a term, only slew towards the wall clock. If it were stepped forward, following it would expire
+            // things suddenly.
             let passed = to_micros(monotonic.saturating_sub(self.read_at));
             let behind = wall_us - (self.now_us + passed);
             let slew_max = passed / SLEW_DIVISOR;
             let slew = if behind.abs() < DEAD_BAND_US { 0 } else { behind.clamp(-slew_max, slew_max) };
             self.now_us += passed + slew;
         } else {
+            // A new term jumps forward, so that the time without a leader counts.
             self.term = Some(term);
             self.now_us = self.now_us.max(wall_us);
         }
+
         self.read_at = self.read_at.max(monotonic);
         // An earlier leader's entry that was applied in the meantime may be ahead of this clock.
         self.now_us = self.now_us.max(applied_us);

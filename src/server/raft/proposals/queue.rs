@@ -63,6 +63,7 @@ impl State {
     fn take_batch(&mut self) -> Option<Vec<QueuedProposal>> {
         let items = self.waiting.take_batch();
         if items.first()?.is_long {
+            // It does not count as a batch, or it would take a slot from the other namespaces for as long as it runs.
             self.is_long_in_flight = true;
         } else {
             self.recent_batch_sizes = [self.recent_batch_sizes[1], items.len()];
@@ -80,6 +81,7 @@ impl State {
 impl Queue {
     pub(crate) fn push(&self, item: QueuedProposal) -> Result<(), Why> {
         let mut state = self.state.lock();
+        // Nothing takes batches any more, so the proposal would wait until its deadline.
         if state.closed {
             return Err(Why::ShuttingDown);
         }
@@ -88,6 +90,7 @@ impl Queue {
         if has_much && state.waiting.len() >= limits::PROPOSAL_QUEUE_MAX {
             return Err(Why::Overloaded);
         }
+
         state.waiting.push(item);
         let ready = state.is_batch_ready();
         drop(state);
@@ -141,6 +144,7 @@ impl Queue {
     /// Waits until nothing is in flight.
     pub(crate) async fn wait_for_in_flight(&self) {
         loop {
+            // Create the future before the check, so that a batch that finishes in between still wakes it.
             let landed = self.drained.notified();
             if self.state.lock().has_nothing_in_flight() {
                 return;

@@ -36,9 +36,11 @@ impl Builder {
     async fn write_and_publish(&self, work: CapturedState) {
         let CapturedState { image, file_meta: stored, meta, outdated_marks } = work;
         let at = stored.last.index;
+        // A crash must not leave a snapshot that is ahead of the log on this disk.
         if self.applier.active_mutant() != Some(Mutant::SnapshotAheadOfFlush) {
             self.applier.flush_tracker.wait_for_index(at).await;
         }
+
         let snapshots = self.snapshots.clone();
         match self.snapshots.run_low_priority(move || snapshots.write_snapshot_file(&image, stored)).await {
             Ok(Some(stored)) => {
@@ -46,6 +48,7 @@ impl Builder {
                 self.snapshots.covered_marks.store(outdated_marks, Ordering::SeqCst);
                 self.snapshots.set_newest(LocalSnapshot { meta, summary: stored });
             }
+            // The member is shutting down, and the log still has every entry.
             Ok(None) => {}
             // The repair asks for another snapshot.
             Err(fault) if fault.is_value_damaged() => self.snapshots.tail.finish_snapshot(false),
@@ -67,6 +70,8 @@ impl RaftSnapshotBuilder<Types> for Builder {
         if let Some(work) = self.captured.take() {
             self.write_and_publish(work).await;
         }
+
+        // An error would stop Raft, so a snapshot that was not written is answered with the previous one.
         let nothing = Snapshot { meta: Meta::default(), snapshot: SnapshotHandle::Nothing };
         Ok(self.snapshots.newest_snapshot().unwrap_or(nothing))
     }
@@ -87,15 +92,18 @@ impl Snapshots {
     /// repaired.
     fn capture_state(&self, applier: &Applier) -> Result<Option<CapturedState>, Fault> {
         self.use_value_files_if_due(applier);
+        // Read the count before the state is captured, so that damage found later still calls for another snapshot.
         let outdated_marks = self.outdated_marks.load(Ordering::SeqCst);
         let machine = applier.lock_whole_machines().ok().filter(|_| !self.is_held_back.load(Ordering::SeqCst));
         let Some(machine) = machine else { return Ok(None) };
         let Some(at) = machine.applied() else { return Ok(None) };
+
         let meta = Meta { last_log_id: Some(to_log_id(at)), last_membership: decode_membership(&machine)? };
         let membership = machine.membership().map(|(_, bytes)| bytes).unwrap_or_default();
         let image = machine.image();
         self.tail.begin_snapshot();
         drop(machine);
+
         let stored = SnapshotMeta {
             cluster_id: self.cluster_id,
             last: at,
@@ -135,15 +143,20 @@ impl Snapshots {
             }
             Ok(())
         };
+
         let export = image.block_store().map(|store| store.begin_export(self.store.yield_hooks()));
         let mut export = export.transpose()?.flatten();
         let mut writer = match export {
             Some(_) => self.store.begin_snapshot_with_references(meta)?,
             None => self.store.begin_snapshot(meta)?,
         };
+
         let mut emit = |bytes: &[u8]| go_on().and_then(|()| writer.write_block(bytes));
         image.write_with_references(export.as_mut(), &go_on, &mut emit)?;
+
         let Some(export) = export else { return writer.finish() };
+        // The values must be durable before `finish` publishes the snapshot, or a crash could leave it referring to
+        // data that is not on disk.
         export.make_durable(&go_on)?;
         writer.finish().inspect(|_| export.finish())
     }

@@ -56,6 +56,7 @@ impl Snapshots {
             let mut responses = opened.map_err(|_| unreachable())?;
             let first = responses.next().await.and_then(Result::ok).ok_or_else(unreachable)?;
             let mut missing = codec::decode::<Result<u64, Failure>>("the answer to an export", &first)??;
+
             let store = self.store.clone();
             let mut import = self.run_blocking(move || store.import()).await?;
             while missing > 0 {
@@ -76,6 +77,7 @@ impl Snapshots {
         };
         let others = membership.nodes().filter(|(id, _)| **id != self.id);
         let peers: Vec<_> = others.map(|(id, member)| Peer { id: *id, member: member.clone() }).collect();
+
         let deadline = self.clock.monotonic() + FETCH_PATIENCE;
         while !peers.is_empty() && self.clock.monotonic() < deadline && !self.tasks.stopping().is_cancelled() {
             for peer in &peers {
@@ -97,9 +99,14 @@ impl Snapshots {
         // A peer that hangs would otherwise use up the time of a whole download.
         let probe = transport.call(peer.clone(), Lane::Control, codec::encode(&Call::WallClock)?.into(), PROBE_TIMEOUT);
         probe.await.map_err(|error| Failure::Fault(error.to_string()))?;
+
+        // An older snapshot would leave a gap before the first entry that the log still has.
         let at_least = log.purged_position().map_or(0, |at| at.index);
         let import = self.download(transport, peer.clone(), Purpose::Fetch { member: self.id, at_least }).await?;
         self.check_cluster_id(import.summary())?;
+
+        // Adjust the log before publishing. After a crash in between, the member would otherwise start from a snapshot
+        // that its log contradicts.
         let made_way = log.clone().make_way_for_snapshot(to_log_id(import.summary().meta.last)).await;
         made_way.map_err(|error| Fault::io("update the log", &error))?;
         Ok(self.run_blocking(move || import.publish().map(drop)).await?)

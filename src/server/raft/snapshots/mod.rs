@@ -238,6 +238,9 @@ impl Snapshots {
         let begun = self.clock.monotonic();
         let Restored { machine, store } = self.restorer.load_into_store(reader.skip_digest(), store)?;
         *self.last_duration.lock() = self.clock.monotonic().saturating_sub(begun);
+
+        // Raft continues after the position in the header. If the content ended elsewhere, entries would be skipped or
+        // applied twice.
         if machine.applied() != Some(stored.meta.last) {
             let why = format!("it says {:?}, its content {:?}", stored.meta.last, machine.applied());
             return Err(Fault::corrupt("snapshot", why));

@@ -60,6 +60,7 @@ impl OwnFiles {
         applied: u64,
         is_stopping: &dyn Fn() -> bool,
     ) -> Result<bool, Fault> {
+        // A log that was never purged can rebuild the records from an empty state, without any snapshot.
         let whole_log = self.wal.purged().is_none().then_some(None);
         let bases = whole_log.into_iter().chain(self.snapshots.list_ids()?.into_iter().rev().map(Some));
         let mut is_conclusive = true;
@@ -69,6 +70,8 @@ impl OwnFiles {
                 is_conclusive &= !matches!(fault, Fault::Io { .. });
             }
         }
+
+        // A search that was cut short by shutdown does not show that a record is absent.
         for (_, repair) in repairs.iter().filter(|_| !is_stopping()) {
             let mut places = repair.list_wanted(Some(Search::NotHere));
             if !is_conclusive {
@@ -93,11 +96,13 @@ impl OwnFiles {
         };
         let voided = self.snapshots.list_voided()?;
         let replayed = replay_until_restore(&self.wal, &mut scratch, |scratch, logged| {
+            // Later entries may be uncommitted, so their records must not be used for a repair.
             if logged.index > applied || is_stopping() {
                 return Ok(Replayed::Later);
             }
             replay_entry(scratch, &entry::without_voided(logged, &voided)?, None)
         });
+
         // What was applied before a fault is still right.
         for (namespace, repair) in repairs {
             let Some(source) = scratch.readers().get(*namespace).map(|reader| reader.begin_repair()) else { continue };
@@ -116,14 +121,17 @@ impl OwnFiles {
         let load = |_, reader| self.factory.load_into_store(reader, (self.factory.new_store)()?);
         let Restored { machine: mut machines, .. } = load_newest(&self.snapshots, &mut BTreeSet::new(), load)?
             .map_or_else(|| self.factory.create_empty(), Ok)?;
+
         let (voided, mut skipped_writes, mut stopped_at) = (self.snapshots.list_voided()?, 0, None);
         let mut apply = |machines: &mut Machines, logged: &WalEntry| {
             self.apply_despite_damage(machines, entry::without_voided(logged, &voided)?, &mut skipped_writes)
         };
+
         self.repair_or_give_up(&machines)?;
         while let Some(RestoreEntry { at, batch, wanted }) = replay_until_restore(&self.wal, &mut machines, &mut apply)?
         {
             let Some(file) = self.snapshots.read_staged(&wanted.digest)? else {
+                // The later entries build on the restored state, so they cannot be applied without it.
                 stopped_at = Some(at.index);
                 break;
             };
@@ -145,6 +153,10 @@ impl OwnFiles {
                 (Err(fault), Some(position)) => (fault, position),
                 (replayed, _) => return replayed,
             };
+
+            // Give up as little as possible. First try to repair the value. If it is lost, keep the proposal's writes,
+            // which may have been acknowledged, and drop only its reads. Void the proposal only if it fails again after
+            // that.
             if !fault.is_value_lost() {
                 self.repair_or_give_up(machines)?;
             } else if without_reads.replace(position) == Some(position) {
@@ -160,6 +172,9 @@ impl OwnFiles {
         let repairs = machines.readers().list_repairs();
         repairs.iter().try_for_each(|(_, repair)| repair.salvage())?;
         self.search(&repairs, machines.applied().map_or(0, |at| at.index), &|| false)?;
+
+        // There are no other members to ask. A record that stayed merely missing would have the replay retry its entry
+        // forever.
         repairs.iter().for_each(|(_, repair)| repair.advance_search(&repair.list_wanted(None), Search::Lost));
         Ok(())
     }

@@ -48,6 +48,7 @@ impl Snapshots {
         let replay_time = self.tail.replay_time();
         let is_due = self.tail.bytes_since_snapshot_start() > self.threshold_bytes.load(Ordering::Relaxed)
             || replay_time > REPLAY_TIME_MIN && replay_time > *self.last_duration.lock();
+        // A state that may have diverged must stay out of snapshots, or the log would be purged in favour of it.
         if is_due && !self.suspect.load(Ordering::SeqCst) {
             self.due.notify_one();
         }
@@ -65,6 +66,8 @@ impl Snapshots {
     /// Holds snapshots back while damage is being repaired. Afterwards it requests one that is free of the damage.
     pub(crate) fn set_repairing(&self, is_repairing: bool) {
         self.is_held_back.store(is_repairing, Ordering::SeqCst);
+        // This runs after every round of repair. After a failed write, asking each time would keep a full or broken
+        // disk busy with snapshots that fail again.
         let may_write = !is_repairing && !self.suspect.load(Ordering::SeqCst) && self.failure.lock().is_none();
         if may_write && self.is_outdated() {
             self.request_snapshot();
@@ -95,6 +98,7 @@ impl Snapshots {
     pub(crate) fn use_value_files_if_due(&self, applier: &Applier) {
         let store = applier.block_store();
         let Some(outside_bytes) = store.find_need_for_value_files(self.value_file_bytes()) else { return };
+        // Below this level, the member may go back to a release that cannot read snapshots with value files.
         if applier.feature_level() < FEATURE_LEVEL_0_4 {
             return;
         }
@@ -161,9 +165,12 @@ impl Snapshots {
         if self.suspect.load(Ordering::SeqCst) {
             return Err(Failure::not_proposed(Why::Diverged));
         }
+
         let (mut newest, marks) = (self.newest.subscribe(), self.outdated_marks.load(Ordering::SeqCst));
         let written = async {
             loop {
+                // A snapshot that was marked as outdated does not count, even if it reaches far enough, because it may
+                // be damaged.
                 if let Some(at) = *newest.borrow_and_update()
                     && at.index >= wanted.index
                     && self.covered_marks.load(Ordering::SeqCst) >= marks
@@ -177,6 +184,7 @@ impl Snapshots {
                 drop(tokio::time::timeout(RETRY_PAUSE, newest.changed()).await);
             }
         };
+
         // No snapshot is written once shutdown has begun.
         let written = self.tasks.stopping().run_until_cancelled(written);
         match tokio::time::timeout(timeout, written).await {

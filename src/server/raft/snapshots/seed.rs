@@ -56,6 +56,7 @@ pub(crate) fn seed_cluster_with_policy(
     let members: Membership<MemberId, Member> = BTreeMap::from([(seed.id, seed.member)]).into();
     let membership = wire::encode(&members)?;
     let revision = machine.start_new_history_with_policy(policy, seed.revision_bump, at, membership.clone().into())?;
+
     let mut writer = snapshots.begin_snapshot(SnapshotMeta {
         cluster_id: seed.cluster_id,
         last: at,
@@ -66,6 +67,7 @@ pub(crate) fn seed_cluster_with_policy(
     })?;
     machine.image().write_to(&|| Ok(()), &mut |bytes| writer.write_block(bytes))?;
     let summary = writer.finish()?;
+
     let purged = codec::encode(&at)?.into();
     write_durably(|done| wal.purge(at.index, purged, done))?;
     Ok(summary)
@@ -119,8 +121,10 @@ pub(super) fn replay_until_restore(
         let detail = format!("the entries before {first} are gone, and no intact snapshot covers them");
         return Err(Fault::corrupt("the log", detail));
     }
+
     while next <= last {
         let entries = wal.read(next, last + 1, limits::LOG_CACHE_BYTES)?;
+        // Going on past a gap would silently build a state that lacks writes.
         if entries.first().is_none_or(|first| first.index != next) {
             return Err(Fault::corrupt("the log", format!("entry {next} cannot be read")));
         }

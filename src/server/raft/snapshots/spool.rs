@@ -31,6 +31,7 @@ impl Spool {
             Some(import) => import.write(piece),
             None => Err(Fault::corrupt("received snapshot", "it is longer than it was said to be")),
         };
+        // The file no longer matches `self.bytes`, so `drop` must not keep it for a resumed transfer.
         if written.is_err() {
             self.import = None;
         }
@@ -40,6 +41,7 @@ impl Spool {
     fn verify(mut self, is_assembled: bool) -> Result<VerifiedImport, Fault> {
         let import = self.import.take().ok_or_else(|| Fault::Invariant("a spool without a file".into()))?;
         let verified = import.verify()?;
+        // The sender did not know the digest of an assembled file in advance, so the announced one only identifies it.
         if is_assembled || verified.summary().digest == self.digest {
             return Ok(verified);
         }
@@ -49,6 +51,7 @@ impl Spool {
 
 impl Drop for Spool {
     fn drop(&mut self) {
+        // An empty file has nothing to resume, and must not displace a partial file that has.
         if let Some(import) = self.import.take().filter(|_| self.bytes > 0) {
             *self.snapshots.partial_snapshot().lock() =
                 Some(PartialSnapshot { digest: self.digest, bytes: self.bytes, import });
@@ -71,6 +74,7 @@ impl Snapshots {
         {
             return Ok(Spool { snapshots, digest, bytes, import: Some(import) });
         }
+
         let store = self.store().clone();
         let mut import = self.run_blocking(move || store.import()).await?;
         if is_urgent(head) {
@@ -94,11 +98,14 @@ impl Snapshots {
             };
             spool = self.run_blocking(move || spool.write(&piece, bytes_max).map(|()| spool)).await?;
         }
+
         let is_assembled = head.is_assembled;
         let verified = match is_urgent(head) {
             true => self.run_blocking(move || spool.verify(is_assembled)).await?,
             false => self.run_low_priority(move || spool.verify(is_assembled)).await?,
         };
+
+        // A staged backup may come from another cluster, and it is announced without a log position.
         if !matches!(head.purpose, Purpose::Stage { .. }) {
             self.check_received(verified.summary(), head)?;
         }

@@ -26,6 +26,8 @@ impl Snapshots {
         self.run_blocking(move || {
             let RestoreTarget { namespace, digest } = wanted;
             let Some(reader) = this.store().read_staged(&digest)? else { return Ok(false) };
+            // A full restore replaces the block store too. A single namespace joins the others, so it has to be in the
+            // store that they use.
             let restored = match namespace {
                 DEFAULT_ID => this.restorer.load_into_store(reader, this.new_block_store()?)?,
                 _ => this.load_into_serving_store(reader, &applier)?,
@@ -43,6 +45,8 @@ impl Snapshots {
         wanted: RestoreTarget,
     ) -> Result<(), Fault> {
         while !self.load_staged_backup(applier, wanted).await? {
+            // The entry is committed, so skipping it would make this member diverge. Have the file fetched from the
+            // other members, however long that takes.
             self.staging().missing.send_replace(Some(wanted.digest));
             tokio::time::sleep(FETCH_RETRY_PAUSE).await;
         }

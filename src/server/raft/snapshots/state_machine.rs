@@ -94,14 +94,19 @@ impl RaftStateMachine<Types> for StateMachine {
                 self.applier.progress.send_modify(|progress| progress.applied = Some(to_position(&entry.log_id)));
                 tokio::task::yield_now().await;
             }
+            // Other members can commit an entry before it is on this disk. Applying it then would expose a state that a
+            // crash takes back.
             if self.applier.active_mutant() != Some(Mutant::ApplyAheadOfFlush) {
                 self.applier.flush_tracker.wait_for_index(entry.log_id.index).await;
             }
+
+            // A step that waits has not finished the entry, so the same entry is tried again afterwards.
             loop {
                 self.applier.wait_until_allowed(entry.log_id.index).await;
                 let step = self.apply_entry(&entry.log_id, &entry.payload);
                 let step = step.map_err(|fault| self.applier.report_fatal(fault))?;
                 if let Step::Restored(digest, _) = step {
+                    // Until a snapshot covers this entry, a restart has to load the backup and apply the entry again.
                     self.snapshots.record_activation(digest, entry.log_id.index);
                     self.snapshots.request_snapshot();
                 }
@@ -121,6 +126,7 @@ impl RaftStateMachine<Types> for StateMachine {
                 }
             }
         }
+
         if self.applier.take_snapshot_request() {
             self.snapshots.request_snapshot();
         }
@@ -130,6 +136,7 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
+        // A long command has its namespace's store out of the machine, so a snapshot taken now would lack it.
         self.applier.wait_for_long_commands().await;
         match self.snapshots.new_builder(&self.applier) {
             Ok(builder) => builder,
@@ -145,6 +152,7 @@ impl RaftStateMachine<Types> for StateMachine {
         meta: &SnapshotMetaOf<Types>,
         stored: SnapshotHandle,
     ) -> Result<(), io::Error> {
+        // A long command that finished afterwards would put its old store back into the new state.
         self.applier.wait_for_long_commands().await;
         self.snapshots.install(&self.applier, meta, stored).await.map_err(|fault| self.applier.report_fatal(fault))
     }

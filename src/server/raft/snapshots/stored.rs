@@ -100,6 +100,7 @@ impl SnapshotHandle {
     /// takes the receiver many times longer than loading the same data from a snapshot.
     pub(crate) fn is_too_stale_to_send(&self) -> bool {
         let Self::Local { snapshots, .. } = self else { return false };
+        // A state that may have diverged must not be written to a snapshot and passed on.
         !snapshots.suspect.load(Ordering::SeqCst)
             && snapshots.tail.bytes_not_in_snapshot()
                 > snapshots.threshold_bytes.load(Ordering::Relaxed) / STALE_THRESHOLD_DIVISOR
@@ -168,20 +169,26 @@ impl Snapshots {
         let SnapshotHandle::Received(import) = stored else {
             return Err(Fault::Invariant("only a received snapshot can be installed".into()));
         };
+
+        // The log writes in flight must be durable first, or a crash could keep the snapshot and lose them.
         applier.flush_tracker.wait_for_all().await;
         let this = self.clone();
         // The store will serve requests later, so create it at normal priority and not on the background thread.
         let store = self.run_blocking(move || this.new_block_store()).await?;
+
         let (this, expected) = (self.clone(), meta.clone());
         let loading = self.run_low_priority(move || {
             let (restored, local) = this.restore_from_file(import.summary().clone(), import.read()?, store)?;
             if local.meta != expected {
                 return Err(Fault::corrupt("received snapshot", "it is not what the leader said it is"));
             }
+            // Publish only a file that has loaded, because publishing removes older snapshots. Do it before the state
+            // is replaced, so that a restart finds the state that was served.
             import.publish()?;
             Ok((restored, local))
         });
         let (restored, local) = loading.await?;
+
         let (this, of) = (self.clone(), applier.clone());
         self.run_blocking(move || {
             of.replace_state(restored);

@@ -29,12 +29,15 @@ impl Snapshots {
         let (image, last) = loop {
             applier.wait_for_long_command_in(namespace).await;
             let machine = applier.lock_whole_machines()?;
+            // Another long command began before the lock was taken. Its store is out of the machine, so the namespace
+            // would seem not to exist.
             if applier.is_applying_long_command(namespace) {
                 continue;
             }
             let Some(image) = machine.export_namespace(namespace) else { return Ok(None) };
             break (image, machine.applied().unwrap_or_default());
         };
+
         let (this, revision) = (self.clone(), image.revision());
         let meta = self.build_export_meta(&image, last, codec::encode(&BuiltBy(self.id))?);
         let written = self.run_low_priority(move || this.write_export(&image, this.store.begin_snapshot(meta)?));

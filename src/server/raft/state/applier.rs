@@ -221,6 +221,7 @@ impl Applier {
 
     /// Pauses applying, and returns the index of the last applied entry.
     pub(crate) fn pause(&self) -> u64 {
+        // Set the limit with the machine locked, so that no entry is applied after the returned index.
         let machine = self.machine.lock();
         let applied = machine.applied().map_or(0, |at| at.index);
         self.index_limit.send_replace(applied);
@@ -280,6 +281,7 @@ impl Applier {
 
     /// Returns why an entry cannot be applied now, if it cannot. Call it with the machine locked.
     fn find_obstacle(&self, at: LogPosition) -> Option<Step> {
+        // The caller waited for the limit without the lock, so `pause` may have lowered it since.
         if *self.index_limit.borrow() < at.index {
             return Some(Step::WaitForLimit);
         }
@@ -302,26 +304,31 @@ impl Applier {
     /// needs a damaged value, it comes back as a `Step::LongCommand`.
     pub(crate) fn apply_long_command(&self, mut away: Box<DetachedEntry>) -> Result<Step, Fault> {
         let (begun, index) = (self.clock.monotonic(), away.index());
+        // The state was given up for a peer's snapshot, which is not installed until this store is back.
         if self.blockage.skips_through().is_some() {
             let back = away.give_up()?;
             self.machine.lock().reattach_store(back);
             self.detached_namespace.send_replace(None);
             return Ok(Step::Unanswered);
         }
+
         let amended = self.blockage.amend(index, away.batch_mut());
         let mut back = match away.run() {
             Err(fault) if fault.is_value_damaged() => {
+                // The namespace stays detached, so that nothing else is applied to it before the retry.
                 self.blockage.mark_stuck((index, 0), fault, &amended);
                 return Ok(Step::LongCommand(away));
             }
             back => back?,
         };
+
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
         self.tail.add_apply_time(took);
         let outcomes = std::mem::take(&mut back.outcomes);
         // Watchers must be notified before anything else is applied to that store.
         self.publisher.notify(&back.told);
+
         let mut machine = self.machine.lock();
         let changes = machine.reattach_store(back);
         self.update_progress(&machine);
@@ -330,6 +337,7 @@ impl Applier {
         if let Some(at) = machine.applied() {
             self.record_state_hash(at, &machine);
         }
+
         // Dropping many events takes a while, so release the lock first.
         drop(machine);
         drop(changes);
@@ -350,6 +358,8 @@ impl Applier {
     /// Like `replace_state`, but only if `at` is the last entry that was applied or skipped. Returns whether it was.
     pub(crate) fn replace_state_if_at(&self, at: LogPosition, restored: Restored) -> bool {
         let current = self.machine.lock();
+        // Raft goes on with the entry after the last one that it handed over. With a state from any other position,
+        // entries would be missed or applied twice. Skipped entries do not advance `applied`.
         let fits = self.blockage.skipped_to().map_or(current.applied() == Some(at), |index| index == at.index);
         if fits {
             self.replace_state_locked(current, restored);
@@ -394,19 +404,24 @@ impl Applier {
         if let Some(step) = self.find_obstacle(at) {
             return Ok(step);
         }
+        // A detached store would be put back over the restored state when its command finishes.
         if self.has_long_command() {
             return Ok(Step::WaitForLongCommand);
         }
+
+        // The file of a restore that changes nothing may be gone, so waiting for it could block apply forever.
         let only = wanted.single_namespace();
         if let Some(applied) = current.try_apply_restore_without_file(only, at, batch)? {
             self.record_state_hash(at, &current);
             self.update_progress(&current);
             return Ok(Step::Restored(wanted.digest, Outcomes(applied.outcomes)));
         }
+
         let prepared = self.prepared.lock().take_if(|(prepared, _)| *prepared == wanted);
         let Some((_, Restored { machine, store })) = prepared else { return Ok(Step::LoadBackup(wanted)) };
         let mut applied = current.restore_backup(only, machine, at, batch)?;
         self.record_state_hash(at, &current);
+
         if let Some(Err(rejection)) = applied.outcomes.first().map(|outcome| &outcome.result) {
             tracing::warn!(%rejection, "refused to restore a backup");
         } else if let Some(namespace) = only.filter(|_| matches!(batch.restore_kind(), RestoreKind::Adoption(_))) {
@@ -416,6 +431,7 @@ impl Applier {
             let name = self.default_reader().view().name_of_namespace(namespace);
             tracing::info!(namespace, name = name.as_deref(), "restored a namespace from a backup");
         } else {
+            // Only a full restore brings a block store of its own. A single namespace was loaded into the current one.
             self.store.store(store);
             self.tail.reset();
             tracing::info!(revision = self.default_reader().view().revision(), "restored the state from a backup");
@@ -432,6 +448,7 @@ impl Applier {
         if let Some(wanted) = RestoreTarget::from_batch(&batch) {
             return self.apply_restore(at, &batch, wanted);
         }
+
         // Applying waits for the engine when the write-behind queue is full.
         let crowded = self.store.load().is_queue_long();
         let brief = batch.proposals.iter().all(|proposal| proposal.command.touches_only_single_keys());
@@ -444,14 +461,19 @@ impl Applier {
         if let Some(step) = self.find_obstacle(at) {
             return Ok(step);
         }
+
         let amended = self.blockage.amend(at.index, batch);
         let away = *self.detached_namespace.borrow();
+        // An entry may overtake the long command only if the result is the same as in log order. Otherwise the state
+        // would depend on timing, and members would diverge.
         if away.is_some_and(|away| must_wait_for(batch, away)) {
             return Ok(Step::WaitForLongCommand);
         }
+
         if let [proposal] = &*batch.proposals
             && self.readers.is_long_command(&proposal.command)
         {
+            // Only one namespace can be detached at a time.
             if away.is_some() {
                 return Ok(Step::WaitForLongCommand);
             }
@@ -462,13 +484,17 @@ impl Applier {
                 return Ok(Step::LongCommand(Box::new(away)));
             }
         }
+
         let mut applied = match (machine.apply_batch(at, batch), machine.interrupted_at()) {
+            // A damaged value interrupted the entry. Other members may apply it, so this one must not fail or skip the
+            // proposal. It continues there after the repair.
             (Err(fault), Some(position)) => {
                 self.blockage.mark_stuck((at.index, position), fault, &amended);
                 return Ok(Step::WaitForRepair);
             }
             (applied, _) => applied?,
         };
+
         self.record_state_hash(at, &machine);
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
@@ -484,6 +510,8 @@ impl Applier {
         applied.changes.iter().for_each(|changes| self.publisher.notify(changes));
         for (namespace, store) in applied.retired.drain(..) {
             self.notify_if_deleted(namespace);
+            // A closed store belongs to a namespace that has moved away. Without a new snapshot, a restart would load
+            // it again.
             self.is_snapshot_wanted.fetch_or(store.reader().view().is_closed(), Ordering::Relaxed);
             self.retired.lock().push(store);
         }

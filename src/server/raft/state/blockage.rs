@@ -54,7 +54,10 @@ impl State {
     fn admit(&self, index: u64) -> Admission {
         match (self.skipping, self.stuck.first_key_value()) {
             (Some(skipping), _) if index <= skipping.through => Admission::Skip,
+            // The state lacks the skipped entries, so nothing can be applied until a snapshot replaces it.
             (Some(_), _) => Admission::Wait,
+            // A later entry must not overtake a stuck one. The stuck one waits for a repair or an amendment, or it
+            // would fail again in a busy loop.
             (None, Some((first, stuck))) if *first < index || *first == index && !stuck.may_retry => Admission::Wait,
             (None, _) => Admission::Apply,
         }
@@ -76,6 +79,8 @@ impl Amended {
     /// Returns the outcomes that the proposers should get, if any.
     pub(crate) fn correct(&self, mut outcomes: Vec<Outcome>) -> Option<Vec<Outcome>> {
         for (position, amendment) in &self.0 {
+            // A proposal whose reads were dropped has made its writes, but its reply lacks what was asked for. Neither
+            // that reply nor an error would be true.
             let Amendment::Void(fault) = amendment else { return None };
             outcomes.get_mut(*position)?.result = Err(to_rejection(fault)?);
         }

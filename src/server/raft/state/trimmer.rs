@@ -44,6 +44,7 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
                     held = clock.monotonic().saturating_sub(begun);
                     match trimmed {
                         Some(trimmed) => trimmed.finish(),
+                        // A blockage lasts until a repair or a snapshot ends it, so there is no point in retrying soon.
                         None if applier.blockage.is_blocked() => held = IDLE_PAUSE,
                         // The namespace was deleted, or is applying a long command.
                         None => held = PAUSE,
@@ -55,6 +56,7 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
         // After a fault or a panic, its handler has already ended the process, so stop trimming.
         let Some(Ok((namespace, step, held))) = tasks.run_blocking(step).await else { return };
         after = namespace;
+
         let pause = match step {
             TrimStep::Index(_) => {
                 behind = behind.saturating_add(1);
