@@ -137,7 +137,7 @@ class Cluster:
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
         connection = http.client.HTTPSConnection(HOST, self.port, timeout=PATIENCE, context=trusted)
         with contextlib.closing(connection):
-            connection.request(method, path, body and json.dumps(body), headers)
+            connection.request(method, path, json.dumps(body) if body else None, headers)
             yield connection.getresponse()
 
     def send(self, method: str, path: str, body: Json | None = None) -> tuple[int, Json]:

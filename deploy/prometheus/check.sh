@@ -183,7 +183,7 @@ done
 
 echo '=== docs/metrics.md'
 # Write one line for each metric, with its name, type and labels.
-for member in "${members[@]}"; do curl -fs "http://$member/metrics"; done | sed 's/"[^"]*"//g' | awk '
+for member in "${members[@]}"; do curl -fs "http://$member/metrics"; done | sed -e 's/,optimised="false"//' -e 's/"[^"]*"//g' | awk '
     $1 == "#" && $2 == "TYPE" { type[$3] = $4 }
     /^[a-z]/ {
         name = $1; labels = ""
