@@ -167,7 +167,8 @@ impl Restores {
         let digest = import.summary().digest;
         snapshots.run_blocking(move || import.stage()).await?;
         if let Err(fault) = snapshots.load_staged_backup(&applier, RestoreTarget { namespace, digest }).await {
-            snapshots.unstage_where(move |staged| *staged == digest).await;
+            // An earlier restore of the same backup may still need the file.
+            self.unstage_unless_logged(move |staged| *staged == digest).await;
             return Err(map_load_fault(fault));
         }
         self.replica.tasks.spawn_until_stop("staged backup", async move {

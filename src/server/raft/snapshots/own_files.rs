@@ -17,6 +17,8 @@ use crate::storage::wal::{Wal, WalEntry};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
+const RECOVERY_SEARCHES_MAX: usize = 3;
+
 /// The scratch store of a running member lives beside the real one.
 const SCRATCH_CACHE_BYTES: u64 = 1 << 20;
 
@@ -171,7 +173,12 @@ impl OwnFiles {
     fn repair_or_give_up(&self, machines: &Machines) -> Result<(), Fault> {
         let repairs = machines.readers().list_repairs();
         repairs.iter().try_for_each(|(_, repair)| repair.salvage())?;
-        self.search(&repairs, machines.applied().map_or(0, |at| at.index), &|| false)?;
+        // A read error may pass. One that stays must not prevent the recovery.
+        for _ in 0..RECOVERY_SEARCHES_MAX {
+            if self.search(&repairs, machines.applied().map_or(0, |at| at.index), &|| false)? {
+                break;
+            }
+        }
 
         // There are no other members to ask. A record that stayed merely missing would have the replay retry its entry
         // forever.
