@@ -117,6 +117,7 @@ async fn open_response(sealed: RelayBody) -> Result<(Response, bool), BoxError> 
     let mut response = Response::new(body);
     *response.status_mut() = StatusCode::from_u16(status)?;
     *response.headers_mut() = headers.into_map()?;
+    // The client's connection ends at this member, so only here can its loss be noticed in time.
     if let Some(timeout) = ack_timeout {
         response.extensions_mut().insert(AckTimeout(timeout));
     }

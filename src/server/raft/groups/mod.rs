@@ -98,6 +98,7 @@ impl Groups {
         let groups = self.clone();
         let open = async move {
             let Some(first) = requests.next().await else { return stream::empty().boxed() };
+            // Streams for group 0 carry no address, so the first message is already a request, and must be put back.
             let Some((address, _)) = Address::split_off(&first) else {
                 let requests = stream::iter([first]).chain(requests).boxed();
                 return groups.cluster().responder().answer_stream(lane, requests);

@@ -192,6 +192,8 @@ impl Repairs {
         let (applier, mut schedule) = (&self.replica.link.applier, Schedule::default());
         loop {
             let number = *requested.borrow_and_update();
+            // A block that is still marked as damaged has not been salvaged yet. It would otherwise wait out the pause
+            // left by earlier searches for other records.
             let is_requested = number != *self.served.borrow() || applier.block_store().has_any_damaged_block();
             let stores: Stores = applier.readers().list_repairs().into();
             if is_requested || stores.is_empty() {

@@ -106,6 +106,8 @@ impl Queue {
         loop {
             let is_ready = {
                 let mut state = self.state.lock();
+                // While batches are in flight, the next one waits and grows. Otherwise load would produce many tiny log
+                // entries.
                 let is_ready = state.is_batch_ready();
                 if is_ready
                     && (turns >= BATCHING_YIELDS || !state.is_next_batch_small())

@@ -119,6 +119,7 @@ impl SnapshotHandle {
             Self::Local { stored, snapshots } => (snapshots, Source::Snapshot(SnapshotId::from_meta(&stored.meta))),
             Self::Staged { digest, snapshots, .. } => (snapshots, Source::Staged(digest)),
             Self::Exported { file, snapshots, .. } => (snapshots, Source::Exported(file)),
+            // A received snapshot is not published yet, so the store has no file to send.
             Self::Received(_) | Self::Nothing => return stream::empty().boxed(),
         };
         let begin = async move {

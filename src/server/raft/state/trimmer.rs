@@ -43,6 +43,8 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
                     drop(machine);
                     held = clock.monotonic().saturating_sub(begun);
                     match trimmed {
+                        // This lets the space of the removed versions be reclaimed. Under the lock, it would hold up
+                        // apply.
                         Some(trimmed) => trimmed.finish(),
                         // A blockage lasts until a repair or a snapshot ends it, so there is no point in retrying soon.
                         None if applier.blockage.is_blocked() => held = IDLE_PAUSE,

@@ -93,6 +93,7 @@ impl Groups<'_> {
             let view = self.core.table_view();
             view.find_namespace_id(name).map(|id| view.group_table().group_of_namespace(id))
         };
+        // `default` is not in the table of names, so the lookup would report it as unknown.
         if let Some(group) = if name == DEFAULT_NAME { Some(GROUP_0) } else { look_up() } {
             return Some(group);
         }

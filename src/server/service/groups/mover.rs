@@ -99,6 +99,7 @@ impl Groups<'_> {
         loop {
             let source =
                 if current.from == GROUP_0 { Some(self.service.clone()) } else { self.find_running(current.from) };
+            // Every member runs this. Without the leader check, each replica of the source would deliver its own image.
             if let Some(source) = source.filter(|source| source.core.is_leader() && is_frozen(source)) {
                 return source;
             }

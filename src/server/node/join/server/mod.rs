@@ -514,6 +514,7 @@ impl JoinHandler {
         consensus: &Consensus,
         members: &BTreeMap<MemberId, Member>,
     ) -> Result<Option<MemberId>, String> {
+        // A token is checked against the caller's TLS key. Without a key it proves nothing, so the checks below apply.
         if let (Some(token), Some(key)) = (token, visitor.key) {
             let (invitation, now) =
                 (Invitation::parse(token)?, Duration::from_millis(self.0.credentials.clock.wall_ms()));

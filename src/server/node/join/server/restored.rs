@@ -67,6 +67,8 @@ impl JoinHandler {
 
     /// Saves the mark, and carries out the decision in it.
     pub(in crate::node) async fn save_and_apply_mark(&self, mut mark: Mark) -> Result<(), NodeError> {
+        // Only joining writes a new identity to disk, and the one in memory must match it. Take it now, because
+        // `apply_decision` replaces the phase.
         let joined = if let Phase::Joining { identity, .. } = &mark.phase { Some(identity.clone()) } else { None };
         let data = self.0.data.clone();
         let saved = self
