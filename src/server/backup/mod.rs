@@ -23,6 +23,7 @@ pub(crate) mod survey;
 pub(crate) mod timeline;
 mod verify;
 
+pub use crate::compat::backup::{RebuildRequest, Shipper, rebuild};
 #[doc(hidden)]
 pub use crate::compat::renamed::backup::*;
 pub use catalog::{Catalog, Image, Segment, fetch_group_catalogs, list_cluster_ids};
@@ -33,9 +34,9 @@ pub use inspect::{ImageDetails, inspect_group_images, inspect_images};
 pub use key_action::{KeyAction, KeyContent};
 pub use location::Place;
 pub(crate) use location::StoreHandle;
-pub use rebuild::{RebuildRequest, Rebuilt, RestorePoint, fetch_all_catalogs, rebuild};
+pub use rebuild::{Rebuilt, RestorePoint, fetch_all_catalogs};
 pub(crate) use rebuild::{rebuild_groups, rebuild_with_summary, uncovered_time_error};
-pub(crate) use shipper::GroupLinks;
-pub use shipper::{AlarmCallback, Retention, Shipper};
+pub use shipper::{AlarmCallback, Retention};
+pub(crate) use shipper::{AuditState, GroupShipper};
 pub(crate) use verify::remove_scratch_dir;
 pub use verify::{Proof, fetch_image_proof};

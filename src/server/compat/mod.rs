@@ -6,6 +6,7 @@
 //! only re-export them.
 #![expect(deprecated, reason = "this file defines and connects the deprecated items")]
 
+pub(crate) mod backup;
 pub(crate) mod machine;
 pub(crate) mod model;
 pub(crate) mod node;

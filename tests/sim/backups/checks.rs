@@ -4,7 +4,7 @@ use super::oracle::{Contents, History, read_contents};
 use super::{BackupSetup, Claim, NAMESPACES};
 use crate::host::{CLUSTER_ID, build_paused_runtime};
 use crate::rng::Rng;
-use tenure::backup::{Place, RebuildRequest};
+use tenure::backup::Place;
 use tenure::env::TaskSet;
 use tenure::internal::{Period, RebuiltState, Restorable, RestoreRequest, TimelineChoice, describe_location};
 
@@ -37,9 +37,9 @@ pub(super) fn restore(
     timeline: u32,
     at_ms: Option<u64>,
 ) -> Result<[Option<Contents>; 3], String> {
-    let (place, key_file) = (place.clone(), setup.key_file.clone());
-    let wanted = RebuildRequest { place, key_file, cluster: Some(CLUSTER_ID), at_ms, namespace: None };
-    let request = RestoreRequest { timeline: TimelineChoice::Exactly(timeline), ..(&wanted).into() };
+    let request = RestoreRequest::new(place.clone(), setup.key_file.clone());
+    let request =
+        RestoreRequest { cluster: Some(CLUSTER_ID), at_ms, timeline: TimelineChoice::Exactly(timeline), ..request };
     let dir = tempfile::tempdir_in(setup.dir.path()).unwrap();
     let state = build_paused_runtime().block_on(Box::pin(RebuiltState::load(&request, dir.path(), &TaskSet::new())));
     let state = state.map_err(|error| error.to_string())?;

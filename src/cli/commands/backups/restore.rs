@@ -14,7 +14,7 @@ use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
 use crate::exit::{CONDITION_FAILED, CliError};
 use crate::internal::{CLUSTER_NAME, RestoreRequest, RestoreSummary, TimelineChoice};
 use crate::model::namespace::DEFAULT_NAME;
-use crate::node::backups::{Place, RebuildRequest, list_cluster_ids};
+use crate::node::backups::{Place, list_cluster_ids};
 use crate::node::restore::Outcome;
 use crate::output::progress::Progress;
 use crate::output::{Mode, Printer, escape_bytes};
@@ -67,19 +67,15 @@ async fn choose_backup(args: &Restore, global: &Global) -> Result<RestoreRequest
         ));
     }
     let place = open_location(&args.backups.from)?;
-    let wanted = RebuildRequest {
-        place: place.clone(),
-        key_file: args.backups.backup_key_file.clone(),
+    Ok(RestoreRequest {
         cluster: match args.cluster {
             None => choose_running_cluster(&place, global).await?,
             chosen => chosen,
         },
         at_ms,
         namespace: args.target.lost_namespace.clone().or_else(|| global.namespace.clone()),
-    };
-    Ok(RestoreRequest {
         timeline: args.timeline.map_or(TimelineChoice::Obvious, TimelineChoice::Exactly),
-        ..(&wanted).into()
+        ..RestoreRequest::new(place, args.backups.backup_key_file.clone())
     })
 }
 
@@ -134,7 +130,7 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
     let (plan, wanted) = (build_restore_plan(&args.target)?, choose_backup(args, global).await?);
     let restored = show_progress(&wanted, wanted.write_data_dir(dir, plan, &TaskSet::new())).await;
     let (outcome, summary) = restored.map_err(restore_error_to_cli)?;
-    wanted.wanted.at_ms.inspect(|at_ms| warn_if_after_end(&summary, *at_ms));
+    wanted.at_ms.inspect(|at_ms| warn_if_after_end(&summary, *at_ms));
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, dir.to_string_lossy());
     let before = source.moment.revision;
     let text =
@@ -164,7 +160,7 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     // A lost group has no writes after the end of its backup that could still be had.
     let is_lost = args.target.lost_group.is_some() || args.target.lost_namespace.is_some();
     let check = async |session: &mut Session, summary: &RestoreSummary, prefix: &[u8]| {
-        if let Some(at_ms) = wanted.wanted.at_ms.filter(|_| !is_lost) {
+        if let Some(at_ms) = wanted.at_ms.filter(|_| !is_lost) {
             let is_own = running.is_some_and(|running| {
                 running.id == summary.cluster && (running.timeline == summary.timeline || !summary.has_other_timelines)
             });

@@ -17,7 +17,7 @@ use crate::internal::{
     Comparison, Ending, RebuiltState, RestoreRequest, RestoreSummary, TimelineChoice, fetch_group_ends,
 };
 use crate::model::quote;
-use crate::node::backups::{Place, RebuildRequest};
+use crate::node::backups::Place;
 use crate::node::restore::RestoreError;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
@@ -35,14 +35,11 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &OwnBackups) -> R
     let status: Value = session.send(&Request::new(Method::Get, "/v1/backups")).await?.json()?;
     let from = choose_location(args, &status)?;
     let running = RunningCluster::from_status(session, &status).await?;
-    let wanted = RebuildRequest {
-        place: open_location(from)?,
-        key_file: args.backup_key_file.clone(),
+    let request = RestoreRequest {
         cluster: Some(running.id),
-        at_ms: None,
-        namespace: None,
+        timeline: TimelineChoice::Exactly(running.timeline),
+        ..RestoreRequest::new(open_location(from)?, args.backup_key_file.clone())
     };
-    let request = RestoreRequest { timeline: TimelineChoice::Exactly(running.timeline), ..(&wanted).into() };
     let (scratch, tasks) = (TempDirGuard::new("verify"), TaskSet::new());
     let [restored_dir, retry_dir, snapshot, history_dir] =
         ["restored", "retry", "cluster.snap", "history"].map(|name| scratch.path().join(name));
@@ -66,7 +63,7 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &OwnBackups) -> R
     download_snapshot(session, &Request::new(Method::Get, "/v1/snapshot").streaming(), &snapshot).await?;
     print_note("comparing the backup with the snapshot");
     let compared = restored.compare_with_snapshot(&snapshot, &history_dir).map_err(restore_error_to_cli)?;
-    let stalled = find_stalled_groups(&wanted.place, &restored.summary, &compared).await?;
+    let stalled = find_stalled_groups(&request.place, &restored.summary, &compared).await?;
 
     let results: Vec<_> =
         compared.iter().map(|(name, found)| judge(&restored.summary, name, found, &stalled)).collect();

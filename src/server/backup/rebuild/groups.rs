@@ -34,10 +34,10 @@ impl Rebuilder<'_> {
             if is_complete(state) {
                 return Ok(());
             }
-            match self.add_group(state, group, self.wanted.at_ms).await {
+            match self.add_group(state, group, self.request.at_ms).await {
                 Ok(moment) => before_moves.extend(find_time_before_move(moment)),
                 Err(BackupError::Wanted(why)) if has_needed(group) => {
-                    self.wanted.place.warn(&format!("group {group} cannot be restored: {why}"));
+                    self.request.place.warn(&format!("group {group} cannot be restored: {why}"));
                 }
                 Err(BackupError::Wanted(_)) => {}
                 Err(error) => return Err(error),
@@ -63,7 +63,7 @@ impl Rebuilder<'_> {
         group: GroupId,
         at_ms: Option<u64>,
     ) -> Result<GroupMoment, BackupError> {
-        let catalog = self.timeline.fetch_catalog(&self.wanted.place, group).await?;
+        let catalog = self.timeline.fetch_catalog(&self.request.place, group).await?;
         let dir = self.dir.join(format!("group-{group}-{}", at_ms.unwrap_or(u64::MAX)));
         std::fs::create_dir_all(&dir).map_err(|error| BackupError::store(&dir.display().to_string(), error))?;
         let other = Box::pin(self.rebuild_group(group, &catalog, at_ms, &dir)).await?;

@@ -29,14 +29,14 @@ impl Rebuilder<'_> {
             };
             let leads_there = |older: &&Image| *older < image && catalog.last_restorable_entry(older).0 >= image.index;
             let Some(older) = catalog.images.iter().rfind(leads_there) else { return Err(damage) };
-            self.wanted.place.warn(&format!("{damage}. Using an older image and the log instead"));
+            self.request.place.warn(&format!("{damage}. Using an older image and the log instead"));
             self.damage.lock().push(damage.to_string());
             image = older;
         }
     }
 
     async fn load_image(&self, id: GroupId, image: &Image, dir: &Path) -> Result<(Seal, Machines), BackupError> {
-        let (place, key_file, group) = (&self.wanted.place, &self.wanted.key_file, self.timeline.group_folder(id));
+        let (place, key_file, group) = (&self.request.place, &self.request.key_file, self.timeline.group_folder(id));
         let seal = Seal::load_keys_for_image(Some(image), key_file.as_deref(), place, self.timeline, id, false).await?;
         let file = verify::download_image(place, &seal, &group, image, dir, self.tasks).await?;
         let engine = SledEngine::wipe_and_open(&dir.join(format!("history-{}", image.index)))?;

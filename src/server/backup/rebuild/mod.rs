@@ -38,7 +38,7 @@ const TRIES: usize = 3;
 
 /// Which state to rebuild, and from where.
 #[derive(Debug, Clone)]
-pub struct RebuildRequest {
+pub struct RestoreRequest {
     pub place: Place,
     pub key_file: Option<PathBuf>,
     /// The cluster's id. `None` selects the only cluster in the backup.
@@ -47,20 +47,17 @@ pub struct RebuildRequest {
     pub at_ms: Option<u64>,
     /// If set, only this namespace is rebuilt, as a store of its own.
     pub namespace: Option<String>,
-}
-
-/// A `RebuildRequest` with the options that it cannot get, because it is a released type.
-#[derive(Debug, Clone)]
-pub struct RestoreRequest {
-    pub wanted: RebuildRequest,
     pub timeline: TimelineChoice,
     /// Counts the bytes of images and log that have been applied.
     pub bytes_done: Arc<AtomicU64>,
 }
 
-impl From<&RebuildRequest> for RestoreRequest {
-    fn from(wanted: &RebuildRequest) -> Self {
-        Self { wanted: wanted.clone(), timeline: TimelineChoice::Obvious, bytes_done: Arc::default() }
+impl RestoreRequest {
+    /// Selects the newest state of the only cluster in `place`.
+    #[must_use]
+    pub fn new(place: Place, key_file: Option<PathBuf>) -> Self {
+        let (timeline, bytes_done) = (TimelineChoice::Obvious, Arc::default());
+        Self { place, key_file, cluster: None, at_ms: None, namespace: None, timeline, bytes_done }
     }
 }
 
@@ -97,14 +94,14 @@ pub async fn fetch_all_catalogs(place: &Place) -> Result<Vec<(u64, Catalog)>, Ba
 }
 
 /// Returns the timelines of the wanted cluster, each with the catalog of group 0.
-async fn select_cluster(wanted: &RebuildRequest) -> Result<Vec<(Timeline, Catalog)>, BackupError> {
-    let (shown, mut found) = (wanted.place.display_name(), Vec::new());
-    let ids = match wanted.cluster {
+async fn select_cluster(request: &RestoreRequest) -> Result<Vec<(Timeline, Catalog)>, BackupError> {
+    let (shown, mut found) = (request.place.display_name(), Vec::new());
+    let ids = match request.cluster {
         Some(id) => vec![id],
-        None => list_cluster_ids(&wanted.place).await?,
+        None => list_cluster_ids(&request.place).await?,
     };
     for id in ids {
-        let timelines = timeline::fetch_timelines(&wanted.place, id).await?;
+        let timelines = timeline::fetch_timelines(&request.place, id).await?;
         let newest_ms = timelines.iter().map(|(_, catalog)| catalog.newest_log_time_ms()).max();
         found.extend(newest_ms.map(|at_ms| (format!("{id:x} (until {})", format_timestamp(at_ms)), timelines)));
     }
@@ -116,7 +113,7 @@ async fn select_cluster(wanted: &RebuildRequest) -> Result<Vec<(Timeline, Catalo
         )));
     }
     found.pop().map(|(_, timelines)| timelines).ok_or_else(|| {
-        BackupError::Wanted(match wanted.cluster {
+        BackupError::Wanted(match request.cluster {
             Some(id) => format!("{shown} has no backups of cluster {id:x}"),
             None => format!("{shown} has no backups"),
         })
@@ -125,7 +122,7 @@ async fn select_cluster(wanted: &RebuildRequest) -> Result<Vec<(Timeline, Catalo
 
 /// Returns the timeline to restore from, the catalog of its group 0, and whether there were others to choose from.
 async fn select_timeline(request: &RestoreRequest) -> Result<(Timeline, Catalog, bool), BackupError> {
-    let mut timelines = select_cluster(&request.wanted).await?;
+    let mut timelines = select_cluster(request).await?;
     timelines.retain(|(_, catalog)| !catalog.images.is_empty());
     if timelines.is_empty() {
         return Err(uncovered_time_error(&Catalog::default(), None));
@@ -139,30 +136,22 @@ async fn select_timeline(request: &RestoreRequest) -> Result<(Timeline, Catalog,
         TimelineChoice::Prefer { cluster, .. } if cluster != timelines[0].0.cluster => TimelineChoice::Obvious,
         choice => choice,
     };
-    let chosen = timeline::choose(&spans, choice, request.wanted.at_ms).map_err(BackupError::Wanted)?;
+    let chosen = timeline::choose(&spans, choice, request.at_ms).map_err(BackupError::Wanted)?;
     let (timeline, catalog) = timelines.swap_remove(chosen);
     Ok((timeline, catalog, spans.len() > 1))
 }
 
 /// Rebuilds the state. `dir` holds working files, which are needed for as long as the state is in use.
-///
-/// # Errors
-/// If the backup does not cover that moment, or is damaged.
-pub async fn rebuild(wanted: &RebuildRequest, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
-    Ok(rebuild_with_summary(&wanted.into(), dir, tasks).await?.0)
-}
-
 pub(crate) async fn rebuild_with_summary(
     request: &RestoreRequest,
     dir: &Path,
     tasks: &TaskSet,
 ) -> Result<(Rebuilt, RestoreSummary), BackupError> {
-    let wanted = &request.wanted;
-    let (rebuilt, summary) = rebuild_groups(request, wanted.namespace.as_deref(), dir, tasks).await?;
-    let Some(name) = &wanted.namespace else { return Ok((rebuilt, summary)) };
+    let (rebuilt, summary) = rebuild_groups(request, request.namespace.as_deref(), dir, tasks).await?;
+    let Some(name) = &request.namespace else { return Ok((rebuilt, summary)) };
     // These are backups of a whole cluster, so `extract_namespace` must not fall back to the only store.
     if name != DEFAULT_NAME && rebuilt.machines.reader().view().find_namespace_id(name).is_none() {
-        let time = format_timestamp(wanted.at_ms.unwrap_or(rebuilt.moment.at_ms));
+        let time = format_timestamp(request.at_ms.unwrap_or(rebuilt.moment.at_ms));
         return Err(BackupError::Wanted(format!(
             "the namespace {name} did not exist at {time}, so nothing was restored. Choose another time with --at"
         )));
@@ -172,7 +161,7 @@ pub(crate) async fn rebuild_with_summary(
     Ok((Rebuilt { machines, ..rebuilt }, summary))
 }
 
-/// Like `rebuild`, but it extracts no namespace. With `only`, the state may lack the other groups' other namespaces.
+/// Like `rebuild_with_summary`, but it extracts no namespace. With `only`, the state may lack the other groups' other namespaces.
 pub(crate) async fn rebuild_groups(
     request: &RestoreRequest,
     only: Option<&str>,
@@ -195,9 +184,8 @@ async fn try_to_rebuild(
     tasks: &TaskSet,
 ) -> Result<(Rebuilt, RestoreSummary), BackupError> {
     let (timeline, catalog, had_choice) = select_timeline(request).await?;
-    let (wanted, bytes_done) = (&request.wanted, &*request.bytes_done);
-    let rebuilder = Rebuilder { wanted, bytes_done, timeline, dir, tasks, damage: Mutex::default() };
-    let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, request.wanted.at_ms, dir).await?;
+    let rebuilder = Rebuilder { request, timeline, dir, tasks, damage: Mutex::default() };
+    let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, request.at_ms, dir).await?;
     rebuilder.add_other_groups(&mut state, only).await?;
     let (namespaces, missing) = summary::list_namespaces(&state, only);
     let summary = RestoreSummary {
@@ -214,8 +202,7 @@ async fn try_to_rebuild(
 }
 
 struct Rebuilder<'a> {
-    wanted: &'a RebuildRequest,
-    bytes_done: &'a AtomicU64,
+    request: &'a RestoreRequest,
     timeline: Timeline,
     dir: &'a Path,
     tasks: &'a TaskSet,
@@ -242,7 +229,7 @@ impl Rebuilder<'_> {
         at_ms: Option<u64>,
         dir: &Path,
     ) -> Result<GroupState, BackupError> {
-        let Self { wanted: RebuildRequest { place, .. }, tasks, .. } = *self;
+        let Self { request: RestoreRequest { place, .. }, tasks, .. } = *self;
         let group = self.timeline.group_folder(id);
         let (image, seal, mut machines) = self.load_usable_image(id, catalog, at_ms, dir).await?;
         let image = &image;
@@ -254,7 +241,7 @@ impl Rebuilder<'_> {
         if let Some(gap) = gap {
             place.warn(&if id == GROUP_0 { gap } else { format!("group {id}: {gap}") });
         }
-        self.bytes_done.fetch_add(image.bytes, Ordering::Relaxed);
+        self.request.bytes_done.fetch_add(image.bytes, Ordering::Relaxed);
         let (mut entries, mut stop) = (0, None);
         let (mut history, mut index) = (verify::fetch_history(place, &seal, &group, image).await?, image.index);
 
@@ -275,7 +262,7 @@ impl Rebuilder<'_> {
             let applied = tasks.run_blocking(move || replay_entries(machines, content.entries, at_ms)).await;
             let applied = applied.unwrap_or_else(panic_fault)?;
             (machines, entries) = (applied.machines, entries + applied.count);
-            self.bytes_done.fetch_add(segment.bytes, Ordering::Relaxed);
+            self.request.bytes_done.fetch_add(segment.bytes, Ordering::Relaxed);
             stop = match applied.end {
                 None => continue,
                 Some(ReplayEnd::TimeReached) => at_ms.map(|at_ms| (Ending::Reached, at_ms)),

@@ -85,12 +85,14 @@ impl AlarmState {
             let streaks = [&self.log, &self.part, &self.image, &self.listing];
             let why = match streaks.into_iter().find_map(|streak| streak.0.as_ref()) {
                 Some(failures) => failures.error.to_string(),
+                // A follower measures lag only while there is no leader. A timeout would wrongly blame the location.
                 None if !is_leader => "the group has no leader to upload them".to_owned(),
                 None if self.is_adding_image => "they need a full image, which is not finished yet".to_owned(),
                 None => timeout.to_string(),
             };
             return Some(format!("writes from the last {} seconds are not in the backup. Cause: {why}", lag.as_secs()));
         }
+        // Even without lag, a restore could return the data of a copy of this cluster.
         if let Some(reason) = self.foreign_history.as_ref().or(self.later_timeline.as_ref()) {
             return Some(reason.clone());
         }
@@ -104,6 +106,7 @@ impl AlarmState {
         if let Some(failures) = self.idle_marks.persistent_failures() {
             return Some(format!("the backups of idle groups seem to end early: {}", failures.error));
         }
+        // No later success clears the alarm for a key object that went missing, so it has to expire.
         let event = self.key_event.as_ref().filter(|(_, until)| now < *until);
         event.map(|(text, _)| text).or(self.weak_key.as_ref()).cloned()
     }

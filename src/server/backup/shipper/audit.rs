@@ -26,31 +26,31 @@ pub(super) struct Listing {
 
 impl GroupShipper {
     pub(super) async fn audit_location(&self) {
-        let mut is_responsible = self.is_responsible.subscribe();
+        let mut is_responsible = self.audit.is_responsible.subscribe();
         loop {
-            if !self.lag.lock().is_end_unknown() && is_responsible.wait_for(|is| *is).await.is_err() {
+            if !self.audit.lag.lock().is_end_unknown() && is_responsible.wait_for(|is| *is).await.is_err() {
                 return;
             }
             let listed = self.list_newest_objects().await;
-            self.record_attempt(&mut self.alarms.lock().listing, listed.as_ref().err());
+            self.record_attempt(&mut self.audit.alarms.lock().listing, listed.as_ref().err());
             tokio::select! {
                 () = self.pause_between_checks(AUDIT_INTERVAL), if listed.is_ok() => {}
                 () = tokio::time::sleep(RETRY_PAUSE), if listed.is_err() => {}
-                () = self.audit_wakeup.notified() => {}
+                () = self.audit.wakeup.notified() => {}
             }
         }
     }
 
     async fn list_newest_objects(&self) -> Result<(), BackupError> {
-        let (timeline, previous) = (self.read_timeline(), self.listings.borrow().clone());
+        let (timeline, previous) = (self.read_timeline(), self.audit.listings.borrow().clone());
         let (previous, empty) = (previous.filter(|previous| previous.timeline == timeline), Catalog::default());
-        self.lag.lock().begin_listing(self.clock.monotonic());
+        self.audit.lag.lock().begin_listing(self.clock.monotonic());
         let known = previous.as_ref().map_or(&empty, |previous| &previous.catalog);
         let mut catalog = known.refresh(&self.place, &timeline.group_folder(self.group)).await?;
         let image_index = catalog.newest_verified_image().map_or(0, |image| image.index);
         catalog.segments.retain(|segment| segment.last >= image_index);
-        self.lag.lock().finish_listing(catalog.newest_restorable_index());
-        self.listings.send_replace(Some(Arc::new(Listing { timeline, catalog })));
+        self.audit.lag.lock().finish_listing(catalog.newest_restorable_index());
+        self.audit.listings.send_replace(Some(Arc::new(Listing { timeline, catalog })));
         if self.group == GROUP_0 { self.report_later_timeline(timeline).await } else { Ok(()) }
     }
 
@@ -59,7 +59,7 @@ impl GroupShipper {
     async fn report_later_timeline(&self, own: Timeline) -> Result<(), BackupError> {
         // If the cluster has changed its timeline during the request, the later one may be its own.
         let later = own.find_later(&self.place).await?.filter(|_| self.read_timeline() == own);
-        self.alarms.lock().later_timeline = later.map(|later| {
+        self.audit.alarms.lock().later_timeline = later.map(|later| {
             format!(
                 "a copy of this cluster has written timeline {} of {}, and a restore without `--timeline {}` may return \
                  the copy's data. Give the copy its own --backup-to, and then delete {}",
@@ -84,11 +84,11 @@ impl GroupShipper {
             // Without a leader, the last writes may never be shipped, and no alarm would say so unless the replicas
             // check.
             let is_responsible = is_leader || now.saturating_sub(led_at) >= LEADERLESS_DELAY;
-            if !self.is_responsible.send_replace(is_responsible) && is_responsible && !is_leader {
-                self.audit_wakeup.notify_one();
+            if !self.audit.is_responsible.send_replace(is_responsible) && is_responsible && !is_leader {
+                self.audit.wakeup.notify_one();
             }
 
-            let (progress, mut lag) = (*self.consensus.reads().watch_applied().borrow(), self.lag.lock());
+            let (progress, mut lag) = (*self.consensus.reads().watch_applied().borrow(), self.audit.lag.lock());
             // There is nothing to back up before the first command.
             if let Some(applied) = progress.applied.filter(|_| progress.now_ms > 0) {
                 lag.record_applied(applied.index, now);
@@ -99,9 +99,9 @@ impl GroupShipper {
             let behind = if is_responsible { lag.measure(now) } else { Duration::ZERO };
             drop(lag);
 
-            let alarm = self.alarms.lock().most_urgent_alarm(now, behind, is_leader, &timeout);
+            let alarm = self.audit.alarms.lock().most_urgent_alarm(now, behind, is_leader, &timeout);
             self.metrics.backup_lag.set(behind.as_secs_f64());
-            (self.told)(alarm.filter(|_| is_responsible));
+            (self.on_alarm)(alarm.filter(|_| is_responsible));
         }
     }
 }

@@ -121,7 +121,7 @@ impl GroupShipper {
 
     /// Follows the audits, and returns once they show an object of another history after the entry `checked`.
     pub(super) async fn wait_for_other_writer(&self, work: &TermState, checked: Option<u64>) {
-        let mut listings = self.listings.subscribe();
+        let mut listings = self.audit.listings.subscribe();
         while listings.changed().await.is_ok() {
             let listing = listings.borrow_and_update().clone().filter(|listing| listing.timeline == work.timeline);
             let Some(listing) = listing else { continue };
@@ -149,7 +149,7 @@ impl GroupShipper {
             drop(own);
 
             // Something that was shipped cannot be restored, and only a new image repairs that.
-            if self.lag.lock().restorable_index() < Some(work.shipped_index()) {
+            if self.audit.lag.lock().restorable_index() < Some(work.shipped_index()) {
                 work.image_check_wakeup.notify_one();
             }
         }
@@ -165,7 +165,7 @@ impl GroupShipper {
              or a copy of this cluster writes there",
             self.group
         );
-        self.alarms.lock().foreign_history = Some(reason.clone());
+        self.audit.alarms.lock().foreign_history = Some(reason.clone());
 
         let mut reserved = None;
         while self.read_timeline() == work.timeline {
@@ -186,7 +186,7 @@ impl GroupShipper {
                 proposed.map(drop).map_err(|failure| BackupError::store("starting a new timeline", failure))
             };
             let switched = switch.await;
-            self.record_attempt(&mut self.alarms.lock().log, switched.as_ref().err());
+            self.record_attempt(&mut self.audit.alarms.lock().log, switched.as_ref().err());
             tokio::time::sleep(RETRY_MAX).await;
         }
     }

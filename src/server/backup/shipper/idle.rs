@@ -18,14 +18,14 @@ impl GroupShipper {
     /// Waits for `pause`, and longer while the group stays idle.
     pub(super) async fn pause_between_checks(&self, pause: Duration) {
         tokio::time::sleep(pause).await;
-        let Some(index) = self.lag.lock().find_settled_index(self.clock.monotonic(), IDLE_AFTER) else { return };
+        let Some(index) = self.audit.lag.lock().find_settled_index(self.clock.monotonic(), IDLE_AFTER) else { return };
         let mut applied = self.consensus.reads().watch_applied();
         let next_entry = applied.wait_for(|applied| applied.covers(index.saturating_add(1)));
         drop(tokio::time::timeout(IDLE_CHECK_INTERVAL.saturating_sub(pause), next_entry).await);
     }
 
     pub(super) async fn ship_idle_marks(&self, work: &TermState) {
-        let (mut collected, mut stored) = (self.links.idle_marks.clone(), None);
+        let (mut collected, mut stored) = (self.idle_marks.clone(), None);
         collected.mark_changed();
         while self.group == GROUP_0 && collected.changed().await.is_ok() {
             let marks = collected.borrow_and_update().clone();
@@ -33,7 +33,7 @@ impl GroupShipper {
                 continue;
             }
             let uploaded = self.upload_idle_marks(work, stored.take(), marks).await;
-            self.record_attempt(&mut self.alarms.lock().idle_marks, uploaded.as_ref().err());
+            self.record_attempt(&mut self.audit.alarms.lock().idle_marks, uploaded.as_ref().err());
             stored = uploaded.ok().flatten();
             // The upload failed, or an earlier leader took the number. Retry without waiting for the marks to change.
             if stored.is_none() {
@@ -67,7 +67,7 @@ impl GroupShipper {
     }
 
     pub(super) async fn delete_old_idle_marks(&self, work: &TermState) {
-        if self.group != GROUP_0 || self.links.idle_marks.borrow().is_empty() {
+        if self.group != GROUP_0 || self.idle_marks.borrow().is_empty() {
             return;
         }
         let Ok(mut numbers) = idle_marks::list_numbers(&self.place, work.timeline).await else { return };

@@ -40,7 +40,7 @@ impl GroupShipper {
         let mut backoff = RETRY_PAUSE_FIRST;
         loop {
             let looked = self.add_image_if_due(work).await;
-            self.record_attempt(&mut self.alarms.lock().image, looked.as_ref().err());
+            self.record_attempt(&mut self.audit.alarms.lock().image, looked.as_ref().err());
             let pause = if let Ok((seal, catalog)) = looked {
                 // Nothing is deleted while the check fails, because the older objects may then be the only usable ones.
                 self.merge_and_delete_objects(work, seal, &catalog).await;
@@ -76,15 +76,15 @@ impl GroupShipper {
         // The request is cleared before the snapshot is taken, so that one that arrives later gets its own image.
         let is_wanted = work.wants_image.swap(false, Ordering::Relaxed);
         if is_wanted || is_due {
-            self.alarms.lock().is_adding_image = true;
+            self.audit.alarms.lock().is_adding_image = true;
             if let Err(error) = self.add_image(work, seal, &catalog).await {
                 // Whoever asked for the image may not ask again, so the request must outlast the failure.
                 work.wants_image.fetch_or(is_wanted, Ordering::Relaxed);
                 return Err(error);
             }
-            self.alarms.lock().is_adding_image = false;
+            self.audit.alarms.lock().is_adding_image = false;
             work.has_seen_image.store(true, Ordering::Relaxed);
-            self.audit_wakeup.notify_one();
+            self.audit.wakeup.notify_one();
             catalog.images = Catalog::fetch_images(&self.place, &work.folder).await?.images;
         }
 
@@ -92,7 +92,7 @@ impl GroupShipper {
             self.metrics.backup_image_time.set(i64::try_from(newest.at_ms / 1000).unwrap_or(i64::MAX));
         }
         if let Some(coverage) = catalog.find_coverage() {
-            (self.links.on_chain_start)(coverage.unbroken_since_ms);
+            (self.on_chain_start)(coverage.unbroken_since_ms);
         }
         Ok((seal, catalog))
     }
@@ -217,7 +217,7 @@ impl GroupShipper {
                 drop(failed.blocking_send(Err(BackupError::store("reading an image", error))));
             }
         });
-        let observer = |error: Option<&BackupError>| self.record_attempt(&mut self.alarms.lock().part, error);
+        let observer = |error: Option<&BackupError>| self.record_attempt(&mut self.audit.alarms.lock().part, error);
         let bytes = tokio::join!(read, self.place.upload(&name, parts, &observer)).1?;
         tracing::info!(group = self.group, at = image.index, bytes, "uploaded a full image to the backup");
         Ok(Image { bytes, is_sealed: seal.is_encryption_enabled(), ..image })

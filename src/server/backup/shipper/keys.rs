@@ -36,6 +36,7 @@ impl GroupShipper {
         }
         match (policy.find_key_id(&self.place.public_name()), key_id) {
             (Some(recorded), Some(own)) if recorded != own => Err(BackupError::Wanted(describe_wrong_key(own))),
+            // A key file that cannot be read has no id. Loading it reports the real error.
             (recorded, _) => Ok(recorded.is_some()),
         }
     }
@@ -90,7 +91,7 @@ impl GroupShipper {
         let seal = Seal::load_keys_for_image(None, key_file, &self.place, work.timeline, self.group, true).await?;
         if let Some(weakness) = &seal.weak_key_warning {
             tracing::warn!("{weakness}");
-            self.alarms.lock().weak_key = Some(weakness.clone());
+            self.audit.alarms.lock().weak_key = Some(weakness.clone());
         }
         if seal.replaces_lost_key {
             let outcome = "so the passphrase does not open the earlier backups. New backups use a new key";
@@ -106,7 +107,7 @@ impl GroupShipper {
             self.pause_between_checks(KEY_CHECK_INTERVAL).await;
             let Some((seal, _)) = work.seal.get() else { continue };
             let was_missing = seal.ensure_key_object(&self.place, &name).await;
-            self.record_attempt(&mut self.alarms.lock().key, was_missing.as_ref().err());
+            self.record_attempt(&mut self.audit.alarms.lock().key, was_missing.as_ref().err());
             if matches!(was_missing, Ok(true)) {
                 self.report_missing_key("and has been written again", KEY_RESTORED_ALARM);
                 // Whatever deleted it may have deleted other objects too, so check the images now.
@@ -122,6 +123,6 @@ impl GroupShipper {
             self.place.display_name()
         );
         tracing::warn!("{text}");
-        self.alarms.lock().key_event = Some((text, self.clock.monotonic() + alarm));
+        self.audit.alarms.lock().key_event = Some((text, self.clock.monotonic() + alarm));
     }
 }

@@ -30,7 +30,7 @@ use super::segment::{HistoryDigest, SegmentContent};
 use super::timeline::Timeline;
 use crate::env::{Clock, TaskSet, block_in_place_if};
 use crate::model::backup_periods::IdleMarks;
-use crate::model::group::{GROUP_0, GroupId};
+use crate::model::group::GroupId;
 use crate::raft::{Consensus, Progress, is_restore, log_time};
 use crate::storage::mutant::LaterMutant;
 use crate::storage::snapshot::SnapshotStore;
@@ -38,8 +38,6 @@ use crate::storage::wal::WalEntry;
 use crate::telemetry::Metrics;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::fmt;
-use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -74,34 +72,41 @@ pub struct Retention {
 /// A callback that gets the current backup alarm, or `None` if there is none.
 pub type AlarmCallback = Arc<dyn Fn(Option<String>) + Send + Sync>;
 
-/// What a group's backup exchanges with those of the other groups.
-pub(crate) struct GroupLinks {
+/// Ships the backups of one group whenever this member leads it.
+pub(crate) struct GroupShipper {
+    pub(crate) group: GroupId,
+    /// This member's replica of group 0.
+    pub(crate) cluster: Consensus,
+    pub(crate) place: Place,
+    pub(crate) key_file: Option<PathBuf>,
+    pub(crate) cluster_id: u64,
+    pub(crate) retention: Retention,
+    /// A scratch directory for images that are being verified.
+    pub(crate) scratch: PathBuf,
+    /// This member's replica of the group.
+    pub(crate) consensus: Consensus,
+    pub(crate) snapshots: SnapshotStore,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) metrics: Metrics,
+    pub(crate) tasks: TaskSet,
+    /// Receives the current backup alarm.
+    pub(crate) on_alarm: AlarmCallback,
     /// Gets the log time since which the group's backup has no gap.
     pub(crate) on_chain_start: Box<dyn Fn(u64) + Send + Sync>,
     /// The marks of the groups that have uploaded their whole log. Only group 0 uploads them.
     pub(crate) idle_marks: watch::Receiver<IdleMarks>,
+    pub(crate) audit: AuditState,
 }
 
-pub struct Shipper {
-    pub place: Place,
-    pub key_file: Option<PathBuf>,
-    pub cluster_id: u64,
-    pub retention: Retention,
-    /// A scratch directory for images that are being verified.
-    pub scratch: PathBuf,
-    pub consensus: Consensus,
-    pub snapshots: SnapshotStore,
-    pub clock: Arc<dyn Clock>,
-    pub metrics: Metrics,
-    pub tasks: TaskSet,
-    /// Receives the current backup alarm.
-    pub told: AlarmCallback,
-}
-
-impl fmt::Debug for Shipper {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Shipper").field("place", &self.place).finish_non_exhaustive()
-    }
+/// What this member has found out about the backup. It outlasts leadership terms.
+#[derive(Default)]
+pub(crate) struct AuditState {
+    alarms: Mutex<AlarmState>,
+    lag: Mutex<Lag>,
+    /// Whether it is up to this member to watch the backup.
+    is_responsible: watch::Sender<bool>,
+    listings: watch::Sender<Option<Arc<Listing>>>,
+    wakeup: Notify,
 }
 
 /// The state that the backup tasks share for one leadership term, or until the timeline changes.
@@ -161,65 +166,23 @@ struct ShipOutcome {
     has_more: bool,
 }
 
-impl Shipper {
-    /// Ships the backups of group 0 whenever this member leads, until it stops.
-    pub async fn run(self) {
-        let cluster = self.consensus.clone();
-        let links = GroupLinks { on_chain_start: Box::new(|_| ()), idle_marks: watch::channel(IdleMarks::new()).1 };
-        Box::pin(self.run_for_group(GROUP_0, cluster, links)).await;
-    }
-
-    /// Like `run`, for the group that `consensus` is a replica of. `cluster` is this member's replica of group 0.
-    pub(crate) async fn run_for_group(self, group: GroupId, cluster: Consensus, links: GroupLinks) {
-        let shipper = GroupShipper {
-            shipper: self,
-            group,
-            cluster,
-            links,
-            alarms: Mutex::default(),
-            lag: Mutex::default(),
-            is_responsible: watch::Sender::new(false),
-            listings: watch::Sender::new(None),
-            audit_wakeup: Notify::new(),
-        };
-        tokio::select! {
-            () = Box::pin(shipper.ship_while_leading()) => {}
-            () = Box::pin(shipper.audit_location()) => {}
-            () = shipper.report_lag_and_alarm() => {}
-        }
-    }
-}
-
-/// `Shipper` is a released type, so it cannot get more fields.
-struct GroupShipper {
-    shipper: Shipper,
-    group: GroupId,
-    cluster: Consensus,
-    links: GroupLinks,
-    alarms: Mutex<AlarmState>,
-    lag: Mutex<Lag>,
-    /// Whether it is up to this member to watch the backup.
-    is_responsible: watch::Sender<bool>,
-    listings: watch::Sender<Option<Arc<Listing>>>,
-    audit_wakeup: Notify,
-}
-
 impl Drop for GroupShipper {
     /// A replica may stop while its member runs on.
     fn drop(&mut self) {
-        (self.told)(None);
-    }
-}
-
-impl Deref for GroupShipper {
-    type Target = Shipper;
-
-    fn deref(&self) -> &Shipper {
-        &self.shipper
+        (self.on_alarm)(None);
     }
 }
 
 impl GroupShipper {
+    /// Runs until the replica stops.
+    pub(crate) async fn run(self) {
+        tokio::select! {
+            () = Box::pin(self.ship_while_leading()) => {}
+            () = Box::pin(self.audit_location()) => {}
+            () = self.report_lag_and_alarm() => {}
+        }
+    }
+
     async fn ship_while_leading(&self) {
         let mut leading = self.consensus.leader().watch_term();
         loop {
@@ -227,8 +190,8 @@ impl GroupShipper {
             let work = TermState::new(term, self.read_timeline(), self.group);
             // No entry counts as shipped until the end of the backup is known.
             self.consensus.storage().backup_work().set_next_entry(Some(0));
-            self.is_responsible.send_replace(true);
-            self.audit_wakeup.notify_one();
+            self.audit.is_responsible.send_replace(true);
+            self.audit.wakeup.notify_one();
 
             let timeline_changes = async {
                 while self.read_timeline() == work.timeline {
@@ -242,7 +205,7 @@ impl GroupShipper {
             }
 
             self.consensus.storage().backup_work().set_next_entry(None);
-            self.alarms.lock().end_term();
+            self.audit.alarms.lock().end_term();
         }
     }
 
@@ -258,7 +221,7 @@ impl GroupShipper {
                 next = next.saturating_add(1);
                 work.request_image();
             } else if let Some(end) = end.filter(|_| found.newest_verified_image().is_some()) {
-                self.lag.lock().estimate_end(end);
+                self.audit.lag.lock().estimate_end(end);
             }
             work.shipped_index.store(end.unwrap_or(0), Ordering::Relaxed);
             work.markers.lock().await.clone_from(&found.markers);
@@ -303,7 +266,7 @@ impl GroupShipper {
                 Ok((found, origin))
             };
             let found: Result<_, BackupError> = Box::pin(fetch).await;
-            self.record_attempt(&mut self.alarms.lock().log, found.as_ref().err());
+            self.record_attempt(&mut self.audit.alarms.lock().log, found.as_ref().err());
             if let Ok(found) = found {
                 return found;
             }
@@ -357,7 +320,7 @@ impl GroupShipper {
             let bytes_max = if pause == RETRY_MIN { SEGMENT_BYTES } else { SEGMENT_BYTES_AFTER_FAILURE };
             let sent = tokio::time::timeout(SEND_TIMEOUT, self.ship_segment(work, next, bytes_max)).await;
             let sent = sent.unwrap_or_else(|_| Err(self.place.timeout_error()));
-            self.record_attempt(&mut self.alarms.lock().log, sent.as_ref().err());
+            self.record_attempt(&mut self.audit.alarms.lock().log, sent.as_ref().err());
             match sent {
                 Ok(ShipOutcome { last, has_more }) => {
                     next = last.saturating_add(1);
@@ -416,7 +379,7 @@ impl GroupShipper {
         let content = SegmentContent { continues, entries, revision: revision.filter(|_| last == applied) };
 
         self.upload_segment(work, seal, &segment, &content).await?;
-        self.lag.lock().record_upload(ShippedRange { first: next, last, breaks });
+        self.audit.lag.lock().record_upload(ShippedRange { first: next, last, breaks });
         work.shipped_index.store(last, Ordering::Relaxed);
         Ok(ShipOutcome { last, has_more: applied > last })
     }

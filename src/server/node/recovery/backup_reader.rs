@@ -7,8 +7,7 @@ use crate::backup::rebuild::RestoreRequest;
 use crate::backup::survey::Survey;
 use crate::backup::timeline::{Timeline, TimelineChoice};
 use crate::backup::{
-    BackupError, Catalog, Image, Place, RebuildRequest, Rebuilt, rebuild_groups, remove_scratch_dir,
-    uncovered_time_error,
+    BackupError, Catalog, Image, Place, Rebuilt, rebuild_groups, remove_scratch_dir, uncovered_time_error,
 };
 use crate::env::{TaskSet, format_timestamp};
 use crate::machine::Machines;
@@ -121,15 +120,13 @@ impl PlaceReader {
         }
         std::fs::create_dir_all(&self.scratch)
             .map_err(|error| RestoreDryRunError::Unreachable(format!("{}: {error}", self.scratch.display())))?;
-        let wanted = RebuildRequest {
-            place,
-            key_file: self.key_file.clone(),
+        let only = job.namespace.as_deref().or(Some(DEFAULT_NAME));
+        let request = RestoreRequest {
             cluster: Some(self.cluster_id),
             at_ms: Some(at_ms),
-            namespace: None,
+            timeline: TimelineChoice::Exactly(job.timeline),
+            ..RestoreRequest::new(place, self.key_file.clone())
         };
-        let only = job.namespace.as_deref().or(Some(DEFAULT_NAME));
-        let request = RestoreRequest { timeline: TimelineChoice::Exactly(job.timeline), ..(&wanted).into() };
         let (rebuilt, _) = rebuild_groups(&request, only, &self.scratch, &TaskSet::new()).await.map_err(failed)?;
         Ok((at_ms, rebuilt))
     }

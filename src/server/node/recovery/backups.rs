@@ -1,11 +1,10 @@
 //! Restores continuous backups into a data directory or a snapshot file: the public face of `point_in_time`.
 
-use super::restore::{Outcome, Plan, RestoreError};
-use crate::backup::rebuild::RestoreRequest;
+use super::restore::RestoreError;
 use crate::backup::{BackupError, fetch_all_catalogs};
-use crate::env::{Clock as _, SystemClock, TaskSet};
+use crate::env::{Clock as _, SystemClock};
 use crate::machine::Machines;
-use crate::model::{Fault, KeyValue, Revision};
+use crate::model::{Fault, Revision};
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
 use std::path::{Path, PathBuf};
@@ -15,6 +14,7 @@ pub use crate::backup::{
     Catalog, Image, ImageDetails, KeyAction, KeyContent, Place, Proof, RebuildRequest, RestorePoint, Seal,
     fetch_group_catalogs, fetch_image_proof, inspect_group_images, inspect_images, list_cluster_ids,
 };
+pub use crate::compat::backup::{read_backup_keys, restore_backup, restore_into, restore_to_file};
 #[doc(hidden)]
 pub use crate::compat::renamed::node_backups::*;
 
@@ -50,59 +50,6 @@ pub async fn catalogs(from: &str) -> Result<(Place, Vec<(u64, Catalog)>), Restor
     let place = Place::open(from)?;
     let found = fetch_all_catalogs(&place).await?;
     Ok((place, found))
-}
-
-/// Restores a backup into a fresh data directory, from which a single member boots.
-///
-/// # Errors
-/// If the backup has no such state, or the directory is not empty or cannot be written.
-pub async fn restore_into(
-    wanted: &RebuildRequest,
-    dir: &Path,
-    name: &str,
-    tasks: &TaskSet,
-) -> Result<Restored, RestoreError> {
-    let Outcome { source, revision, keys, .. } = restore_backup(wanted, dir, Plan::new(name), tasks).await?;
-    Ok(Restored { cluster: source.cluster_id, moment: source.moment, revision, keys })
-}
-
-/// Makes a fresh data directory from a continuous backup.
-///
-/// # Errors
-/// As `restore_into`.
-pub async fn restore_backup(
-    wanted: &RebuildRequest,
-    dir: &Path,
-    plan: Plan,
-    tasks: &TaskSet,
-) -> Result<Outcome, RestoreError> {
-    Ok(RestoreRequest::from(wanted).write_data_dir(dir, plan, tasks).await?.0)
-}
-
-/// Writes a backup as a snapshot file into an empty directory.
-///
-/// # Errors
-/// As `restore_into`.
-pub async fn restore_to_file(
-    wanted: &RebuildRequest,
-    dir: &Path,
-    tasks: &TaskSet,
-) -> Result<(PathBuf, Restored), RestoreError> {
-    Ok(RestoreRequest::from(wanted).write_file(dir, tasks).await?.0)
-}
-
-/// Returns the keys in a backup that start with `prefix`. Skips keys attached to leases, because a backup must not make
-/// anybody an owner.
-///
-/// # Errors
-/// As `restore_into`.
-pub async fn read_backup_keys(
-    wanted: &RebuildRequest,
-    prefix: &[u8],
-    dir: &Path,
-    tasks: &TaskSet,
-) -> Result<(Vec<KeyValue>, RestorePoint), RestoreError> {
-    Ok(RestoreRequest::from(wanted).read_keys(prefix, dir, tasks).await?.0)
 }
 
 pub(super) fn write_snapshot_file(machines: &Machines, cluster_id: u64, dir: &Path) -> Result<PathBuf, Fault> {

@@ -72,7 +72,7 @@ impl RestoreRequest {
         tasks: &TaskSet,
     ) -> Result<((Vec<KeyValue>, RestorePoint), RestoreSummary), RestoreError> {
         create_scratch_dir(dir)?;
-        let (Rebuilt { machines, moment, .. }, summary) = match self.wanted.namespace {
+        let (Rebuilt { machines, moment, .. }, summary) = match self.namespace {
             Some(_) => rebuild_with_summary(self, dir, tasks).await?,
             None => rebuild_groups(self, Some(DEFAULT_NAME), dir, tasks).await?,
         };

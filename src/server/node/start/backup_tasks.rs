@@ -1,6 +1,6 @@
 //! Starts what a member does for the continuous backups. The simulation starts its members' backups here too.
 
-use crate::backup::{Place, Retention, Shipper};
+use crate::backup::{AuditState, GroupShipper, Place, Retention};
 use crate::env::TaskSet;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::node::data_dir::permissions::GROUPS_DIR;
@@ -52,12 +52,14 @@ pub fn start_backup_tasks(
 
 impl ReplicaBackups for GroupBackups {
     fn run(&self, group: GroupId, service: &Service, parts: &service::Parts) -> BoxFuture<'static, ()> {
-        let (target, service, for_links) = (&self.target, service.clone(), service.clone());
+        let (target, service, for_others) = (&self.target, service.clone(), service.clone());
         let dir = match group {
             GROUP_0 => target.data_dir.clone(),
             group => target.data_dir.join(GROUPS_DIR).join(group.to_string()),
         };
-        let shipper = Shipper {
+        let shipper = GroupShipper {
+            group,
+            cluster: self.cluster.clone(),
             place: target.place.clone(),
             key_file: target.key_file.clone(),
             cluster_id: target.cluster_id,
@@ -68,12 +70,11 @@ impl ReplicaBackups for GroupBackups {
             clock: parts.clock.clone(),
             metrics: parts.metrics.clone(),
             tasks: parts.tasks.clone(),
-            told: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
+            on_alarm: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
+            idle_marks: for_others.continuous_backup().watch_idle_marks(),
+            on_chain_start: Box::new(move |at_ms| for_others.continuous_backup().record_chain_start(at_ms)),
+            audit: AuditState::default(),
         };
-        let links = crate::backup::GroupLinks {
-            idle_marks: for_links.continuous_backup().watch_idle_marks(),
-            on_chain_start: Box::new(move |at_ms| for_links.continuous_backup().record_chain_start(at_ms)),
-        };
-        Box::pin(shipper.run_for_group(group, self.cluster.clone(), links))
+        Box::pin(shipper.run())
     }
 }
