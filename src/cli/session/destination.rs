@@ -99,9 +99,9 @@ impl Destination {
         let ca = files.authorities.as_ref().map(to_text);
         let [cert, key, password_file] =
             [&global.client_cert, &global.client_key, &global.password_file].map(|path| path.as_ref().map(to_text));
-        // Without its password, the command asks for one.
+        // In NAME:PASSWORD, the two may have been swapped, so neither is repeated.
         let typed_user = global.user.as_ref().filter(|user| std::env::var("TENURE_USER").as_ref() != Ok(&user.0));
-        let user = typed_user.and_then(|user| user.0.split(':').next()).map(str::to_owned);
+        let user = typed_user.map(|user| user.0.clone()).filter(|user| !user.contains(':'));
         let options = [
             ("context", typed_context),
             ("endpoints", urls.as_ref().filter(|_| !is_implied(global.endpoints.is_some()))),
