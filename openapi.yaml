@@ -10430,17 +10430,16 @@ components:
         all: { type: boolean }
         to: { $ref: '#/components/schemas/Point' }
         unchanged_since: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
-        exclude: { $ref: '#/components/schemas/Exclude' }
+        exclude:
+          description: |
+            Keys that match one of these patterns are neither written nor deleted, and may have changed since
+            `unchanged_since`. `*` is any text, and `?` one character.
+          type: array
+          maxItems: 256
+          items: { type: string, minLength: 1, maxLength: 127 }
         leased: { type: boolean }
         dry_run: { type: boolean }
       additionalProperties: false
-    Exclude:
-      description: |
-        Keys that match one of these patterns are neither written nor deleted, and may have changed since
-        `unchanged_since`. `*` is any text, and `?` one character.
-      type: array
-      maxItems: 256
-      items: { type: string, minLength: 1, maxLength: 127 }
     RevertResult:
       type: object
       required: [to, written, deleted, left_alone]
@@ -10486,7 +10485,13 @@ components:
         items:
           type: array
           items: { $ref: '#/components/schemas/ApplyItem' }
-        exclude: { $ref: '#/components/schemas/Exclude' }
+        exclude:
+          description: |
+            Keys that match one of these patterns are neither written nor deleted, and may have changed since
+            `unchanged_since`. `*` is any text, and `?` one character.
+          type: array
+          maxItems: 256
+          items: { type: string, minLength: 1, maxLength: 127 }
         keep_extra:
           description: Keep the keys under `prefix` that are not among the items.
           type: boolean

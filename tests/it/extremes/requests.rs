@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Each field accepts at least one of these.
-const ORDINARY_NUMBERS: [&str; 4] = ["1", "2", "0", "5000"];
+const ORDINARY_NUMBERS: [&str; 5] = ["1", "2", "0", "5000", "3"];
 const NUMBERS: &[&str] = &["0", "-9223372036854775808", "9007199254740991", I64_MAX, U64_MAX];
 const DURATIONS: &[&str] = &["999999999d"];
 const TIMES: &[&str] = &["999999999d", "9999-12-30T00:00Z"];

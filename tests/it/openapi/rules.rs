@@ -9,7 +9,8 @@ pub(super) async fn check_schemas_and_secrets(run: &mut ContractChecker) {
     let broken = run.call_and_check("kvPut", "/v1/kv/ruled/doc", JSON, r#"{"a":0}"#, 201).await.json();
     run.call_and_check("kvPut", key, JSON, "{", 400).await;
     run.call_and_check("kvPut", key, JSON, schema, 422).await;
-    run.call_and_check("kvPut", "/v1/kv/ruled/doc", JSON, r#"{"a":1}"#, 200).await;
+    let repair = run.call_and_check("kvPut", "/v1/kv/ruled/doc", JSON, r#"{"a":1}"#, 200).await.json();
+    let undo = format!("/v1/undo?revision={}", repair["revision"]);
     let valid = run.call_and_check("kvPut", key, JSON, schema, 201).await.json();
     let (json, revert) = ("application/json", format!("/v1/revert?prefix=ruled/&to={}", broken["revision"]));
     let other = r#"{"prefix":"ruled/","items":[{"key":"ruled/other","value":""}]}"#;
@@ -28,7 +29,7 @@ pub(super) async fn check_schemas_and_secrets(run: &mut ContractChecker) {
         ("apply", "/v1/apply?pretty", json, other),
         ("apply", "/v1/apply?plan_only", json, other),
         ("revert", &revert, json, ""),
-        ("undo", "/v1/undo?prefix=ruled/", json, ""),
+        ("undo", &undo, json, ""),
         ("kvDelete", "/v1/kv/ruled/doc?prev", json, ""),
         ("kvDeleteRange", "/v1/kv?prefix=rule", json, ""),
     ] {
