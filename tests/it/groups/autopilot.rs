@@ -121,6 +121,10 @@ async fn three_members_become_six_by_starting_three() {
 
     let join = format!("--join={}", pilot.cluster.peer_url(0));
     (0..3).for_each(|_| _ = pilot.cluster.launch_new_member(&[&join]));
+    // Autopilot does not wait for a member that has joined but does not respond yet.
+    let count_stable =
+        |status: &Value| list_members(status).iter().filter(|member| member["health"] == "stable").count();
+    pilot.wait_until("all members are stable", |status| count_stable(status) == 6).await;
     let status = pilot.wait_until_settled(6).await;
     stop.cancel();
     for counter in counters {
