@@ -14,7 +14,7 @@ use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-/// As many as Linux follows.
+/// The longest chain of symbolic links that is followed. Linux has the same limit.
 const LINKS_MAX: usize = 40;
 /// Linux's limit for an attribute's value, and for the list of names.
 const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;

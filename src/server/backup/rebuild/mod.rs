@@ -206,7 +206,7 @@ struct Rebuilder<'a> {
     timeline: Timeline,
     dir: &'a Path,
     tasks: &'a TaskSet,
-    /// What is wrong with each image that was passed over.
+    /// The error of each damaged image for which an older one was used.
     damage: Mutex<Vec<String>>,
 }
 

@@ -6,7 +6,7 @@ use crate::machine::{FEATURE_LEVEL_0_4, View};
 use crate::model::key::rules::find_pattern_range;
 use crate::model::{HIDDEN_PREFIX, KeyPattern, KeyRange, Revert, Reverted, Revision, limits};
 
-/// The most keys that get a gap of their own, which leaves room for the other ranges of a command.
+/// The most changed keys that a plan can ignore. Each splits a checked range, and a command has only so many ranges.
 const CHANGED_KEYS_MAX: usize = limits::REVERT_KEYS_MAX / 4;
 
 /// Returns the keys that a pattern matches, if they are exactly one range: a key, or all keys with a prefix.
