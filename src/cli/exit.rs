@@ -8,6 +8,7 @@ use serde_json::json;
 use std::ffi::OsStr;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
+use tenure_dial::internal::TlsProblem;
 use thiserror::Error;
 
 pub(crate) const DONE: u8 = 0;
@@ -127,14 +128,14 @@ impl CliError {
         match self {
             Self::Failed { hint, .. } => hint.clone(),
             Self::WithHint { hint, .. } => Some(hint.clone()),
-            Self::Client(error) => match (error, error.kind()) {
+            Self::Client(error) => match (error, find_tls_problem(error)) {
                 (client::Error::Refused(problem), _) => hints::hint_for_problem(problem),
-                (client::Error::Insecure { message, .. }, _) if message.contains("the certificate expired") => Some(
+                (_, Some(TlsProblem::Expired)) => Some(
                     "renew the member's certificate with `tenure cert issue --server NAME --san HOST` or at your \
                      CA, and replace its files; no restart is needed"
                         .to_owned(),
                 ),
-                (client::Error::Insecure { message, .. }, _) if message.contains("shown to it has expired") => {
+                (_, Some(TlsProblem::OwnExpired)) => {
                     Some("renew your certificate with `tenure cert issue --client USER` or at your CA".to_owned())
                 }
                 (client::Error::Insecure { .. }, _) => Some(
@@ -145,7 +146,7 @@ impl CliError {
                 _ if client::is_redirect(error) => {
                     Some("the endpoints come from --endpoints, TENURE_ENDPOINTS or your context".to_owned())
                 }
-                (client::Error::Unreachable { message, .. }, _) if message.contains("not TLS") => {
+                (_, Some(TlsProblem::NotTls)) => {
                     Some("if the member runs without TLS, write its endpoint with http://".to_owned())
                 }
                 (client::Error::Unreachable { .. }, _) => Some(
@@ -153,7 +154,7 @@ impl CliError {
                      store with `tenure serve`"
                         .to_owned(),
                 ),
-                (_, Kind::OutcomeUnknown) => Some(hints::hint_for_unknown_outcome().to_owned()),
+                _ if error.kind() == Kind::OutcomeUnknown => Some(hints::hint_for_unknown_outcome().to_owned()),
                 _ => None,
             },
             Self::Usage(_) | Self::Config(_) | Self::Reworded { .. } | Self::PipeClosed | Self::SilentExit(_) => None,
@@ -215,6 +216,16 @@ fn applied_field_text(error: &client::Error) -> &'static str {
 pub(crate) fn status_to_exit_code(status: ExitStatus) -> u8 {
     let signalled = status.signal().map(|signal| i32::from(SIGNALLED) + signal);
     status.code().or(signalled).and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
+}
+
+/// Returns why no TLS connection was made, if that is what failed.
+pub(crate) fn find_tls_problem(error: &client::Error) -> Option<TlsProblem> {
+    match error {
+        client::Error::Unreachable { message, .. } | client::Error::Insecure { message, .. } => {
+            TlsProblem::from_message(message)
+        }
+        _ => None,
+    }
 }
 
 #[cfg(test)]

@@ -38,10 +38,10 @@ fn resolve_revision_or_time(text: &str, now: &Zoned) -> Result<String, String> {
     let at = if let Some(at) = parse_absolute_time(text, now) {
         at
     } else {
-        let age = parse::duration(text.strip_suffix("ago").unwrap_or(text)).map_err(|error| {
-            // Keep the more specific errors, such as the one that explains the ambiguity of `5M`.
-            if error.starts_with("expected") { SYNTAX_ERROR.to_owned() } else { error }
-        })?;
+        let age = text.strip_suffix("ago").unwrap_or(text).trim();
+        // The duration's own error explains that `5M` could mean minutes or months.
+        let age =
+            parse::duration(age).map_err(|error| if age.ends_with('M') { error } else { SYNTAX_ERROR.to_owned() })?;
         now.timestamp().checked_sub(age).map_err(|_| SYNTAX_ERROR.to_owned())?
     };
     Ok(format!("{at:.3}"))

@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::fmt;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The scopes to request if the provider supports them. `groups` often determines the roles, and `offline_access`
@@ -227,24 +228,21 @@ where
     F: Future<Output = Result<Tokens, RequestError>>,
 {
     let mut interval = Duration::from_secs(device.interval.unwrap_or(POLL_INTERVAL_S).max(1));
-    let mut pause = interval;
+    let mut backoff = Backoff::new(interval, BACKOFF_MAX);
     let mut last_failure = None;
     let polling = async {
         loop {
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(backoff.next_pause()).await;
             match poll().await {
                 Ok(tokens) => return Ok(tokens),
-                Err(RequestError::Unavailable(text)) => {
-                    pause = pause.saturating_mul(2).min(BACKOFF_MAX).max(interval);
-                    last_failure = Some(text);
-                }
+                Err(RequestError::Unavailable(text)) => last_failure = Some(text),
                 Err(RequestError::Refused { code, text }) => {
                     match code.as_str() {
                         "authorization_pending" => {}
                         "slow_down" => interval = interval.saturating_add(SLOW_DOWN_STEP),
                         _ => return Err(text),
                     }
-                    pause = interval;
+                    backoff = Backoff::new(interval, BACKOFF_MAX);
                     last_failure = None;
                 }
             }

@@ -12,12 +12,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 
-const BACKOFF_MIN: Duration = Duration::from_millis(20);
-const BACKOFF_MAX: Duration = Duration::from_millis(500);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 /// The HTTP/2 flow-control windows, per stream and per connection.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
@@ -47,7 +47,7 @@ impl std::error::Error for NotConnected {}
 
 /// The backoff state: when the next connection attempt is allowed.
 #[derive(Debug, Default)]
-struct Backoff {
+struct Attempts {
     failures: u32,
     not_before: Duration,
 }
@@ -59,7 +59,7 @@ pub(super) struct Dialler {
     options: ConnectOptions,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
-    backoff: Arc<Mutex<Backoff>>,
+    attempts: Arc<Mutex<Attempts>>,
 }
 
 impl Dialler {
@@ -69,7 +69,7 @@ impl Dialler {
         clock: Arc<dyn Clock>,
         entropy: Arc<dyn Entropy>,
     ) -> Result<Self, String> {
-        Ok(Self { authority: parse_authority(url)?.into(), options, clock, entropy, backoff: Arc::default() })
+        Ok(Self { authority: parse_authority(url)?.into(), options, clock, entropy, attempts: Arc::default() })
     }
 
     pub(super) fn authority(&self) -> &str {
@@ -88,7 +88,7 @@ impl Dialler {
     pub(super) async fn dial(&self) -> Result<Wire, NotConnected> {
         let now = self.clock.monotonic();
         {
-            let attempts = self.backoff.lock();
+            let attempts = self.attempts.lock();
             if now < attempts.not_before {
                 let wait = attempts.not_before.saturating_sub(now).as_millis();
                 return Err(NotConnected(format!("{}: the next attempt is in {wait} ms", self.authority)));
@@ -96,7 +96,7 @@ impl Dialler {
         }
         match self.options.security.dial(&self.authority, self.options.timeouts).await {
             Ok(wire) => {
-                *self.backoff.lock() = Backoff::default();
+                *self.attempts.lock() = Attempts::default();
                 Ok(wire)
             }
             Err(error) => Err(self.record_failure(&error)),
@@ -104,8 +104,8 @@ impl Dialler {
     }
 
     fn record_failure(&self, error: &io::Error) -> NotConnected {
-        let mut attempts = self.backoff.lock();
-        let pause = BACKOFF_MIN.saturating_mul(1 << attempts.failures.min(10)).min(BACKOFF_MAX);
+        let mut attempts = self.attempts.lock();
+        let pause = BACKOFF.pause_after(attempts.failures);
         attempts.failures = attempts.failures.saturating_add(1);
         // Wait between half and all of the pause, so that members do not dial in lockstep.
         let jitter = pause / 2 * u32::try_from(self.entropy.next_u64() % 1000).unwrap_or(0) / 1000;

@@ -1,6 +1,7 @@
 //! Turns TLS handshake errors into messages that say what to do.
 
 use super::algorithms::{SUPPORTED_KEYS, name_algorithm};
+use super::internal::EXPIRED;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertRevocationListError, CertificateError, Error, PeerIncompatible};
 use std::error::Error as StdError;
@@ -52,7 +53,7 @@ pub fn find_rejection_reason(error: &(dyn StdError + 'static)) -> Option<String>
 }
 
 /// Finds the rustls error inside an `io::Error`, which does not expose it as its source.
-fn find_rustls_error<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
+pub(crate) fn find_rustls_error<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
     match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
         Some(inner) => find_rustls_error(inner),
         None => error.downcast_ref(),
@@ -79,15 +80,16 @@ pub(crate) fn describe_tls_error(error: &Error) -> String {
     }
 }
 
+/// rustls has no variant for this, and passes on the name that webpki gives it.
+pub(crate) fn is_ca_used_as_end_entity(error: &CertificateError) -> bool {
+    matches!(error, CertificateError::Other(why) if why.to_string().contains("CaUsedAsEndEntity"))
+}
+
 fn describe_certificate_error(error: &CertificateError) -> String {
     let at = |seconds: u64| format_unix_seconds(i64::try_from(seconds).unwrap_or(i64::MAX));
     match error {
         CertificateError::ExpiredContext { time, not_after } => {
-            format!(
-                "the certificate expired on {}; the clock here says {}",
-                at(not_after.as_secs()),
-                at(time.as_secs())
-            )
+            format!("{EXPIRED} {}; the clock here says {}", at(not_after.as_secs()), at(time.as_secs()))
         }
         CertificateError::NotValidYetContext { time, not_before } => format!(
             "the certificate is not valid before {}; the clock here says {}; check that it is correct",
@@ -114,7 +116,7 @@ fn describe_certificate_error(error: &CertificateError) -> String {
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             "the certificate is not valid for this purpose (see its extended key usage)".to_owned()
         }
-        CertificateError::Other(why) if why.to_string().contains("CaUsedAsEndEntity") => {
+        _ if is_ca_used_as_end_entity(error) => {
             "the certificate is self-signed or a CA certificate, and is not trusted".to_owned()
         }
         CertificateError::Other(why) if why.to_string().contains("UnsupportedCertVersion") => {

@@ -18,6 +18,8 @@ mod curves;
 mod der;
 mod explain;
 mod files;
+#[doc(hidden)]
+pub mod internal;
 mod renamed_methods;
 mod trust;
 #[cfg(feature = "program")]

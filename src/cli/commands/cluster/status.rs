@@ -6,6 +6,7 @@ use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duratio
 use crate::commands::access::auth::WHOAMI;
 use crate::commands::access::tokens::fetch_or_null;
 use crate::commands::listing::array_items;
+use crate::exit::find_tls_problem;
 use crate::exit::{self, CliError};
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
@@ -66,7 +67,7 @@ fn fail_on_first_error(answers: Vec<Reply>) -> Result<(), CliError> {
     let (has_several, has_answer) = (answers.len() > 1, answers.iter().any(|reply| reply.answer.is_ok()));
     let Some(error) = answers.into_iter().find_map(|reply| reply.answer.err()) else { return Ok(()) };
     let is_down =
-        matches!(&error, Error::Unreachable { message, .. } if !message.contains("not TLS")) && !is_redirect(&error);
+        matches!(error, Error::Unreachable { .. }) && find_tls_problem(&error).is_none() && !is_redirect(&error);
     if !(has_several && is_down) {
         return Err(error.into());
     }

@@ -18,6 +18,7 @@ use crate::session::print_note;
 use status::{Failure, Registry, State, Status};
 use std::convert::Infallible;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 use tokio::time::{sleep, timeout};
 use turn::Turn;
 
@@ -279,7 +280,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         program: &mut impl Program<V>,
         mut next: Version<V>,
     ) -> Result<(), Setback> {
-        let mut pause = RETRY_DELAY;
+        let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
         loop {
             self.publish(State::Changing);
             let Some(why) = self.fleet.try_version(program, &next).await? else {
@@ -301,8 +302,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
                     self.fleet
                         .note(&format!("the fallback does not work either: {why}; keeping the turn, and retrying"));
                     self.publish(State::Failing);
-                    program.supervise(timeout(pause, source.wait_for_change())).await?.ok();
-                    pause = RETRY_DELAY_MAX.min(pause * 2);
+                    program.supervise(timeout(backoff.next_pause(), source.wait_for_change())).await?.ok();
                     next = program.supervise(source.read()).await?.unwrap_or(next);
                 }
                 Err(stopped) => return Err(stopped),

@@ -17,6 +17,7 @@ use source::{Renderer, Template};
 use std::path::Path;
 use std::time::Duration;
 use target::Target;
+use tenure_dial::internal::Backoff;
 
 const RELOAD_DELAY_MAX: Duration = Duration::from_secs(60);
 
@@ -95,7 +96,7 @@ impl Updater<'_> {
 
     /// Returns only if the cluster refuses `discover`. `render` waits for its rights instead.
     async fn keep_updated(&mut self) -> CliError {
-        let mut pause = RETRY_DELAY;
+        let mut backoff = Backoff::new(RETRY_DELAY * 2, RELOAD_DELAY_MAX);
         loop {
             let update = async { self.target.write(self.renderer.render().await?.as_bytes()).await };
             match update.await {
@@ -106,11 +107,10 @@ impl Updater<'_> {
             }
             if let Err(error) = self.target.reload_if_due().await {
                 print_note(&format!("{}: {}; retrying", self.template.label, error.message()));
-                pause = RELOAD_DELAY_MAX.min(pause * 2);
-                tokio::time::timeout(pause, self.renderer.wait_for_change()).await.ok();
+                tokio::time::timeout(backoff.next_pause(), self.renderer.wait_for_change()).await.ok();
             } else {
                 self.target.forget_former();
-                pause = RETRY_DELAY;
+                backoff.reset();
                 self.renderer.wait_for_change().await;
             }
         }

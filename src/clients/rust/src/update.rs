@@ -7,9 +7,9 @@ use crate::internal::http::random;
 use crate::internal::time::Instant;
 use crate::{Entry, Error, Result, Tenure};
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 
-const FIRST_PAUSE_MS: u64 = 4;
-const PAUSE_MS_MAX: u64 = 256;
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(4), Duration::from_millis(256));
 
 impl Tenure {
     /// Replaces a key's value with what `change` makes of its current entry, and returns the entry that it then has.
@@ -32,7 +32,7 @@ impl Tenure {
         key: impl AsRef<[u8]>,
         mut change: impl FnMut(Option<&Entry>) -> Option<V>,
     ) -> Result<Option<Entry>> {
-        let (key, began, mut pause_ms) = (key.as_ref(), Instant::now(), FIRST_PAUSE_MS);
+        let (key, began, mut backoff) = (key.as_ref(), Instant::now(), BACKOFF);
         loop {
             let stored = self.fetch_entry(key).await?;
             let current = stored.as_ref().map(Entry::from_json);
@@ -52,8 +52,8 @@ impl Tenure {
                 Err(Error::Conflict(_)) if began.elapsed() < self.timeout => {}
                 Err(error) => return Err(error),
             }
-            tokio::time::sleep(Duration::from_millis(random()? % pause_ms)).await;
-            pause_ms = (pause_ms * 2).min(PAUSE_MS_MAX);
+            let share = u32::from(random()?.to_le_bytes()[0]);
+            tokio::time::sleep(backoff.next_pause() * share / 256).await;
         }
     }
 }

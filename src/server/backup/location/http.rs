@@ -10,6 +10,7 @@ use object_store::client::{
 use object_store::{ClientConfigKey, ClientOptions};
 use std::path::Path;
 use std::time::Duration;
+use tenure_dial::internal::TlsProblem;
 use url::Url;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -107,14 +108,13 @@ struct Connection {
 impl Connection {
     fn explain_error(&self, error: &HttpError, is_plain: bool) -> String {
         let cause = root_cause(error);
-        if is_plain && !self.allows_http {
-            "plain HTTP is not allowed for this service; use https://".to_owned()
-        } else if cause.contains("not trusted") {
-            format!("{cause}; set {} to a file with the CA certificate", self.bundle_variable)
-        } else if cause.contains("not TLS") {
-            "it speaks plain HTTP, not TLS; write the endpoint with http://".to_owned()
-        } else {
-            cause
+        match TlsProblem::from_error(error) {
+            _ if is_plain && !self.allows_http => "plain HTTP is not allowed for this service; use https://".to_owned(),
+            Some(TlsProblem::Untrusted) => {
+                format!("{cause}; set {} to a file with the CA certificate", self.bundle_variable)
+            }
+            Some(TlsProblem::NotTls) => "it speaks plain HTTP, not TLS; write the endpoint with http://".to_owned(),
+            _ => cause,
         }
     }
 }

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use std::io::{self, Write};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 use tokio::sync::mpsc;
 
 /// The timeout for writing an image to this member's disk.
@@ -37,19 +38,17 @@ impl GroupShipper {
         if self.consensus.reads().watch_applied().wait_for(|applied| applied.now_ms > 0).await.is_err() {
             return;
         }
-        let mut backoff = RETRY_PAUSE_FIRST;
+        let mut backoff = Backoff::new(RETRY_PAUSE_FIRST, CHECK_INTERVAL);
         loop {
             let looked = self.add_image_if_due(work).await;
             self.record_attempt(&mut self.audit.alarms.lock().image, looked.as_ref().err());
             let pause = if let Ok((seal, catalog)) = looked {
                 // Nothing is deleted while the check fails, because the older objects may then be the only usable ones.
                 self.merge_and_delete_objects(work, seal, &catalog).await;
-                backoff = RETRY_PAUSE_FIRST;
+                backoff.reset();
                 (self.retention.image_every / 4).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL)
             } else {
-                let pause = backoff;
-                backoff = CHECK_INTERVAL.min(pause * 2);
-                pause
+                backoff.next_pause()
             };
             tokio::select! {
                 () = self.pause_between_checks(pause) => {}

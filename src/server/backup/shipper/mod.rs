@@ -42,6 +42,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 use tokio::sync::{Notify, OnceCell, watch};
 
 /// The interval between segments while there is no backlog, so that a busy cluster does not write thousands of small
@@ -257,7 +258,7 @@ impl GroupShipper {
 
     /// Returns the backup's images and its last segment, and whose they are. Retries until the store responds.
     async fn fetch_end_of_backup(&self, work: &TermState) -> (Catalog, Origin) {
-        let mut pause = RETRY_MIN;
+        let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
         loop {
             let applied = self.consensus.reads().watch_applied().borrow().applied.map_or(0, |at| at.index);
             let fetch = async {
@@ -270,8 +271,7 @@ impl GroupShipper {
             if let Ok(found) = found {
                 return found;
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(RETRY_MAX);
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 
@@ -308,7 +308,7 @@ impl GroupShipper {
     }
 
     async fn ship_log(&self, work: &TermState, mut next: u64) {
-        let mut pause = RETRY_MIN;
+        let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
         let mut applied = self.consensus.reads().watch_applied();
         loop {
             self.consensus.storage().backup_work().set_next_entry(Some(next));
@@ -317,23 +317,20 @@ impl GroupShipper {
             }
             let begun = self.clock.monotonic();
             // A full segment may never get through a slow link within the timeout, so retries send less.
-            let bytes_max = if pause == RETRY_MIN { SEGMENT_BYTES } else { SEGMENT_BYTES_AFTER_FAILURE };
+            let bytes_max = if backoff.has_failed() { SEGMENT_BYTES_AFTER_FAILURE } else { SEGMENT_BYTES };
             let sent = tokio::time::timeout(SEND_TIMEOUT, self.ship_segment(work, next, bytes_max)).await;
             let sent = sent.unwrap_or_else(|_| Err(self.place.timeout_error()));
             self.record_attempt(&mut self.audit.alarms.lock().log, sent.as_ref().err());
             match sent {
                 Ok(ShipOutcome { last, has_more }) => {
                     next = last.saturating_add(1);
-                    pause = RETRY_MIN;
+                    backoff.reset();
                     if !has_more {
                         let took = self.clock.monotonic().saturating_sub(begun);
                         tokio::time::sleep(SEGMENT_INTERVAL.saturating_sub(took)).await;
                     }
                 }
-                Err(_) => {
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(RETRY_MAX);
-                }
+                Err(_) => tokio::time::sleep(backoff.next_pause()).await,
             }
         }
     }

@@ -30,6 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 use tokio::sync::{Notify, watch};
 
 /// How often the stores are checked for damage that a read has found.
@@ -68,7 +69,8 @@ pub(crate) struct DamageReport {
 /// When the next searches are due.
 #[derive(Default)]
 struct Schedule {
-    pause: Duration,
+    /// The number of rounds since a search was last requested.
+    rounds: u32,
     next_round: Duration,
     next_own_search: Duration,
 }
@@ -197,7 +199,7 @@ impl Repairs {
             let is_requested = number != *self.served.borrow() || applier.block_store().has_any_damaged_block();
             let stores: Stores = applier.readers().list_repairs().into();
             if is_requested || stores.is_empty() {
-                (schedule.pause, schedule.next_round) = Default::default();
+                (schedule.rounds, schedule.next_round) = Default::default();
             }
 
             let has_round = !stores.is_empty() && self.replica.clock().monotonic() >= schedule.next_round;
@@ -220,8 +222,8 @@ impl Repairs {
 
     async fn run_round(&self, stores: Stores, schedule: &mut Schedule) -> Result<(), Fault> {
         let (Replica { snapshots, link, .. }, clock) = (&*self.replica, self.replica.clock());
-        schedule.pause = (schedule.pause * 2).clamp(POLL_INTERVAL / 2, SEARCH_PAUSE_MAX);
-        schedule.next_round = clock.monotonic() + schedule.pause;
+        let pause = Backoff::new(POLL_INTERVAL / 2, SEARCH_PAUSE_MAX).pause_after(schedule.rounds);
+        (schedule.rounds, schedule.next_round) = (schedule.rounds.saturating_add(1), clock.monotonic() + pause);
 
         let own = Arc::clone(&stores);
         snapshots.run_blocking(move || own.iter().try_for_each(|(_, repair)| repair.salvage())).await?;

@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 
 /// The time that apply gets to try again after a round of repair.
 const RETRY_TIME: Duration = Duration::from_millis(50);
@@ -98,7 +99,7 @@ pub(super) async fn run(repairs: Arc<Repairs>, integrity: Arc<Integrity>) {
 }
 
 async fn keep_trying(repairs: &Repairs, integrity: &Integrity) -> Infallible {
-    let mut pause = IDLE_PAUSE;
+    let mut backoff = Backoff::new(IDLE_PAUSE, IDLE_PAUSE_MAX);
     loop {
         // Another voter can serve the clients meanwhile.
         repairs.leadership.transfer().await;
@@ -110,8 +111,7 @@ async fn keep_trying(repairs: &Repairs, integrity: &Integrity) -> Infallible {
         if let Err(why) = take_next_step(repairs, integrity).await {
             tracing::warn!("failed to get past a write that needs a damaged value, retrying: {why}");
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(IDLE_PAUSE_MAX);
+        tokio::time::sleep(backoff.next_pause()).await;
     }
 }
 

@@ -5,6 +5,7 @@ use crate::client::etcd::{Etcd, EtcdError, Login, ServerInfo};
 use crate::env::{Clock as _, SystemClock};
 use crate::exit::{self, CliError};
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 
 /// How long a call to a cluster that does not answer is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -56,7 +57,7 @@ impl Cluster {
         &mut self,
         call: impl AsyncFn(&Etcd) -> Result<T, EtcdError>,
     ) -> Result<Result<T, EtcdError>, CliError> {
-        let (clock, mut pause) = (SystemClock::new(), PAUSE_FIRST);
+        let (clock, mut backoff) = (SystemClock::new(), Backoff::new(PAUSE_FIRST, PAUSE_MAX));
         let deadline = clock.monotonic() + RETRY_TIMEOUT;
         loop {
             match call(&self.etcd).await {
@@ -64,8 +65,7 @@ impl Cluster {
                 Err(error @ EtcdError::Unavailable { .. }) => return Err(self.convert_error(error)),
                 answer => return Ok(answer),
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            tokio::time::sleep(backoff.next_pause()).await;
             self.etcd.fail_over().await;
         }
     }

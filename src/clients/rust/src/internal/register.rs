@@ -14,6 +14,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::convert::Infallible;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 use tokio::sync::watch;
 
 /// A member that renews a lease notices within this time that the holder's host has vanished.
@@ -328,7 +329,7 @@ impl Registrar {
         mut here: Option<RegisteredKey>,
         mut health: watch::Receiver<Health>,
     ) -> Infallible {
-        let mut pause = RETRY_DELAY;
+        let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
         loop {
             let began = Instant::now();
             let now = match here.take() {
@@ -356,10 +357,9 @@ impl Registrar {
             }
             // Retry at once after a long-lived attempt. Otherwise back off.
             if began.elapsed() > RETRY_DELAY_MAX {
-                pause = RETRY_DELAY;
+                backoff.reset();
             } else {
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(RETRY_DELAY_MAX);
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         }
     }

@@ -29,12 +29,12 @@ use std::fmt::{self, Debug};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 use tokio::sync::{mpsc, watch};
 
 /// The backoff after the first refusal. It doubles with each further one, up to the maximum. The maximum is short
 /// because it delays pending proposals during a leader change, and a retry only costs a local lookup of the leader.
-const BACKOFF_MIN: Duration = Duration::from_millis(1);
-const BACKOFF_MAX: Duration = Duration::from_millis(8);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(8));
 
 /// The operations of Raft and the state machine that the batcher needs.
 pub(crate) trait Log: Send + Sync + 'static {
@@ -341,8 +341,7 @@ impl<L: Log> Worker<L> {
         }
         let RejectedBatch { items, attempt, flight } = refused;
         self.queue.set_last_batch_rejected(true);
-        let pause = BACKOFF_MIN.saturating_mul(1 << attempt.min(8)).min(BACKOFF_MAX);
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(BACKOFF.pause_after(attempt)).await;
         self.dispatch_batch(items, flight, attempt + 1).await;
     }
 }

@@ -459,7 +459,7 @@ async fn a_drain_does_not_wait_for_a_leader() {
     yield_to_other_tasks().await;
     let begun = tokio::time::Instant::now();
     bench.batcher.drain(LONG).await;
-    assert!(begun.elapsed() <= BACKOFF_MAX);
+    assert!(begun.elapsed() <= BACKOFF.pause_after(u32::MAX));
     assert_eq!(unwrap_unavailable(one.await.unwrap()), (Why::ShuttingDown, Outcome::NotProposed));
     assert!(bench.tasks.stop(LONG).await);
 }

@@ -20,6 +20,7 @@ use crate::telemetry::Metrics;
 use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 
 /// Leases with a longer TTL are checkpointed. After a leader change, a lease may outlive its deadline by up to this
 /// much, which covers `CHECKPOINT_INTERVAL` plus `CHECKPOINT_GAIN_MIN_MS`.
@@ -76,7 +77,7 @@ impl Driver {
             tokio::task::yield_now().await;
         }
         let mut sweep_at = self.now() + CHECKPOINT_INTERVAL;
-        let mut pause = BACKOFF_MIN;
+        let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         loop {
             self.sleep_until_next_deadline(sweep_at).await;
             let ended = match self.expire_due_leases(term).await {
@@ -87,11 +88,10 @@ impl Driver {
                 ended => ended,
             };
             match ended {
-                Ok(()) => pause = BACKOFF_MIN,
+                Ok(()) => backoff.reset(),
                 Err(failure) => {
                     tracing::debug!(%failure, "failed to expire or checkpoint leases, will retry");
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(BACKOFF_MAX);
+                    tokio::time::sleep(backoff.next_pause()).await;
                 }
             }
         }
@@ -172,7 +172,7 @@ impl Driver {
     ) -> Result<(), Failure> {
         let leases: Vec<LeaseStart> = due.iter().filter_map(|due| find_lease_generation(view, due.id)).collect();
         let command = Command::LeaseExpire { term, leases };
-        let mut pause = BACKOFF_MIN;
+        let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         let mut in_log = false;
         loop {
             match self.propose(namespace, command.clone()).await {
@@ -191,8 +191,7 @@ impl Driver {
                 Err(failure) => {
                     in_log = true;
                     tracing::debug!(%failure, "the outcome of a lease expiry is unknown, will retry");
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(BACKOFF_MAX);
+                    tokio::time::sleep(backoff.next_pause()).await;
                 }
             }
         }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 
 /// A stream sends something every five seconds. One that is silent for this long is abandoned.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
@@ -88,7 +89,7 @@ pub struct ReconnectingWatch<'a> {
     lines: Option<Lines>,
     /// The events of a revision that is still incomplete.
     partial: Vec<WatchEvent>,
-    pause: Duration,
+    backoff: Backoff,
     disconnect_error: Option<Error>,
     /// How often the watch has connected. After the first time it retries forever.
     connection_count: u64,
@@ -108,7 +109,7 @@ impl<'a> ReconnectingWatch<'a> {
             after,
             lines: None,
             partial: Vec::new(),
-            pause: PAUSE_FIRST,
+            backoff: Backoff::new(PAUSE_FIRST, PAUSE_MAX),
             connection_count: 0,
             disconnect_error: None,
         }
@@ -134,7 +135,7 @@ impl<'a> ReconnectingWatch<'a> {
     /// Gives up the connection, and resumes at once at the endpoint that responded last.
     pub(crate) fn reconnect(&mut self) {
         self.reset_connection();
-        self.pause = PAUSE_FIRST;
+        self.backoff.reset();
     }
 
     /// Takes the error that broke the connection. Each error is returned once.
@@ -169,7 +170,7 @@ impl<'a> ReconnectingWatch<'a> {
                     continue;
                 }
             };
-            self.pause = PAUSE_FIRST;
+            self.backoff.reset();
             if let Some(followed) = self.process_line(line)? {
                 return Ok(followed);
             }
@@ -179,8 +180,7 @@ impl<'a> ReconnectingWatch<'a> {
     /// Tries to connect once. A timeout is not an error: the next try goes to another endpoint.
     pub(crate) async fn connect(&mut self) -> Result<(), Error> {
         if self.connection_count > 0 {
-            tokio::time::sleep(self.pause).await;
-            self.pause = (self.pause * 2).min(PAUSE_MAX);
+            tokio::time::sleep(self.backoff.next_pause()).await;
         }
         let request = self.reconnect_request();
         match tokio::time::timeout(OPEN_TIMEOUT, self.client.open_stream(&request)).await {

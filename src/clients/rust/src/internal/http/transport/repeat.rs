@@ -11,6 +11,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 
 const HEDGE_DELAY: Duration = Duration::from_secs(1);
 /// The pause after every endpoint has failed once. It doubles up to the hedge delay.
@@ -61,7 +62,8 @@ impl Client {
         };
         let (first, count) = (self.current.load(Ordering::Relaxed), self.options.endpoints.len());
         let mut running = FuturesUnordered::new();
-        let (mut started, mut next_start, mut pause) = (0, Instant::now(), ROUND_PAUSE);
+        let (mut started, mut next_start) = (0, Instant::now());
+        let mut backoff = Backoff::new(ROUND_PAUSE, patience.hedge_after);
         let (mut failure, mut uncertain) = (None, None);
         loop {
             // One more than there are endpoints, so that a single proxy in front of several members is asked again.
@@ -101,8 +103,7 @@ impl Client {
             }
             next_start = Instant::now();
             if started % count == 0 {
-                next_start += pause;
-                pause = (pause * 2).min(patience.hedge_after.max(ROUND_PAUSE));
+                next_start += backoff.next_pause();
             }
         }
         let endpoint = || self.options.endpoints[first].to_string();

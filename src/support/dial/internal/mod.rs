@@ -1,0 +1,10 @@
+//! What Tenure's own crates need from this one besides its public API.
+//!
+//! **This module is not offered to other programs.** Anything in it may change or go away in any release.
+
+mod backoff;
+mod tls_problem;
+
+pub use backoff::Backoff;
+pub(crate) use tls_problem::EXPIRED;
+pub use tls_problem::TlsProblem;

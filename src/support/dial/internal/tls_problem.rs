@@ -1,0 +1,47 @@
+//! The TLS failures for which a caller has advice of its own. It must not know that advice.
+
+use crate::explain::{describe_tls_error, find_rustls_error};
+use rustls::{AlertDescription, CertificateError, Error};
+use std::error::Error as StdError;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TlsProblem {
+    /// The other end does not speak TLS.
+    NotTls,
+    /// The other end's certificate is from an unknown CA, or is self-signed.
+    Untrusted,
+    Expired,
+    /// The other end says that this side's certificate has expired.
+    OwnExpired,
+}
+
+/// How the description of `TlsProblem::Expired` begins. Dates follow.
+pub(crate) const EXPIRED: &str = "the certificate expired on";
+
+impl TlsProblem {
+    /// Finds the problem among the causes of an error.
+    #[must_use]
+    pub fn from_error(error: &(dyn StdError + 'static)) -> Option<Self> {
+        match std::iter::successors(Some(error), |cause| (*cause).source()).find_map(find_rustls_error)? {
+            Error::InvalidMessage(_) => Some(Self::NotTls),
+            Error::InvalidCertificate(CertificateError::UnknownIssuer) => Some(Self::Untrusted),
+            Error::InvalidCertificate(why) if crate::explain::is_ca_used_as_end_entity(why) => Some(Self::Untrusted),
+            Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => Some(Self::Expired),
+            Error::AlertReceived(AlertDescription::CertificateExpired) => Some(Self::OwnExpired),
+            _ => None,
+        }
+    }
+
+    /// Finds the problem in an error of the client library, which is a released type and keeps only the description.
+    /// The descriptions to compare with come from the code that writes them, so they can be reworded.
+    #[must_use]
+    pub fn from_message(message: &str) -> Option<Self> {
+        let known = [
+            (Self::NotTls, describe_tls_error(&Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType))),
+            (Self::Untrusted, describe_tls_error(&CertificateError::UnknownIssuer.into())),
+            (Self::Expired, EXPIRED.to_owned()),
+            (Self::OwnExpired, describe_tls_error(&Error::AlertReceived(AlertDescription::CertificateExpired))),
+        ];
+        known.into_iter().find_map(|(problem, description)| message.contains(&description).then_some(problem))
+    }
+}
