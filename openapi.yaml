@@ -12720,6 +12720,11 @@ components:
           description: The voters that cannot be reached, while there is no quorum.
           type: array
           items: { type: string }
+        backup_trouble:
+          description: |
+            What the alarm `backup-behind` is about: `settings` (this member's differ from the cluster's), `key`,
+            `timeline` (a copy of the cluster writes to the same location) or `upload`. More values may be added.
+          type: string
         broken_links:
           description: |
             The members that this one cannot call, or be called by, although other members could. A member notices that
@@ -13490,6 +13495,13 @@ components:
           description: The location of the error in the body, such as `then[0].put`.
           type: string
         limit_bytes: { type: integer, minimum: 1 }
+        limit_keys:
+          description: The most keys that an apply, an undo or a revert can change, if it would change more.
+          type: integer
+          minimum: 1
+        token_ended:
+          description: Whether the request had a token that has expired, was revoked or is not accepted.
+          type: boolean
         quota_bytes: { type: integer, minimum: 0 }
         line:
           description: The line number in the request body, starting at 1.

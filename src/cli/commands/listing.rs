@@ -52,6 +52,7 @@ pub(super) async fn fetch_or_print_items(
 /// Whether the member refused the query parameter `name` because its release does not have it.
 pub(super) fn is_unknown_parameter(error: &CliError, name: &str) -> bool {
     let CliError::Client(Error::Refused(problem)) = error else { return false };
+    // Earlier releases give a bad value the same code, so only their sentence tells the two apart.
     problem.code == "invalid-parameter" && problem.detail == Some(format!("`{name}` is not known here"))
 }
 

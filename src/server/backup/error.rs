@@ -1,6 +1,6 @@
 //! Backup errors, worded for the operator.
 
-use crate::model::Fault;
+use crate::model::{Fault, Why};
 use thiserror::Error;
 
 #[derive(Debug, Clone, Error)]
@@ -23,6 +23,11 @@ pub enum BackupError {
 impl BackupError {
     pub(super) fn store(what: &str, why: impl ToString) -> Self {
         Self::Store { what: what.to_owned(), why: why.to_string() }
+    }
+
+    /// Whether `store` was given the failure of a member that is not ready.
+    pub(super) fn is_not_ready(&self) -> bool {
+        matches!(self, Self::Store { why, .. } if *why == Why::NotReady.to_string())
     }
 
     pub(super) fn damaged(what: &str, why: impl ToString) -> Self {

@@ -23,7 +23,7 @@ pub(crate) mod survey;
 pub(crate) mod timeline;
 mod verify;
 
-pub use crate::compat::backup::{RebuildRequest, Shipper, rebuild};
+pub use crate::compat::backup::{AlarmCallback, RebuildRequest, Shipper, rebuild};
 #[doc(hidden)]
 pub use crate::compat::renamed::backup::*;
 pub use catalog::{Catalog, Image, Segment, fetch_group_catalogs, list_cluster_ids};
@@ -36,7 +36,7 @@ pub use location::Place;
 pub(crate) use location::StoreHandle;
 pub use rebuild::{Rebuilt, RestorePoint, fetch_all_catalogs};
 pub(crate) use rebuild::{rebuild_groups, rebuild_with_summary, uncovered_time_error};
-pub use shipper::{AlarmCallback, Retention};
+pub use shipper::Retention;
 pub(crate) use shipper::{AuditState, GroupShipper};
 pub(crate) use verify::remove_scratch_dir;
 pub use verify::{Proof, fetch_image_proof};

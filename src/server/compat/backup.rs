@@ -2,7 +2,7 @@
 
 use crate::backup::rebuild::RestoreRequest;
 use crate::backup::{
-    AlarmCallback, AuditState, BackupError, GroupShipper, Place, Rebuilt, RestorePoint, Retention, rebuild_with_summary,
+    AuditState, BackupError, GroupShipper, Place, Rebuilt, RestorePoint, Retention, rebuild_with_summary,
 };
 use crate::env::{Clock, TaskSet};
 use crate::model::KeyValue;
@@ -17,6 +17,9 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::watch;
+
+/// A callback that gets the current backup alarm, or `None` if there is none.
+pub type AlarmCallback = Arc<dyn Fn(Option<String>) + Send + Sync>;
 
 pub struct Shipper {
     pub place: Place,
@@ -58,7 +61,7 @@ impl Shipper {
             clock,
             metrics,
             tasks,
-            on_alarm: told,
+            on_alarm: Box::new(move |alarm| told(alarm.map(|alarm| alarm.text))),
             on_chain_start: Box::new(|_| ()),
             idle_marks: watch::channel(IdleMarks::new()).1,
             audit: AuditState::default(),

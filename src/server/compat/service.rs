@@ -2,11 +2,13 @@
 
 use super::model::{convert, try_convert};
 use crate::machine::Outcome;
+use crate::model::backup_policy::BackupTrouble;
 use crate::model::group::GroupId;
 use crate::model::{Failure, Idempotency, NamespaceLimits, Op, Proposal, Reply, Txn, log};
 use crate::raft::Consensus;
 use crate::service::{
-    Answer, Context, Kv, LimitsAndHosts, NamespaceDetails, NamespaceTable, NamespaceUsage, RateLimits, ReadOptions,
+    Answer, Context, Health, Kv, LimitsAndHosts, NamespaceDetails, NamespaceTable, NamespaceUsage, RateLimits,
+    ReadOptions,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,6 +81,13 @@ impl Kv<'_> {
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Reply>, Failure> {
         convert_reply(self.run_single_op(context, convert(&op), idempotency).await?)
+    }
+}
+
+impl Health<'_> {
+    /// Records what is wrong with the backups of this handle's group. `None` clears the alarm.
+    pub fn set_backup_trouble(self, trouble: Option<String>) {
+        self.set_backup_alarm(trouble.map(|text| BackupTrouble::Upload.with_text(text)));
     }
 }
 

@@ -1,5 +1,5 @@
 //! What the cluster remembers of its continuous backups, from feature level 5 on. Each member has settings of its own, and
-//! this is what they are held against. It must not know how backups are written.
+//! this is what they are held against. The alarms of the backups are here too. It must not know how backups are written.
 
 use super::codec::Since;
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,32 @@ impl BackupPolicy {
     /// Returns the key that the backups in a location must have, if it is recorded.
     pub(crate) fn find_key_id(&self, location: &str) -> Option<&str> {
         self.key_id.as_deref().filter(|_| self.location == location.trim_end_matches('/'))
+    }
+}
+
+/// What a backup alarm is about. It decides the doctor's advice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum BackupTrouble {
+    /// This member's settings differ from the cluster's.
+    Settings,
+    /// A copy of the cluster writes to the same location.
+    Timeline,
+    Key,
+    /// Anything else that keeps data from reaching the location.
+    #[serde(other)]
+    Upload,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct BackupAlarm {
+    pub(crate) trouble: BackupTrouble,
+    pub(crate) text: String,
+}
+
+impl BackupTrouble {
+    pub(crate) fn with_text(self, text: String) -> BackupAlarm {
+        BackupAlarm { trouble: self, text }
     }
 }
 

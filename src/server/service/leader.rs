@@ -58,7 +58,7 @@ pub(super) fn register_handlers(service: &Service) {
                 Question::AutopilotStatus => {
                     Ok(codec::encode(&service.autopilot().describe_as_leader().await?)?.into())
                 }
-                Question::BackupAlarm => Ok(codec::encode(&service.health().backup_alarm())?.into()),
+                Question::BackupAlarm => Ok(codec::encode(&service.health().describe_backup_alarm())?.into()),
                 Question::Left(ids) => {
                     let left: Vec<Option<u64>> = ids.into_iter().map(|id| service.lease().remaining_ms(id)).collect();
                     Ok(codec::encode(&left)?.into())

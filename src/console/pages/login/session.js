@@ -59,6 +59,5 @@ export async function enterConsole(name) {
 export async function examineSession(signal) {
   const problem = await get("/v1/auth/whoami", {}, signal).then(() => undefined, problemOf);
   if (problem?.code === "forbidden") return "elsewhere";
-  // Only the text tells a token that has ended from no token at all.
-  return problem?.code === "unauthenticated" && /\btoken\b/.test(problem.detail ?? "") ? "ended" : undefined;
+  return problem?.token_ended ? "ended" : undefined;
 }

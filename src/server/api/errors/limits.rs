@@ -67,7 +67,8 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
             .with_hint(SMALLER_VALUE_HINT),
         Rejection::TooManyOps { what: TooMany::Keys, count, limit } => {
             let (verb, hint) = describe_large_change(operation);
-            problem.with_detail(format!("the {verb} would change {count} keys, the limit is {limit}")).with_hint(hint)
+            let detail = format!("the {verb} would change {count} keys, the limit is {limit}");
+            problem.with_detail(detail).with_hint(hint).with_u64_field("limit_keys", *limit)
         }
         Rejection::TooManyOps { what: TooMany::Levels, .. } => {
             problem.with_hint("nest less deeply; this limit is fixed")

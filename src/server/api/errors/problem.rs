@@ -28,6 +28,8 @@ struct Inner {
     retry_after_s: Option<u64>,
     admission: Option<Admission>,
     cause: Option<Failure>,
+    /// Whether `detail` only says that a user or a role does not exist.
+    is_about_missing_account: bool,
     /// Whether the request should be sent to its namespace's group again.
     should_repeat: bool,
     progress: Option<Progress>,
@@ -56,6 +58,7 @@ impl Problem {
             retry_after_s: None,
             admission: None,
             cause: None,
+            is_about_missing_account: false,
             should_repeat: false,
             progress: None,
         };
@@ -77,7 +80,7 @@ impl Problem {
     }
 
     pub(crate) fn with_detail(mut self, detail: String) -> Self {
-        self.0.detail = Some(detail);
+        (self.0.detail, self.0.is_about_missing_account) = (Some(detail), false);
         self
     }
 
@@ -141,7 +144,7 @@ impl Problem {
 
     /// Adds the namespace's name if the problem is about a quota, a limit, or a user or role that does not exist there.
     pub(crate) fn with_namespace_name(mut self, namespace: &str) -> Self {
-        if matches!(self.0.code, Code::UserNotFound | Code::RoleNotFound) && self.detail().ends_with("does not exist") {
+        if self.0.is_about_missing_account {
             self.0.detail = Some(format!("{} in the namespace {namespace}", self.detail()));
         }
         if matches!(self.0.code, Code::StorageFull | Code::LimitReached) {
@@ -296,6 +299,7 @@ impl From<Failure> for Problem {
         };
         let mut problem = Self::new(verdict.code, detail).with_applied(verdict.applied);
         problem.0.extra_fields = verdict.extra_fields;
+        problem.0.is_about_missing_account = matches!(verdict.code, Code::UserNotFound | Code::RoleNotFound);
         problem.0.should_repeat = Reroute::may_help_with(&failure);
         problem.0.cause = Some(failure);
         problem

@@ -471,12 +471,13 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
 
 fn classify_auth_error(refusal: &AuthRefusal, members: &mut Writer) -> Code {
     match refusal {
-        AuthRefusal::NobodyGiven
-        | AuthRefusal::NobodyCertified(_)
-        | AuthRefusal::InvalidToken
-        | AuthRefusal::Unacceptable(_)
-        | AuthRefusal::OldRevision
-        | AuthRefusal::Failed => Code::Unauthenticated,
+        AuthRefusal::NobodyGiven | AuthRefusal::NobodyCertified(_) | AuthRefusal::OldRevision | AuthRefusal::Failed => {
+            Code::Unauthenticated
+        }
+        AuthRefusal::InvalidToken | AuthRefusal::Unacceptable(_) => {
+            members.write_bool("token_ended", true);
+            Code::Unauthenticated
+        }
         AuthRefusal::TooMany { .. } if refusal.is_lasting_limit() => Code::LimitReached,
         AuthRefusal::TooMany { .. } => Code::Throttled,
         AuthRefusal::NotEnabled => Code::AuthOff,

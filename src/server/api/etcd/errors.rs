@@ -161,24 +161,29 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         Rejection::ChangeInProgress => UNHEALTHY,
         Rejection::StaleTerm { .. } => NO_LEADER,
         Rejection::IdempotencyTableFull => TOO_MANY_REQUESTS,
-        Rejection::Invalid { .. } if rejection.kind() == Some(RejectionKind::TooManyRequests) => TOO_MANY_REQUESTS,
-        Rejection::Invalid { .. } if rejection.kind() == Some(RejectionKind::MemoryFull) => NO_SPACE,
-        Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::TooLargeForMemory) => {
-            return Status::resource_exhausted(format!("etcdserver: {problem}"));
-        }
-        Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::ValueLost) => {
-            return Status::data_loss(format!("etcdserver: {}", &problem[..problem.floor_char_boundary(2048)]));
-        }
-        Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::FenceRequired) => {
-            let advice = "write in a transaction that compares the create revision of the holder's key";
-            return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));
-        }
-        Rejection::Invalid { .. } => {
-            let text =
-                Violations::from_rejection(rejection).map_or_else(|| rejection.to_string(), |found| found.to_string());
-            // The message travels in a header, and some clients accept only 8 KiB of those.
-            return Status::invalid_argument(format!("etcdserver: {}", &text[..text.floor_char_boundary(2048)]));
-        }
+        Rejection::Invalid { problem, .. } => match rejection.kind() {
+            Some(RejectionKind::TooManyRequests) => TOO_MANY_REQUESTS,
+            Some(RejectionKind::MemoryFull) => NO_SPACE,
+            Some(RejectionKind::TooLargeForMemory) => return Status::resource_exhausted(to_message(problem)),
+            Some(RejectionKind::ValueLost) => return Status::data_loss(to_message(problem)),
+            Some(RejectionKind::FenceRequired) => {
+                let advice = "write in a transaction that compares the create revision of the holder's key";
+                return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));
+            }
+            Some(RejectionKind::SchemaViolation) => {
+                let violations = Violations::from_rejection(rejection).unwrap_or_default();
+                return Status::invalid_argument(to_message(&violations.to_string()));
+            }
+            Some(
+                RejectionKind::GroupNotFound
+                | RejectionKind::NamespaceClosed
+                | RejectionKind::MemberHoldsReplica
+                | RejectionKind::MoveUndone
+                | RejectionKind::SchemaUnchecked
+                | RejectionKind::CannotDrain,
+            )
+            | None => return Status::invalid_argument(to_message(&rejection.to_string())),
+        },
         // No etcd request can cause these. Report them accurately anyway.
         Rejection::NotACounter { .. }
         | Rejection::Overflow { .. }
@@ -215,6 +220,11 @@ pub(super) fn translate_size_error(status: &Status) -> Option<Status> {
     let sizes = status.message().strip_prefix("Error, decoded message length too large: ")?;
     let mut numbers = sizes.split(' ').filter_map(|word| word.parse().ok());
     Some(oversized_message_status(numbers.next()?, numbers.next()?))
+}
+
+/// The message travels in a header, and some clients accept only 8 KiB of those.
+fn to_message(text: &str) -> String {
+    format!("etcdserver: {}", &text[..text.floor_char_boundary(2048)])
 }
 
 fn auth_error_to_etcd_error(refusal: &AuthRefusal) -> EtcdError {

@@ -1,7 +1,7 @@
 //! Collects backup failures, and decides when they raise an alarm.
 
 use crate::backup::error::BackupError;
-use crate::model::Why;
+use crate::model::backup_policy::{BackupAlarm, BackupTrouble};
 use crate::model::group::GroupId;
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ impl FailureStreak {
         let (before, Some(error)) = (self.0.take(), error) else { return };
         if before.as_ref().is_none_or(|before| describe_cause(&before.error) != describe_cause(error)) {
             // This is normal at startup. If it lasts, it raises the alarm like any other failure.
-            if describe_cause(error).contains(&Why::NotReady.to_string()) {
+            if error.is_not_ready() {
                 tracing::info!(group, "the backup is waiting until this member is ready");
             } else {
                 tracing::warn!(group, "the backup is failing: {error}");
@@ -53,6 +53,8 @@ pub(super) struct AlarmState {
     pub(super) listing: FailureStreak,
     /// Why the timeline cannot be continued.
     pub(super) foreign_history: Option<String>,
+    /// Whether a segment that this member uploads already exists with other entries.
+    pub(super) has_foreign_segment: bool,
     /// Says that a restore may prefer the timeline of another store.
     pub(super) later_timeline: Option<String>,
     /// Whether the backup needs an image that is being written.
@@ -65,6 +67,8 @@ pub(super) struct AlarmState {
     /// What happened to the key object, and when the alarm for it ends.
     pub(super) key_event: Option<(String, Duration)>,
     pub(super) weak_key: Option<String>,
+    /// Whether the last attempt to load the keys found the key file missing, unusable or wrong.
+    pub(super) is_key_refused: bool,
 }
 
 impl AlarmState {
@@ -80,8 +84,9 @@ impl AlarmState {
         lag: Duration,
         is_leader: bool,
         timeout: &BackupError,
-    ) -> Option<String> {
+    ) -> Option<BackupAlarm> {
         if lag >= ALARM_DELAY {
+            // Lag is about the log, so its failure explains the most. A failed listing may only hide what was uploaded.
             let streaks = [&self.log, &self.part, &self.image, &self.listing];
             let why = match streaks.into_iter().find_map(|streak| streak.0.as_ref()) {
                 Some(failures) => failures.error.to_string(),
@@ -90,24 +95,38 @@ impl AlarmState {
                 None if self.is_adding_image => "they need a full image, which is not finished yet".to_owned(),
                 None => timeout.to_string(),
             };
-            return Some(format!("writes from the last {} seconds are not in the backup. Cause: {why}", lag.as_secs()));
+            let text = format!("writes from the last {} seconds are not in the backup. Cause: {why}", lag.as_secs());
+            return Some(self.classify_failed_upload().with_text(text));
         }
         // Even without lag, a restore could return the data of a copy of this cluster.
         if let Some(reason) = self.foreign_history.as_ref().or(self.later_timeline.as_ref()) {
-            return Some(reason.clone());
+            return Some(BackupTrouble::Timeline.with_text(reason.clone()));
         }
         let image = self.image.0.as_ref().filter(|failures| now.saturating_sub(failures.first) >= IMAGE_ALARM_DELAY);
         if let Some(failures) = self.part.persistent_failures().or(image) {
-            return Some(format!("cannot upload a full image: {}", failures.error));
+            let text = format!("cannot upload a full image: {}", failures.error);
+            return Some(self.classify_failed_upload().with_text(text));
         }
         if let Some(failures) = self.key.persistent_failures() {
-            return Some(format!("the key object is missing or cannot be read: {}", failures.error));
+            let text = format!("the key object is missing or cannot be read: {}", failures.error);
+            return Some(BackupTrouble::Key.with_text(text));
         }
         if let Some(failures) = self.idle_marks.persistent_failures() {
-            return Some(format!("the backups of idle groups seem to end early: {}", failures.error));
+            let text = format!("the backups of idle groups seem to end early: {}", failures.error);
+            return Some(self.classify_failed_upload().with_text(text));
         }
         // No later success clears the alarm for a key object that went missing, so it has to expire.
         let event = self.key_event.as_ref().filter(|(_, until)| now < *until);
-        event.map(|(text, _)| text).or(self.weak_key.as_ref()).cloned()
+        event.map(|(text, _)| text).or(self.weak_key.as_ref()).map(|text| BackupTrouble::Key.with_text(text.clone()))
+    }
+
+    fn classify_failed_upload(&self) -> BackupTrouble {
+        if self.is_key_refused {
+            BackupTrouble::Key
+        } else if self.foreign_history.is_some() || self.has_foreign_segment {
+            BackupTrouble::Timeline
+        } else {
+            BackupTrouble::Upload
+        }
     }
 }

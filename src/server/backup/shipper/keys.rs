@@ -74,9 +74,11 @@ impl GroupShipper {
             }
             Ok::<_, BackupError>((seal, key_id))
         };
-        let (seal, key_id) = work.seal.get_or_try_init(load).await?;
+        let loaded = work.seal.get_or_try_init(load).await;
         // The cluster may have recorded its key since this one was loaded.
-        self.require_recorded_key(key_id.as_deref()).map(|_| seal)
+        let seal = loaded.and_then(|(seal, key_id)| self.require_recorded_key(key_id.as_deref()).map(|_| seal));
+        self.audit.alarms.lock().is_key_refused = matches!(seal, Err(BackupError::Wanted(_)));
+        seal
     }
 
     async fn load_encryption_keys(&self, work: &TermState) -> Result<Seal, BackupError> {

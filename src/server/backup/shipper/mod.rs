@@ -30,6 +30,7 @@ use super::segment::{HistoryDigest, SegmentContent};
 use super::timeline::Timeline;
 use crate::env::{Clock, TaskSet, block_in_place_if};
 use crate::model::backup_periods::IdleMarks;
+use crate::model::backup_policy::BackupAlarm;
 use crate::model::group::GroupId;
 use crate::raft::{Consensus, Progress, is_restore, log_time};
 use crate::storage::mutant::LaterMutant;
@@ -70,9 +71,6 @@ pub struct Retention {
     pub image_every: Duration,
 }
 
-/// A callback that gets the current backup alarm, or `None` if there is none.
-pub type AlarmCallback = Arc<dyn Fn(Option<String>) + Send + Sync>;
-
 /// Ships the backups of one group whenever this member leads it.
 pub(crate) struct GroupShipper {
     pub(crate) group: GroupId,
@@ -90,8 +88,8 @@ pub(crate) struct GroupShipper {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) metrics: Metrics,
     pub(crate) tasks: TaskSet,
-    /// Receives the current backup alarm.
-    pub(crate) on_alarm: AlarmCallback,
+    /// Gets the current backup alarm, or `None` if there is none.
+    pub(crate) on_alarm: Box<dyn Fn(Option<BackupAlarm>) + Send + Sync>,
     /// Gets the log time since which the group's backup has no gap.
     pub(crate) on_chain_start: Box<dyn Fn(u64) + Send + Sync>,
     /// The marks of the groups that have uploaded their whole log. Only group 0 uploads them.
@@ -409,6 +407,7 @@ impl GroupShipper {
         {
             // The audit skips this member's own objects, and must see this one to notice the other writer.
             work.own_objects.lock().remove(&(segment.last, segment.at_ms));
+            self.audit.alarms.lock().has_foreign_segment = true;
             return Err(BackupError::damaged(
                 &name,
                 "its entries differ from this member's log. Check whether a copy of this cluster writes there",

@@ -2,6 +2,7 @@
 
 use super::metrics_page::Metrics;
 use crate::env::parse_timestamp;
+use crate::model::backup_policy::BackupTrouble;
 use crate::model::quote;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -83,6 +84,7 @@ pub struct Status {
     pub(crate) autopilot_blockers: Vec<String>,
     pub(crate) lost_keys: Vec<LostKey>,
     pub(crate) broken_links: Vec<String>,
+    pub(crate) backup_trouble: Option<BackupTrouble>,
     pub(crate) term: u64,
 }
 

@@ -70,7 +70,7 @@ impl ReplicaBackups for GroupBackups {
             clock: parts.clock.clone(),
             metrics: parts.metrics.clone(),
             tasks: parts.tasks.clone(),
-            on_alarm: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
+            on_alarm: Box::new(move |alarm| service.health().set_backup_alarm(alarm)),
             idle_marks: for_others.continuous_backup().watch_idle_marks(),
             on_chain_start: Box::new(move |at_ms| for_others.continuous_backup().record_chain_start(at_ms)),
             audit: AuditState::default(),

@@ -160,7 +160,7 @@ impl RunningReplica {
         self.consensus().shutdown().await;
         self.transport.close();
         self.wait_for_tasks().await;
-        self.service.health().set_backup_trouble(None);
+        self.service.health().set_backup_alarm(None);
         self.consensus().storage().close_history().await;
     }
 }

@@ -6,6 +6,7 @@ use super::certificates;
 use super::certificates::CERTIFICATE;
 use crate::machine::RequiredRights;
 use crate::machine::{LimitUsage, View};
+use crate::model::backup_policy::{BackupAlarm, BackupTrouble};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Caller, NamespaceId, Revision};
@@ -65,7 +66,7 @@ pub(in crate::service) struct HealthState {
     /// Why this member no longer serves data.
     out_of_service: OnceLock<String>,
     /// What is wrong with the backups of the groups that this member leads.
-    backup_problems: Mutex<BTreeMap<GroupId, String>>,
+    backup_alarms: Mutex<BTreeMap<GroupId, BackupAlarm>>,
     missing_voters: Mutex<Vec<String>>,
     /// The loaded certificates, by port.
     certificates: Mutex<BTreeMap<&'static str, Certificates>>,
@@ -156,7 +157,7 @@ impl<'a> Health<'a> {
             // The member still serves, and its log is complete.
             minor("snapshot", self.find_snapshot_failure()),
             minor("certificate", self.find_certificate_problem()),
-            minor("backup", self.backup_alarm()),
+            minor("backup", self.describe_backup_alarm()),
         ];
         checks.extend(self.find_damage_alarm().map(|alarm| minor(VALUES_DAMAGED, Some(alarm))));
         checks.extend(groups.flatten());
@@ -355,10 +356,16 @@ impl<'a> Health<'a> {
     }
 
     /// Returns what is wrong with the backups. Only a group's leader knows.
-    pub(in crate::service) fn backup_alarm(self) -> Option<String> {
-        self.find_backup_shortfall().or_else(|| {
-            self.state.backup_problems.lock().first_key_value().map(|(group, text)| prefix_with_group(*group, text))
+    pub(crate) fn backup_alarm(self) -> Option<BackupAlarm> {
+        self.find_backup_shortfall().map(|text| BackupTrouble::Settings.with_text(text)).or_else(|| {
+            let alarms = self.state.backup_alarms.lock();
+            let (group, alarm) = alarms.first_key_value()?;
+            Some(alarm.trouble.with_text(prefix_with_group(*group, &alarm.text)))
         })
+    }
+
+    pub(in crate::service) fn describe_backup_alarm(self) -> Option<String> {
+        self.backup_alarm().map(|alarm| alarm.text)
     }
 
     /// Returns how this member's backup settings fall short of the cluster's, if it leads a group.
@@ -369,10 +376,10 @@ impl<'a> Health<'a> {
     }
 
     /// Records what is wrong with the backups of this handle's group. `None` clears the alarm.
-    pub fn set_backup_trouble(self, trouble: Option<String>) {
-        let (group, mut known) = (self.core.group_id(), self.state.backup_problems.lock());
-        if let Some(trouble) = trouble {
-            known.insert(group, trouble);
+    pub(crate) fn set_backup_alarm(self, alarm: Option<BackupAlarm>) {
+        let (group, mut known) = (self.core.group_id(), self.state.backup_alarms.lock());
+        if let Some(alarm) = alarm {
+            known.insert(group, alarm);
         } else if known.remove(&group).is_some() {
             tracing::info!("{}", prefix_with_group(group, "the backup is up to date again"));
         }

@@ -32,9 +32,8 @@ async function planRestore(prefix, to, signal) {
     const problem = problemOf(error);
     // A dry run changes nothing, even if its answer is lost.
     if (problem) delete problem.applied;
-    // Too many keys have no problem code of their own.
-    if (problem?.detail?.startsWith("the revert would ")) {
-      const detail = problem.detail.replace("the revert", "this restore");
+    if (problem?.limit_keys || problem?.limit_bytes) {
+      const detail = problem.detail?.replace("the revert", "this restore");
       throw new ApiError({ ...problem, code: "too-large", title: "This restore is too large", detail, hint: "Restore one subfolder at a time." });
     }
     throw error;

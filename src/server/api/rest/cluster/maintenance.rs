@@ -140,6 +140,9 @@ pub(super) fn render_status(service: &Service, caller: Option<&Caller>, now_ms: 
     if let Some(caller) = caller {
         write_lost_keys(&mut json, service, caller);
     }
+    if let Some(alarm) = service.health().backup_alarm() {
+        json.write_raw_json("backup_trouble", serde_json::json!(alarm.trouble).to_string().as_bytes());
+    }
     if let Some(why) = &status.snapshot_failure {
         json.write_string("snapshot_failure", why);
     }

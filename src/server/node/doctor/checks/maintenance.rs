@@ -2,6 +2,7 @@
 
 use super::connectivity::check_clock_skew;
 use crate::env::parse_timestamp;
+use crate::model::backup_policy::BackupTrouble;
 use crate::model::quote;
 use crate::node::config::{KEYS, parse};
 use crate::node::doctor::facts::{Certificate, ClusterFacts, MemberReport};
@@ -262,26 +263,42 @@ pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
 
 fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
     let why = if own.backup_warning.is_empty() { "see the member's log for the cause" } else { &own.backup_warning };
-    let (problem, advice) = if why.contains("this member leads with") {
-        let advice = format!("restart {name} with the cluster's backup settings. To change those, restart all members");
-        (format!("the latest writes are not being backed up by {name}: {why}"), advice)
-    } else if why.contains("a copy of this cluster") {
-        (format!("two stores share one backup location: {why}"), "see \"Timelines\" in docs/backups.md".to_owned())
-    } else if why.contains("the key object") || why.contains("age-keygen") {
-        (
+    let (problem, advice) = match own.status.backup_trouble.unwrap_or_else(|| classify_warning_of_0_4(why)) {
+        BackupTrouble::Settings => (
+            format!("the latest writes are not being backed up by {name}: {why}"),
+            format!("restart {name} with the cluster's backup settings. To change those, restart all members"),
+        ),
+        BackupTrouble::Timeline => {
+            (format!("two stores share one backup location: {why}"), "see \"Timelines\" in docs/backups.md".to_owned())
+        }
+        BackupTrouble::Key => (
             format!("there is a problem with the backup encryption key: {why}"),
             "see \"Encrypt\" in docs/backups.md".to_owned(),
-        )
-    } else {
-        let location = own.setting("backup-to");
-        let advice = if location.contains("://") {
-            format!("check that {name} can reach {location} and has permission to write to it")
-        } else {
-            format!("check that {location} is a directory, and that {name} can write to it")
-        };
-        (format!("continuous backup is failing: {why}"), advice)
+        ),
+        BackupTrouble::Upload => {
+            let location = own.setting("backup-to");
+            let advice = if location.contains("://") {
+                format!("check that {name} can reach {location} and has permission to write to it")
+            } else {
+                format!("check that {location} is a directory, and that {name} can write to it")
+            };
+            (format!("continuous backup is failing: {why}"), advice)
+        }
     };
     Finding::new(Level::Now, "backup-behind", problem).with_members([name]).with_advice(advice)
+}
+
+/// Members up to 0.4.0 send only a sentence. These are their words, which no longer change.
+fn classify_warning_of_0_4(warning: &str) -> BackupTrouble {
+    let phrases = [
+        ("this member leads with --", BackupTrouble::Settings),
+        ("this member leads without --", BackupTrouble::Settings),
+        ("a copy of this cluster", BackupTrouble::Timeline),
+        ("the key object", BackupTrouble::Key),
+        ("age-keygen", BackupTrouble::Key),
+    ];
+    let found = phrases.into_iter().find(|(phrase, _)| warning.contains(phrase));
+    found.map_or(BackupTrouble::Upload, |(_, trouble)| trouble)
 }
 
 /// Reports an overdue full image. A restore needs the newest image and the log since then.

@@ -387,6 +387,28 @@ fn certificate_backup_and_config_problems_are_reported() {
             "403",
         ),
         (
+            |all| {
+                let status = r#"{"alarms": ["backup-behind"], "backup_trouble": "timeline"}"#;
+                let Status { alarms, backup_trouble, .. } = serde_json::from_str(status).unwrap();
+                let leader = report_mut(all, 1);
+                (leader.status.alarms, leader.status.backup_trouble) = (alarms, backup_trouble);
+                leader.backup_warning = "the key object".to_owned();
+            },
+            Level::Now,
+            "backup-behind",
+            "two stores share one backup location",
+        ),
+        (
+            |all| {
+                let leader = report_mut(all, 1);
+                leader.status.alarms = vec!["backup-behind".to_owned()];
+                leader.backup_warning = "this member leads without --backup-to".to_owned();
+            },
+            Level::Now,
+            "backup-behind",
+            "not being backed up by",
+        ),
+        (
             |all| report_mut(all, 1).metrics_after = Metrics::parse("tenure_backup_image_time_seconds 1797439680"),
             Level::Soon,
             "backup-image",
