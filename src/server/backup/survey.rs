@@ -12,7 +12,7 @@ use super::rebuild::summary::RestoreSummary;
 use super::timeline::{Timeline, fetch_timelines};
 use crate::model::backup_periods::{Layout, Period, Restorable, TimelineCoverage};
 use crate::model::group::{GROUP_0, GroupId};
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -63,7 +63,7 @@ impl Survey {
     pub(crate) fn find_coverage(&self) -> TimelineCoverage {
         let groups = self.list_catalogs().filter_map(|(group, catalog)| Some((group, catalog.find_coverage()?)));
         let mut groups: BTreeMap<_, _> = groups.collect();
-        if LaterMutant::BackupHidesStalledGroup.is_active() {
+        if PlantedBug::BackupHidesStalledGroup.is_active() {
             let newest_ms = self.list_catalogs().map(|(_, catalog)| catalog.newest_log_time_ms()).max().unwrap_or(0);
             groups.values_mut().for_each(|coverage| coverage.extend_if_current(0, newest_ms));
         }

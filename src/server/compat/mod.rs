@@ -9,6 +9,7 @@
 pub(crate) mod backup;
 pub(crate) mod machine;
 pub(crate) mod model;
+pub(crate) mod mutant;
 pub(crate) mod node;
 pub(crate) mod renamed;
 pub(crate) mod service;

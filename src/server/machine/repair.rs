@@ -11,7 +11,7 @@ use crate::machine::state::root::Root;
 use crate::machine::state::scalars::Numbers;
 use crate::model::{Fault, KeyRange, Revision};
 use crate::storage::blocks::{BlockStore, MissingRecord, Salvage, Search};
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::record::{Block, Place, Record, RecordKind, encode_block};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -154,7 +154,7 @@ impl Repair {
         };
         let is_right = |record: &Record| {
             hash::hash_record(record) == hash::join_halves(head.hash)
-                || LaterMutant::RepairTrustsDamagedBlock.is_active()
+                || PlantedBug::RepairTrustsDamagedBlock.is_active()
         };
         let similar = guesses.iter().filter(|guess| guess.place() == (main, sub) || guess.key == *key);
         similar.map(complete).find(is_right).map(Arc::new)

@@ -16,7 +16,7 @@ use crate::model::limits;
 use crate::net::relay::{RelayHandler, RelayReply, box_relay_body};
 use crate::net::tls::{Certificate, MemberTls, verify_endorsement};
 use crate::net::{LogThrottle, Unprotected, accept_upgrade, is_upgrade_request};
-use crate::raft::{Lane, LaterMutant, TransportError};
+use crate::raft::{Lane, PlantedBug, TransportError};
 use crate::telemetry::peers::PeerMetrics;
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -188,7 +188,7 @@ impl PeerServer {
                 (),
             )) {
                 Ok(Admitted { hello, .. }) => Hello::insert_header(&hello.to_header(), &mut metadata),
-                Err(_) if LaterMutant::RelayAdmitsAnybody.is_active() => {}
+                Err(_) if PlantedBug::RelayAdmitsAnybody.is_active() => {}
                 Err(refusal) => return Err(refusal),
             }
             tls_key.into_iter().for_each(|key| self.0.recent_relays.insert(key));

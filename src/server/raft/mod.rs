@@ -25,7 +25,7 @@ pub(crate) mod tests;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::raft::*;
-pub(crate) use crate::storage::mutant::LaterMutant;
+pub(crate) use crate::storage::mutant::PlantedBug;
 #[doc(hidden)]
 pub use groups::Groups;
 pub(crate) use groups::{

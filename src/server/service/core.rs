@@ -17,7 +17,7 @@ use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Caller, Failure, Idempotency, NamespaceId, Rejection, Revision, Why};
 use crate::net::tls::MemberKey;
 use crate::raft::{Consensus, Progress};
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use crate::storage::snapshot::SnapshotStore;
 use crate::telemetry::Metrics;
 use crate::watch::{Hub, Hubs};
@@ -356,7 +356,7 @@ impl Core {
         // A dry run uses the namespace's own state. Everything else goes into the group's log.
         let command = if context.dry_run.is_some() { command } else { command.in_namespace(self.namespace.id) };
         self.validate_command(&command)?;
-        let idempotency = idempotency.filter(|_| !mutant::is_active(Mutant::RequestIdForgotten));
+        let idempotency = idempotency.filter(|_| !PlantedBug::RequestIdForgotten.is_active());
         let proposal = Proposal { caller: context.caller.clone(), idempotency, command };
         if let Some(dry_run) = &context.dry_run {
             return self.simulate_proposal(context, &proposal, dry_run).await;

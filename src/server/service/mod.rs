@@ -38,7 +38,7 @@ pub use crate::compat::renamed::service::*;
 pub use crate::compat::service::{NamespaceInfo, NamespaceSettings};
 pub(crate) use crate::machine::{Coverage, NarrowRight, RequiredRights, UserResources};
 pub use crate::machine::{NamedTokenInfo, UserInfo};
-pub(crate) use crate::storage::mutant::LaterMutant;
+pub(crate) use crate::storage::mutant::PlantedBug;
 pub use crate::watch::{SlowWatch, Watched};
 pub use admission::Admission;
 pub(crate) use admission::{Pool, attach_guard};

@@ -3,9 +3,22 @@
 //! Only `scripts/mutants.sh` builds with the feature `planted-bugs`. Without it, nothing reads `TENURE_MUTANT` and no
 //! bug can be switched on. It must not know what the code that plants a bug does.
 
-/// One planted bug.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mutant {
+pub use crate::compat::mutant::{Mutant, active, is_active};
+
+/// Defines `PlantedBug`, and the list of its variants.
+macro_rules! planted_bugs {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub(crate) enum PlantedBug {
+            $($(#[$doc])* $name,)*
+        }
+
+        #[cfg(feature = "planted-bugs")]
+        const ALL: &[PlantedBug] = &[$(PlantedBug::$name),*];
+    };
+}
+
+planted_bugs! {
     /// Log entries are acknowledged without a sync.
     NoFsyncOnAppend,
     /// A vote is acknowledged without a sync.
@@ -58,47 +71,6 @@ pub enum Mutant {
     FlipStateByte,
     /// A command is applied to the next namespace instead of its own.
     AppliesToNeighbour,
-}
-
-#[cfg(feature = "planted-bugs")]
-impl Mutant {
-    const ALL: &[Self] = &[
-        Self::NoFsyncOnAppend,
-        Self::NoFsyncOnVote,
-        Self::FsyncErrorIgnored,
-        Self::DamagedMiddleCut,
-        Self::ApplyAheadOfFlush,
-        Self::SnapshotAheadOfFlush,
-        Self::LocalReads,
-        Self::LeaseReadsOnWallClock,
-        Self::LateAnswersConfirm,
-        Self::AppliedAheadOfData,
-        Self::AckBeforeQuorum,
-        Self::WatchResumesTwice,
-        Self::WatchSkipsCompacted,
-        Self::WatchSplitsRevision,
-        Self::BookmarkAhead,
-        Self::RequestIdForgotten,
-        Self::StepsAgeRequests,
-        Self::FormerLeaderExpires,
-        Self::NewLeaderCutsLeases,
-        Self::TermBeginsUnasked,
-        Self::KeepAliveWithoutQuorum,
-        Self::AppliesToNeighbour,
-        Self::SnapshotForgetsRequests,
-        Self::SnapshotForgetsLeases,
-        Self::ClaimNotConfirmed,
-        Self::FlipStateByte,
-    ];
-
-    fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|mutant| format!("{mutant:?}") == name)
-    }
-}
-
-/// The planted bugs that were added after `Mutant` was released, which cannot get more variants.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LaterMutant {
     /// A replica that has lost its directory comes back under its old id.
     BlankReplicaKeepsNumber,
     /// A change to who is root is answered before every group has applied it.
@@ -143,82 +115,30 @@ pub(crate) enum LaterMutant {
     LeaderIgnoresBrokenLinks,
 }
 
-#[cfg(feature = "planted-bugs")]
-impl LaterMutant {
-    const ALL: &[Self] = &[
-        Self::BlankReplicaKeepsNumber,
-        Self::RightsAnsweredEarly,
-        Self::RelayForgetsNamespace,
-        Self::RelayAdmitsAnybody,
-        Self::FrozenAcceptsWrites,
-        Self::CopyOpensEarly,
-        Self::BackupSplicesHistories,
-        Self::BackupHidesStalledGroup,
-        Self::BackupUploadsPlainText,
-        Self::BackupMissesLeaderWithoutLocation,
-        Self::BackupForgetsMove,
-        Self::ValueFileNotSynced,
-        Self::ValueFileRemovedEarly,
-        Self::WipedMemberKeepsId,
-        Self::ReplicaRemovedEarly,
-        Self::LeaderSentToStartingMember,
-        Self::RevokeDamagesNamespace,
-        Self::RepairTrustsDamagedBlock,
-        Self::RepairGivesUpEarly,
-        Self::NewcomerVotesFirst,
-        Self::LeaderIgnoresBrokenLinks,
-    ];
-
-    fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|mutant| format!("{mutant:?}") == name)
-    }
-
+impl PlantedBug {
     /// Returns whether this process was started with this bug.
     pub(crate) fn is_active(self) -> bool {
-        static ACTIVE: std::sync::OnceLock<Option<LaterMutant>> = std::sync::OnceLock::new();
-        *ACTIVE.get_or_init(|| Self::from_name(&read_selected_name()?)) == Some(self)
+        Self::find_selected() == Some(self)
     }
-}
 
-#[cfg(not(feature = "planted-bugs"))]
-impl LaterMutant {
+    /// Returns the bug that `TENURE_MUTANT` selects, which is read once.
+    ///
+    /// # Panics
+    /// If the name is unknown. Otherwise a mistyped name would look like a check that missed the bug.
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) fn find_selected() -> Option<Self> {
+        static SELECTED: std::sync::OnceLock<Option<PlantedBug>> = std::sync::OnceLock::new();
+        *SELECTED.get_or_init(|| {
+            let name = std::env::var("TENURE_MUTANT").ok().filter(|name| !name.is_empty())?;
+            let bug = ALL.iter().copied().find(|bug| format!("{bug:?}") == name);
+            assert!(bug.is_some(), "TENURE_MUTANT={name} names no mutant");
+            bug
+        })
+    }
+
     /// No bug is planted in this build.
-    #[expect(clippy::unused_self, reason = "the same call in both builds")]
-    pub(crate) const fn is_active(self) -> bool {
-        false
+    #[cfg(not(feature = "planted-bugs"))]
+    pub(crate) const fn find_selected() -> Option<Self> {
+        None
     }
-}
-
-#[cfg(feature = "planted-bugs")]
-fn read_selected_name() -> Option<String> {
-    std::env::var("TENURE_MUTANT").ok().filter(|name| !name.is_empty())
-}
-
-/// Returns the bug selected by `TENURE_MUTANT`, which is read once.
-///
-/// # Panics
-/// If the name is unknown. Otherwise a mistyped name would look like a check that missed the bug.
-#[cfg(feature = "planted-bugs")]
-#[must_use]
-pub fn active() -> Option<Mutant> {
-    static ACTIVE: std::sync::OnceLock<Option<Mutant>> = std::sync::OnceLock::new();
-    *ACTIVE.get_or_init(|| {
-        let name = read_selected_name().filter(|name| LaterMutant::from_name(name).is_none())?;
-        let mutant = Mutant::from_name(&name);
-        assert!(mutant.is_some(), "TENURE_MUTANT={name} names no mutant");
-        mutant
-    })
-}
-
-/// No bug is planted in this build.
-#[cfg(not(feature = "planted-bugs"))]
-#[must_use]
-pub const fn active() -> Option<Mutant> {
-    None
-}
-
-/// Returns whether this process was started with this bug.
-#[must_use]
-pub fn is_active(mutant: Mutant) -> bool {
-    active() == Some(mutant)
 }

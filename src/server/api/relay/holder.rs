@@ -13,7 +13,7 @@ use crate::api::etcd::ByGateway;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::net::relay::{RelayBody, RelayReply};
 use crate::net::{AckTimeout, Client, ClientProbe, Encrypted};
-use crate::service::LaterMutant;
+use crate::service::PlantedBug;
 use axum::BoxError;
 use axum::body::Body;
 use axum::extract::Request;
@@ -71,7 +71,7 @@ fn build_request(head: RequestHead, body: Body) -> Result<Request, BoxError> {
         extensions.insert(ByGateway);
     }
     if let Some(name) = namespace {
-        let name = if LaterMutant::RelayForgetsNamespace.is_active() { DEFAULT_NAME } else { &name };
+        let name = if PlantedBug::RelayForgetsNamespace.is_active() { DEFAULT_NAME } else { &name };
         extensions.insert(ResolvedNamespace(name.into()));
     }
     Ok(request)

@@ -19,7 +19,7 @@ use crate::model::group::{GROUP_0, GroupId};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Fault, NamespaceId, Revision};
 use crate::raft::{Replayed, find_adoption_time, log_time, replay_entry};
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::wal::WalEntry;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
@@ -249,7 +249,7 @@ impl Rebuilder<'_> {
         let mut fetched = fetch_segments(place, &seal, &group, &chain).zip(stream::iter(&chain));
         while let Some((content, segment)) = fetched.next().await {
             let content = content?;
-            if content.departs_from(history, index) && !LaterMutant::BackupSplicesHistories.is_active() {
+            if content.departs_from(history, index) && !PlantedBug::BackupSplicesHistories.is_active() {
                 let at_ms = machines.now_ms();
                 place.warn(&format!(
                     "group {id} is restored only up to {}, because the log after that is of another history",

@@ -13,7 +13,7 @@ use crate::model::Caller;
 use crate::model::group::GroupCommand;
 use crate::model::log::{Command, Proposal};
 use crate::raft::{has_commands, log_time};
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::wal::WalEntry;
 use std::time::Duration;
 
@@ -58,7 +58,7 @@ impl GroupShipper {
         images: &[&Image],
     ) -> Result<Origin, BackupError> {
         let mut origin = Origin::Own;
-        if (segments.is_empty() && images.is_empty()) || LaterMutant::BackupSplicesHistories.is_active() {
+        if (segments.is_empty() && images.is_empty()) || PlantedBug::BackupSplicesHistories.is_active() {
             return Ok(origin);
         }
 

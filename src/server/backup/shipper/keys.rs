@@ -10,7 +10,7 @@ use crate::backup::error::BackupError;
 use crate::backup::verify;
 use crate::model::backup_policy::describe_wrong_key;
 use crate::model::group::GROUP_0;
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use std::time::Duration;
 
 const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -61,7 +61,7 @@ impl GroupShipper {
     }
 
     pub(super) async fn get_or_load_keys<'a>(&self, work: &'a TermState) -> Result<&'a Seal, BackupError> {
-        if self.key_file.is_none() && LaterMutant::BackupUploadsPlainText.is_active() {
+        if self.key_file.is_none() && PlantedBug::BackupUploadsPlainText.is_active() {
             return Ok(&work.seal.get_or_init(async || Default::default()).await.0);
         }
         let load = async || {

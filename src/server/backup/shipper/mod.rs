@@ -33,7 +33,7 @@ use crate::model::backup_periods::IdleMarks;
 use crate::model::backup_policy::BackupAlarm;
 use crate::model::group::GroupId;
 use crate::raft::{Consensus, Progress, is_restore, log_time};
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::snapshot::SnapshotStore;
 use crate::storage::wal::WalEntry;
 use crate::telemetry::Metrics;
@@ -279,7 +279,7 @@ impl GroupShipper {
         let mut indexes = Vec::new();
         for entry in entries.iter().filter(|entry| is_restore(&entry.bytes)) {
             work.request_image();
-            if !LaterMutant::BackupForgetsMove.is_active() {
+            if !PlantedBug::BackupForgetsMove.is_active() {
                 let marker = Break { index: entry.index, at_ms: log_time(std::slice::from_ref(entry))?.unwrap_or(0) };
                 self.put_marker(work, &marker.object_name(), bytes::Bytes::new()).await?;
                 indexes.push(entry.index);
@@ -293,7 +293,7 @@ impl GroupShipper {
     async fn find_breaks_in_shipped_log(&self, work: &TermState, found: &Catalog) {
         let (Some(image), Some(end)) = (found.newest_verified_image(), found.newest_index()) else { return };
         let mut last = image.index;
-        while last < end && !LaterMutant::BackupForgetsMove.is_active() {
+        while last < end && !PlantedBug::BackupForgetsMove.is_active() {
             let entries = self.consensus.storage().read_log(last + 1, SEGMENT_BYTES).await.ok().flatten();
             let entries = entries.unwrap_or_default();
             let Some(newest) = entries.last() else { return work.request_image() };

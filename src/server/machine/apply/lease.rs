@@ -14,7 +14,7 @@ use crate::model::log::{OpReply, Reply};
 use crate::model::{
     DeleteReason, LeaseChoice, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, Rejection, RevisionEvents,
 };
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -156,7 +156,7 @@ impl Machine {
     /// Rejects a proposal from another term. Only the leader of the entry's own term tracked these leases' time.
     fn require_current_term(&self, proposed: u64) -> Result<(), Rejection> {
         let current = self.term;
-        if proposed == current || mutant::is_active(Mutant::FormerLeaderExpires) {
+        if proposed == current || PlantedBug::FormerLeaderExpires.is_active() {
             Ok(())
         } else {
             Err(Rejection::StaleTerm { proposed, current })

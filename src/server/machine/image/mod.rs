@@ -25,7 +25,7 @@ use crate::model::group::GroupTable;
 use crate::model::{Fault, LeaseId, LeaseLabel, LogPosition, Revision, codec};
 use crate::storage::blocks::{BlockExport, BlockStore, Pin, Remains, Search};
 #[cfg(feature = "planted-bugs")]
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use crate::storage::snapshot::{LOCAL_KIND, Reference};
 use bytes::Bytes;
 use outline::LostRecords;
@@ -302,10 +302,10 @@ impl Image {
 #[cfg(feature = "planted-bugs")]
 fn apply_snapshot_mutants(root: &Root) -> Root {
     let mut root = root.clone();
-    if mutant::is_active(Mutant::SnapshotForgetsRequests) {
+    if PlantedBug::SnapshotForgetsRequests.is_active() {
         root.idempotency.clear(&mut root.sum);
     }
-    if mutant::is_active(Mutant::SnapshotForgetsLeases) {
+    if PlantedBug::SnapshotForgetsLeases.is_active() {
         let leases = std::mem::take(&mut root.leases);
         leases.iter().for_each(|(id, lease)| root.sum.remove(leases::lease_hash(id, &lease)));
         let attached = std::mem::take(&mut root.attached);

@@ -14,7 +14,7 @@ use crate::model::group::{GroupCommand, GroupTable};
 use crate::model::log::{Batch, Command, NamespaceCommand, Outcome, Proposal, Reply};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Fault, LogPosition, NamespaceId, Rejection, Revision, RevisionEvents};
-use crate::storage::mutant::{self, LaterMutant, Mutant};
+use crate::storage::mutant::PlantedBug;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -236,7 +236,7 @@ impl Machines {
 
     fn apply_proposal(&mut self, proposal: &Proposal, entry: &mut Entry<'_>) -> Result<Outcome, Fault> {
         let mut namespace = proposal.command.namespace();
-        if mutant::is_active(Mutant::AppliesToNeighbour) && namespace != DEFAULT_ID {
+        if PlantedBug::AppliesToNeighbour.is_active() && namespace != DEFAULT_ID {
             namespace = self.stores.range(namespace + 1..).next().map_or(namespace, |(id, _)| *id);
         }
         // The log never wraps a command for `default`, so `In` cannot name it.
@@ -246,7 +246,7 @@ impl Machines {
         };
         let is_frozen = |table: &GroupTable| table.outgoing_move().is_some();
         if store.machine.root.is_closed
-            && !(LaterMutant::FrozenAcceptsWrites.is_active() && is_frozen(self.cluster.namespaces.groups()))
+            && !(PlantedBug::FrozenAcceptsWrites.is_active() && is_frozen(self.cluster.namespaces.groups()))
         {
             return Ok(rejected_outcome(Rejection::namespace_closed()));
         }
@@ -256,7 +256,7 @@ impl Machines {
         let scope = (namespace != DEFAULT_ID).then(|| NamespaceScope { namespace, cluster: Arc::clone(&self.cluster) });
         let events = entry.begin_in_namespace(namespace, &mut store.machine);
         let mut applied = store.machine.apply_proposal(scope.as_ref(), proposal, events);
-        if LaterMutant::RevokeDamagesNamespace.is_active()
+        if PlantedBug::RevokeDamagesNamespace.is_active()
             && namespace != DEFAULT_ID
             && matches!(proposal.command.without_namespace(), Command::LeaseRevoke { .. })
         {

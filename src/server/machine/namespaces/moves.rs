@@ -13,7 +13,7 @@ use crate::model::group::{GROUP_0, GroupTable};
 use crate::model::log::{Batch, Outcome, Reply};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Fault, LogPosition, NamespaceId, Rejection};
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 
 fn adopted_outcome(copy: &Machine) -> Outcome {
     Outcome { result: Ok(Reply::Restored { revision: copy.root.numbers.revision }), replayed: false }
@@ -51,7 +51,7 @@ impl Machines {
         // A source that lagged may have created the store at a version that this group has not seen.
         let above_source = copy.root.numbers.placement_version + 1;
         copy.root.numbers.placement_version = self.find_placement_version().map_or(0, |own| own.max(above_source));
-        copy.root.set_closed(!LaterMutant::CopyOpensEarly.is_active());
+        copy.root.set_closed(!PlantedBug::CopyOpensEarly.is_active());
         copy.publish();
         let outcomes = vec![adopted_outcome(&copy)];
         self.readers.insert(namespace, copy.reader());

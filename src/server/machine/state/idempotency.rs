@@ -12,7 +12,7 @@ use super::hash::{HashSum, ItemHasher, ItemKind};
 use super::scalars::{FEATURE_LEVEL_0_4, Numbers};
 use crate::model::log::{Reply, TxnReply};
 use crate::model::{Caller, Fault, Idempotency, Rejection, Revision, codec, limits};
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -131,7 +131,7 @@ impl Table {
     /// with the amount by which the batch advances log time.
     pub(crate) fn skip_time_jump_on_new_term(&mut self, term: u64, passed_ms: u64, sum: &mut HashSum) {
         if term != self.clock_offset.term {
-            let step_ms = if mutant::is_active(Mutant::StepsAgeRequests) { 0 } else { passed_ms };
+            let step_ms = if PlantedBug::StepsAgeRequests.is_active() { 0 } else { passed_ms };
             self.set_clock_offset(Steps { term, sum_ms: self.clock_offset.sum_ms.saturating_add(step_ms) }, sum);
         }
     }

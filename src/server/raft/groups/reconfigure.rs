@@ -10,7 +10,7 @@ use crate::model::{Failure, Why};
 use crate::raft::handle::consensus::Consensus;
 use crate::raft::protocol::message::{Change, MemberState};
 use crate::raft::protocol::types::Member;
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
@@ -72,10 +72,10 @@ pub(crate) fn plan_membership_step(
 
     // An unwanted voter leaves without a successor only if the group is too large. Otherwise the group would tolerate
     // fewer failures until the successor has caught up.
-    let surplus = (voters.len() + usize::from(LaterMutant::ReplicaRemovedEarly.is_active())).saturating_sub(size);
+    let surplus = (voters.len() + usize::from(PlantedBug::ReplicaRemovedEarly.is_active())).saturating_sub(size);
     let shrink = (surplus.min(unwanted.len()), 0);
     // The only voter needs a second one to which it can pass the leadership.
-    let adds_first = voters.len() == 1 || LaterMutant::NewcomerVotesFirst.is_active();
+    let adds_first = voters.len() == 1 || PlantedBug::NewcomerVotesFirst.is_active();
     let replace = if adds_first && !unwanted.is_empty() { (0, 1) } else { (1, 1) };
     // One more voter alone would add a member that the group depends on, but no tolerance.
     let grow = (0, size.saturating_sub(voters.len()).min(1 + voters.len() % 2));

@@ -15,7 +15,7 @@ use crate::raft::handle::roster::Roster;
 use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer, TransportError};
 use crate::raft::protocol::types::{Member, MemberId};
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,7 +67,7 @@ impl Reachability {
             let heir = survey.better_leader.filter(|_| previous.better_leader.is_some() && !broken.is_empty());
             previous = survey;
             self.record_links(&mended, broken);
-            if let Some(heir) = heir.filter(|_| !LaterMutant::LeaderIgnoresBrokenLinks.is_active()) {
+            if let Some(heir) = heir.filter(|_| !PlantedBug::LeaderIgnoresBrokenLinks.is_active()) {
                 self.hand_over_to(heir).await;
                 previous = Survey::default();
             }

@@ -6,7 +6,7 @@ use crate::raft::handle::replica::Replica;
 use crate::raft::link::barrier::Barrier;
 use crate::raft::link::read_index::{FollowerReadIndex, Requester};
 use crate::raft::state::applier::Progress;
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use std::sync::Arc;
 #[cfg(feature = "planted-bugs")]
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -47,15 +47,15 @@ impl Reads {
     pub(super) async fn wait_for_barrier(&self, timeout: Duration) -> Result<(), Failure> {
         self.replica.ensure_ready()?;
         // No other member can depose a sole voter, so it has already applied every acknowledged write.
-        if self.replica.link.is_leader_and_sole_voter() || mutant::is_active(Mutant::LocalReads) {
+        if self.replica.link.is_leader_and_sole_voter() || PlantedBug::LocalReads.is_active() {
             return Ok(());
         }
         #[cfg(feature = "planted-bugs")]
-        if mutant::is_active(Mutant::LeaseReadsOnWallClock) {
+        if PlantedBug::LeaseReadsOnWallClock.is_active() {
             return self.wait_with_wall_clock_lease(timeout).await;
         }
         #[cfg(feature = "planted-bugs")]
-        if mutant::is_active(Mutant::LateAnswersConfirm) && self.replica.link.is_leader() {
+        if PlantedBug::LateAnswersConfirm.is_active() && self.replica.link.is_leader() {
             let confirmed = tokio::time::timeout(timeout, self.replica.link.confirm_by_any_answer()).await;
             return confirmed.unwrap_or(Err(Failure::not_proposed(Why::Timeout)));
         }

@@ -19,7 +19,7 @@ use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::MemberId;
 use crate::storage::blocks::Search;
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::record::Place;
 use crate::storage::wal::Wal;
 use bytes::Bytes;
@@ -271,7 +271,7 @@ impl Repairs {
             let lacking = lacking?;
             // A voter that has not answered lists nothing as lacking, so no record is given up while it may have a
             // copy. Learners are asked for copies, but one that is down must not hold snapshots back.
-            if is_voter && !LaterMutant::RepairGivesUpEarly.is_active() {
+            if is_voter && !PlantedBug::RepairGivesUpEarly.is_active() {
                 lacked_by_all.retain(|place| lacking.contains(place));
             }
             if repair.list_wanted(None).is_empty() {

@@ -15,7 +15,7 @@ use crate::raft::protocol::types::{LogId, Member, MemberId, Types, Vote};
 use crate::raft::protocol::wire::{self, Portable, WireHeartbeatResponse};
 use crate::raft::snapshots::stored::SnapshotHandle;
 #[cfg(feature = "planted-bugs")]
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use crate::telemetry::peers::{PeerCalls, PeerMetrics};
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -250,7 +250,7 @@ impl NetStreamAppend<Types> for Client {
             });
             let answers: AppendResults<'s> = Box::pin(answers);
             #[cfg(feature = "planted-bugs")]
-            let answers = match mutant::is_active(Mutant::AckBeforeQuorum) {
+            let answers = match PlantedBug::AckBeforeQuorum.is_active() {
                 true => ack_appends_on_send(sent, answers),
                 false => this.report_acceptances(answers),
             };

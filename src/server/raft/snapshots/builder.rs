@@ -9,7 +9,7 @@ use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::snapshots::{BuiltBy, LocalSnapshot, Snapshots};
 use crate::raft::state::applier::Applier;
 use crate::raft::state::restored::decode_membership;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::snapshot::{SnapshotMeta, SnapshotSummary};
 use openraft::alias::SnapshotOf;
 use openraft::{RaftSnapshotBuilder, Snapshot};
@@ -37,7 +37,7 @@ impl Builder {
         let CapturedState { image, file_meta: stored, meta, outdated_marks } = work;
         let at = stored.last.index;
         // A crash must not leave a snapshot that is ahead of the log on this disk.
-        if self.applier.active_mutant() != Some(Mutant::SnapshotAheadOfFlush) {
+        if self.applier.planted_bug() != Some(PlantedBug::SnapshotAheadOfFlush) {
             self.applier.flush_tracker.wait_for_index(at).await;
         }
 

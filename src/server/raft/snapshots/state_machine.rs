@@ -10,7 +10,7 @@ use crate::raft::snapshots::builder::Builder;
 use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::state::applier::{Applier, Step};
 use crate::raft::state::restored::decode_membership;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use futures_util::{Stream, StreamExt};
 use openraft::EntryPayload;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
@@ -90,13 +90,13 @@ impl RaftStateMachine<Types> for StateMachine {
     {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
-            if self.applier.active_mutant() == Some(Mutant::AppliedAheadOfData) {
+            if self.applier.planted_bug() == Some(PlantedBug::AppliedAheadOfData) {
                 self.applier.progress.send_modify(|progress| progress.applied = Some(to_position(&entry.log_id)));
                 tokio::task::yield_now().await;
             }
             // Other members can commit an entry before it is on this disk. Applying it then would expose a state that a
             // crash takes back.
-            if self.applier.active_mutant() != Some(Mutant::ApplyAheadOfFlush) {
+            if self.applier.planted_bug() != Some(PlantedBug::ApplyAheadOfFlush) {
                 self.applier.flush_tracker.wait_for_index(entry.log_id.index).await;
             }
 

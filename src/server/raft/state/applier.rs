@@ -18,7 +18,7 @@ use crate::raft::state::restored::{Digest, PreparedBackup, RestoreTarget, Restor
 use crate::raft::state::tail::LogTail;
 use crate::storage::Fatal;
 use crate::storage::blocks::BlockStore;
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::{Mutant, PlantedBug};
 use crate::telemetry::metrics::Metrics;
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
@@ -162,13 +162,13 @@ impl Applier {
     }
 
     #[cfg(any(test, feature = "planted-bugs"))]
-    pub(crate) fn active_mutant(&self) -> Option<Mutant> {
-        self.mutant
+    pub(crate) fn planted_bug(&self) -> Option<PlantedBug> {
+        self.mutant.map(PlantedBug::from)
     }
 
     #[cfg(not(any(test, feature = "planted-bugs")))]
     #[expect(clippy::unused_self, reason = "the same call in both builds")]
-    pub(crate) const fn active_mutant(&self) -> Option<Mutant> {
+    pub(crate) const fn planted_bug(&self) -> Option<PlantedBug> {
         None
     }
 
@@ -442,7 +442,7 @@ impl Applier {
 
     pub(crate) fn apply_batch(&self, at: LogPosition, bytes: &[u8]) -> Result<Step, Fault> {
         let mut batch = Batch::decode(bytes)?;
-        if self.active_mutant() == Some(Mutant::FlipStateByte) {
+        if self.planted_bug() == Some(PlantedBug::FlipStateByte) {
             corrupt_put_values(&mut batch);
         }
         if let Some(wanted) = RestoreTarget::from_batch(&batch) {

@@ -8,7 +8,7 @@ use crate::model::Failure;
 use crate::model::group::autopilot::{AutopilotCommand, AutopilotMode, Departure};
 use crate::raft::{Change, Member};
 use crate::service::cluster::roster::DESCRIBE_TIMEOUT;
-use crate::service::{Autopilot, Context, LaterMutant};
+use crate::service::{Autopilot, Context, PlantedBug};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -54,7 +54,7 @@ impl Autopilot<'_> {
                     known.peer_url
                 )));
             }
-            Some((old, known)) if LaterMutant::WipedMemberKeepsId.is_active() => {
+            Some((old, known)) if PlantedBug::WipedMemberKeepsId.is_active() => {
                 let rekey = Change::Rekey { id: old, from: known.incarnation, to: new.incarnation };
                 return cluster.membership().change(rekey, TIMEOUT).await.map(Readmission::Accepted);
             }

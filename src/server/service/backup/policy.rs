@@ -8,7 +8,7 @@ use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
 use crate::model::Failure;
 use crate::model::backup_policy::{BackupPolicy, describe_wrong_key};
 use crate::model::group::GroupCommand;
-use crate::service::{Context, ContinuousBackup, LaterMutant, Service};
+use crate::service::{Context, ContinuousBackup, PlantedBug, Service};
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -88,7 +88,7 @@ impl ContinuousBackup<'_> {
         let recorded = self.recorded_policy()?;
         let BackupPolicy { location, is_encrypted, .. } = &recorded;
         Some(match self.own_policy() {
-            None if LaterMutant::BackupMissesLeaderWithoutLocation.is_active() => return None,
+            None if PlantedBug::BackupMissesLeaderWithoutLocation.is_active() => return None,
             None => format!("this member leads without --backup-to, but the cluster is backed up to {location}"),
             Some(own) if *is_encrypted && !own.is_encrypted => {
                 "this member leads without --backup-key-file, but the cluster's backups are encrypted, so it uploads nothing"

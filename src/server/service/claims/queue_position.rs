@@ -9,7 +9,7 @@ use super::{Claim, txns};
 use crate::machine::View;
 use crate::model::{Caller, ClaimName, Failure, Fence, KeyRange, LeaseId, Rejection, Revision, Why, limits};
 use crate::service::{Claims, Context, Header, Service};
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use crate::watch::{Hub, KeyWait, Kinds, WatchItem, WatchSpec, Watcher};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -197,7 +197,7 @@ impl QueuedClaim {
         let began_at = self.service.core.parts().clock.monotonic();
         let context = self.context_with_timeout(WITHDRAWAL_TIMEOUT);
         match self.own_ttl_ms {
-            _ if mutant::is_active(Mutant::ClaimNotConfirmed) => {}
+            _ if PlantedBug::ClaimNotConfirmed.is_active() => {}
             // A renewal also acts as a barrier once this member has caught up with it, and gives the holder its full
             // TTL.
             Some(_) => {

@@ -24,7 +24,7 @@ pub use replica::{ReplicaBackups, ReplicaParts, ReplicaStore};
 pub use status::{GroupInfo, GroupState, MoveInfo, ReplicaInfo};
 pub use supervisor::Supervisor;
 
-use super::{Context, Groups, LaterMutant, Service, State, mark_outcome_unknown};
+use super::{Context, Groups, PlantedBug, Service, State, mark_outcome_unknown};
 use crate::model::group::{GROUP_0, Group, GroupId, GroupTable, Stage};
 use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Failure, NamespaceId, Rejection, Why};
@@ -204,7 +204,7 @@ impl Groups<'_> {
     /// Waits until every group with namespaces has applied the last change to who is root. Any other group applies it
     /// before it gets a namespace. Fails with an unknown outcome.
     pub(super) async fn wait_until_rights_applied(self, context: &Context) -> Result<(), Failure> {
-        if !self.has_others() || LaterMutant::RightsAnsweredEarly.is_active() {
+        if !self.has_others() || PlantedBug::RightsAnsweredEarly.is_active() {
             return Ok(());
         }
         self.wait_for_version(context, |table| table.rights_version, |table| self.list_groups_in_use(table)).await

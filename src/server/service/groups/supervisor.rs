@@ -11,7 +11,7 @@ use crate::model::Fault;
 use crate::model::group::{Group, GroupCommand, GroupId, GroupTable};
 use crate::raft::{self, build_replica_node};
 use crate::service::kv::compactor::AutoCompact;
-use crate::service::{LaterMutant, Service};
+use crate::service::{PlantedBug, Service};
 use crate::storage::Fatal;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -140,7 +140,7 @@ impl Supervisor {
             // term, so it asks for a new one.
             let replaces = wait_for_table(table, is_wanted).await.groups[&group].replicas.get(&member).copied();
             let enrolled = match replaces {
-                Some(old) if LaterMutant::BlankReplicaKeepsNumber.is_active() => Ok(old),
+                Some(old) if PlantedBug::BlankReplicaKeepsNumber.is_active() => Ok(old),
                 _ => {
                     self.service.groups().propose(&GroupCommand::Enrol { group, member, replaces }, ENROL_TIMEOUT).await
                 }

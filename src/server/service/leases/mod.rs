@@ -15,7 +15,7 @@ use crate::model::log::{Command, Reply};
 use crate::model::{
     Caller, Failure, Idempotency, KeyRange, LeaseId, LeaseLabel, Outcome, RangeOp, Rejection, Why, limits,
 };
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use bytes::Bytes;
 use lessor::{LessorReply, Renewal};
 use std::time::Duration;
@@ -212,7 +212,7 @@ impl Leases<'_> {
     }
 
     async fn confirm_leadership(self, timeout: Duration) -> Result<(), Failure> {
-        if mutant::is_active(Mutant::KeepAliveWithoutQuorum) {
+        if PlantedBug::KeepAliveWithoutQuorum.is_active() {
             return Ok(());
         }
         self.core.parts().consensus.reads().confirm_leadership(timeout).await

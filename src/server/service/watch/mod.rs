@@ -16,7 +16,7 @@ use crate::model::limits::memory_shares::WATCH_BYTES;
 use crate::model::{
     Caller, Event, Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, RevisionEvents, Why, codec, key, limits,
 };
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use crate::telemetry::watch::WatchLag;
 use crate::watch::{Closed, Delivery, Group, Reader, Tag, WatchItem, WatchSpec, Watched, Watcher, events_bytes};
 use buffers::{WatchBuffer, WatchClient};
@@ -170,7 +170,7 @@ impl Watches<'_> {
             WatchStart::Now => return Ok((self.register_watcher(request, None)?, None)),
             WatchStart::After(revision) | WatchStart::At(revision) => revision,
         };
-        let includes = matches!(request.start, WatchStart::At(_)) || mutant::is_active(Mutant::WatchResumesTwice);
+        let includes = matches!(request.start, WatchStart::At(_)) || PlantedBug::WatchResumesTwice.is_active();
         let after = if includes { asked.saturating_sub(1) } else { asked };
         let (compacted, current) = (view.compacted_revision(), view.revision());
         let started = if asked < compacted {
@@ -346,7 +346,7 @@ impl WatchStream {
                 self.restart_with_reset()
             }
             Err(Failure::Rejected(Rejection::Compacted { current, .. }))
-                if mutant::is_active(Mutant::WatchSkipsCompacted) =>
+                if PlantedBug::WatchSkipsCompacted.is_active() =>
             {
                 self.watcher = self.service.watches().register_watcher(&self.request, Some(current)).ok()?;
                 Some(WatchStep::Progress(current))
@@ -431,7 +431,7 @@ impl WatchStream {
         }
         drop(view);
         #[cfg(feature = "planted-bugs")]
-        if mutant::is_active(Mutant::WatchSplitsRevision) {
+        if PlantedBug::WatchSplitsRevision.is_active() {
             changes = changes.into_iter().flat_map(split_in_half).collect();
         }
         Ok(self.try_reserve_buffer(bytes).then_some(WatchStep::Changes(changes)))
@@ -490,7 +490,7 @@ async fn next_watch_item(service: &Service, watcher: &mut Watcher, ticks: &mut O
             biased;
             item = watcher.next() => return item,
             _ = ticks.tick() => {
-                if mutant::is_active(Mutant::BookmarkAhead) {
+                if PlantedBug::BookmarkAhead.is_active() {
                     return WatchItem::Progress(service.core.view().revision());
                 }
                 watcher.request_progress();

@@ -7,7 +7,7 @@ use super::format::Format;
 use super::{Inner, RawSnapshot, ReferencedFiles, SnapshotId, SnapshotMeta, SnapshotReader, SnapshotStore};
 use super::{SnapshotWriter, Verification, VerifiedSnapshot, YieldHooks};
 use crate::model::Fault;
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::value_files::ValueFiles;
 use std::sync::Arc;
 
@@ -97,7 +97,7 @@ impl Inner {
         if unused.is_empty() {
             return Ok(());
         }
-        let considered = if LaterMutant::ValueFileRemovedEarly.is_active() { 1 } else { usize::MAX };
+        let considered = if PlantedBug::ValueFileRemovedEarly.is_active() { 1 } else { usize::MAX };
         for id in self.list_ids_newest_first()?.into_iter().take(considered) {
             // Nobody knows what a damaged snapshot needs, and it may yet be repaired. The next snapshot removes it.
             let Verification::Good(verified) = self.verify_cached(id) else { return Ok(()) };

@@ -7,7 +7,7 @@ use super::ValueFiles;
 use super::extent::{Extent, LENGTH_BYTES, Slot, StoredBlock, add_to_checksum};
 use crate::model::Fault;
 use crate::storage::disk::{DiskFile, SYNC_STEP_BYTES, read_fully};
-use crate::storage::mutant::LaterMutant;
+use crate::storage::mutant::PlantedBug;
 use crate::storage::record::Block;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -105,7 +105,7 @@ impl ValueFile {
         // A failed sync is never retried. The kernel reports a lost write only once, so a retry could succeed although
         // the data is gone.
         if synced_to.clone()? < length {
-            let synced = if LaterMutant::ValueFileNotSynced.is_active() { Ok(()) } else { self.file.sync_data() };
+            let synced = if PlantedBug::ValueFileNotSynced.is_active() { Ok(()) } else { self.file.sync_data() };
             *synced_to = synced.map(|()| length).map_err(|error| self.io_fault("sync", &error));
         }
         synced_to.clone()

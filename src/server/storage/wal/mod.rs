@@ -31,7 +31,7 @@ pub use error::{Damage, Missing, WalError};
 pub use recover::fuzz_recover;
 
 use super::disk::Disk;
-use super::mutant::Mutant;
+use super::mutant::{Mutant, PlantedBug};
 use crate::model::{Fault, limits};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
@@ -124,13 +124,13 @@ impl WalOptions {
     }
 
     #[cfg(any(test, feature = "planted-bugs"))]
-    fn active_mutant(&self) -> Option<Mutant> {
-        self.mutant
+    fn planted_bug(&self) -> Option<PlantedBug> {
+        self.mutant.map(PlantedBug::from)
     }
 
     #[cfg(not(any(test, feature = "planted-bugs")))]
     #[expect(clippy::unused_self, reason = "the same call in both builds")]
-    const fn active_mutant(&self) -> Option<Mutant> {
+    const fn planted_bug(&self) -> Option<PlantedBug> {
         None
     }
 }

@@ -10,7 +10,7 @@ use super::writer::Writer;
 use super::{Missing, Recovered, Shared, Threading, Wal, WalError, WalInner, WalOptions, WriterRunner, segment};
 use crate::model::Fault;
 use crate::storage::disk::{Disk, DiskFile, read_fully};
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use parking_lot::{Condvar, Mutex};
 use std::collections::BTreeMap;
 use std::io;
@@ -98,7 +98,7 @@ fn newest_consecutive_segments(found: &[u32]) -> &[u32] {
 
 impl ReplayedLog {
     fn replay_segments(disk: &dyn Disk, options: &WalOptions, found: &[u32]) -> Result<Self, WalError> {
-        let cut_damage = options.active_mutant() == Some(Mutant::DamagedMiddleCut);
+        let cut_damage = options.planted_bug() == Some(PlantedBug::DamagedMiddleCut);
         let mut log =
             Self { replay: Replay::new(options.cache_bytes, cut_damage), files: BTreeMap::new(), last_segment: None };
         let run = newest_consecutive_segments(found);

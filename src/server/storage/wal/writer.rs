@@ -7,7 +7,7 @@ use super::state::{Lifecycle, OpenSegment, SegmentWrite};
 use super::{CompletionCallback, Fatal, Shared, WalOptions, segment};
 use crate::model::Fault;
 use crate::storage::disk::{Disk, DiskFile, is_disk_full};
-use crate::storage::mutant::Mutant;
+use crate::storage::mutant::PlantedBug;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -217,16 +217,16 @@ impl Writer {
     }
 
     fn must_sync(&self, piece: &SegmentWrite) -> bool {
-        match self.options.active_mutant() {
-            Some(Mutant::NoFsyncOnAppend) => piece.vote,
-            Some(Mutant::NoFsyncOnVote) => piece.entries || !piece.vote,
+        match self.options.planted_bug() {
+            Some(PlantedBug::NoFsyncOnAppend) => piece.vote,
+            Some(PlantedBug::NoFsyncOnVote) => piece.entries || !piece.vote,
             _ => true,
         }
     }
 
     fn check_sync_result(&self, outcome: io::Result<()>, segment: u32) -> Result<(), Fault> {
         match outcome {
-            Err(_) if self.options.active_mutant() == Some(Mutant::FsyncErrorIgnored) => Ok(()),
+            Err(_) if self.options.planted_bug() == Some(PlantedBug::FsyncErrorIgnored) => Ok(()),
             other => other.map_err(|error| self.segment_io_fault("sync", segment, &error)),
         }
     }

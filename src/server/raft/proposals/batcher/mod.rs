@@ -18,7 +18,7 @@ use crate::raft::proposals::queue::{InFlightGuard, Queue};
 use crate::raft::protocol::message::Forwarded;
 use crate::raft::protocol::transport::{Peer, TransportError};
 use crate::raft::protocol::types::{Callback, LogBatch, Types};
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use crate::telemetry::metrics::Metrics;
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -274,7 +274,7 @@ impl<L: Log> Worker<L> {
             // history and tokens would age by that much at once. Nothing could be committed without a quorum anyway.
             match self.log.fetch_median_wall_ms(wall_ms).await {
                 Some(agreed_ms) => agreed_ms,
-                None if mutant::is_active(Mutant::TermBeginsUnasked) => applied_ms,
+                None if PlantedBug::TermBeginsUnasked.is_active() => applied_ms,
                 None => return queue_for_retry(live, flight, attempt, &self.retry_sender),
             }
         } else {

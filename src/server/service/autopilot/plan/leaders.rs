@@ -4,7 +4,7 @@
 
 use super::{Action, Plan};
 use crate::model::group::{GROUP_0, GroupId};
-use crate::service::LaterMutant;
+use crate::service::PlantedBug;
 use crate::service::autopilot::facts::{ClusterFacts, MemberHealth};
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ fn count_leads(facts: &ClusterFacts, member: u64) -> usize {
 /// Chooses the voter that leads the fewest groups.
 fn choose_leader(facts: &ClusterFacts, voters: &BTreeSet<u64>) -> Option<u64> {
     let health_min =
-        if LaterMutant::LeaderSentToStartingMember.is_active() { MemberHealth::Starting } else { MemberHealth::Stable };
+        if PlantedBug::LeaderSentToStartingMember.is_active() { MemberHealth::Starting } else { MemberHealth::Stable };
     let able = voters.iter().copied().filter(|voter| facts.is_staying(*voter) && facts.health_of(*voter) >= health_min);
     // A leader at the end of a broken link would hand over again at once.
     let has_broken_link = |voter: &u64| {

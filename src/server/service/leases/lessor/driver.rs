@@ -15,7 +15,7 @@ use crate::model::{
 };
 use crate::raft::Consensus;
 use crate::service::audit::Audit;
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use crate::telemetry::Metrics;
 use futures_util::future::join_all;
 use std::sync::Arc;
@@ -125,7 +125,7 @@ impl Driver {
     /// Confirms leadership, and returns a view whose changes the lessor has all seen. `None` if the namespace was
     /// deleted.
     async fn take_confirmed_view(&self, namespace: NamespaceId) -> Result<Option<View>, Failure> {
-        if !mutant::is_active(Mutant::FormerLeaderExpires) {
+        if !PlantedBug::FormerLeaderExpires.is_active() {
             self.consensus.reads().confirm_leadership(ATTEMPT_TIMEOUT).await?;
         }
         let Some(reader) = self.consensus.readers().get(namespace) else { return Ok(None) };

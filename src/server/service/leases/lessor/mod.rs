@@ -18,7 +18,7 @@ use self::core::{Deadlines, DueLease, floor_ms};
 use crate::env::Clock;
 use crate::machine::{LeaseChange, Readers, View};
 use crate::model::{LeaseId, NamespaceId, limits};
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::PlantedBug;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -173,7 +173,7 @@ impl Lessor {
             let chunk = view.leases(from, CHUNK_LEASES);
             for lease in &chunk {
                 let left_ms = lease.checkpoint_ms.map_or(lease.ttl_ms, |left_ms| left_ms.min(lease.ttl_ms));
-                let left_ms = if mutant::is_active(Mutant::NewLeaderCutsLeases) { left_ms / 4 } else { left_ms };
+                let left_ms = if PlantedBug::NewLeaderCutsLeases.is_active() { left_ms / 4 } else { left_ms };
                 core.start_lease(lease.id, left_ms, lease.checkpoint_ms.is_some(), now);
             }
             match chunk.last().and_then(|last| last.id.checked_add(1)) {
