@@ -12,6 +12,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const PROTO_FILES: &[&str] = &["rpc.proto", "lock.proto", "election.proto", "health.proto"];
+/// The file that declares a module for each package.
+const INDEX_FILE: &str = "etcd.rs";
 
 /// JSON whose objects keep their order, because client generators take the first media type that they know.
 /// `serde_json`'s feature `preserve_order` would do the same, but would also change the program under test.
@@ -27,22 +29,45 @@ fn project_root() -> PathBuf {
     Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../..")
 }
 
-/// Writes the servers and the clients of etcd's services, without needing `protoc`.
+/// Writes the messages, the servers and the clients of etcd's services, without needing `protoc`.
 fn generate_grpc_code(into: &Path) {
     let descriptors = protox::compile(PROTO_FILES, [project_root().join("src/server/api/etcd/proto")]).unwrap();
-    for (side, is_server) in [("server", true), ("client", false)] {
-        fs::create_dir(into.join(side)).unwrap();
+    for part in ["messages", "server", "client"] {
+        fs::create_dir(into.join(part)).unwrap();
         tonic_prost_build::configure()
             .bytes(".")
-            .build_server(is_server)
-            .build_client(!is_server)
+            .build_server(part == "server")
+            .build_client(part == "client")
             .build_transport(false)
-            .include_file("etcd.rs")
-            .out_dir(into.join(side))
+            .include_file(INDEX_FILE)
+            .out_dir(into.join(part))
             .compile_fds(descriptors.clone())
             .unwrap();
     }
+    fs::remove_file(into.join("messages").join(INDEX_FILE)).unwrap();
+    for side in ["server", "client"] {
+        share_messages(&into.join(side), &into.join("messages"));
+    }
     fs::write(into.join("server/etcd.bin"), descriptors.encode_to_vec()).unwrap();
+}
+
+/// The generator starts each file with the package's messages. Makes a side include them instead.
+fn share_messages(side: &Path, messages: &Path) {
+    let mut index = fs::read_to_string(side.join(INDEX_FILE)).unwrap();
+    for file in list_files(messages, Path::new("")) {
+        let whole = fs::read_to_string(side.join(&file)).unwrap();
+        let services = whole.strip_prefix(&fs::read_to_string(messages.join(&file)).unwrap()).unwrap();
+        let own = format!("include!(\"{}\");", file.display());
+        let shared = format!("include!(\"../messages/{}\");", file.display());
+        if services.is_empty() {
+            fs::remove_file(side.join(&file)).unwrap();
+            index = index.replace(&own, &shared);
+        } else {
+            fs::write(side.join(&file), services).unwrap();
+            index = index.replace(&own, &format!("{shared} {own}"));
+        }
+    }
+    fs::write(side.join(INDEX_FILE), index).unwrap();
 }
 
 fn generate_openapi_json(into: &Path) {
@@ -72,6 +97,7 @@ fn generated_files_are_up_to_date() {
         "{stale:?} in src/support/generated are out of date: run `TENURE_REGENERATE=1 cargo test -p tenure-generated`"
     );
     for file in stale {
+        fs::create_dir_all(committed.join(&file).parent().unwrap()).unwrap();
         match fs::read(fresh.join(&file)) {
             Ok(contents) => fs::write(committed.join(file), contents).unwrap(),
             Err(_) => fs::remove_file(committed.join(file)).unwrap(),
