@@ -10,7 +10,7 @@ use crate::model::namespace::DEFAULT_NAME;
 use crate::output::Printer;
 use crate::output::{errors, hints};
 use crate::runtime::block_on;
-use crate::session::context;
+use crate::session::precedence;
 use crate::session::{Session, print_note};
 use crate::{args, bench, commands, completion, exit, guard, server_flags};
 use clap::FromArgMatches as _;
@@ -33,7 +33,7 @@ pub fn run() -> ExitCode {
         hints::set_command_options(args::list_command_options(&definition, &matches));
         cli.apply_precedence_rules(&matches);
         if cli.command.uses_context() {
-            context::override_environment(&mut cli.global, &matches);
+            precedence::override_environment(&mut cli.global, &matches);
         }
         Ok(cli)
     });

@@ -1,10 +1,8 @@
 //! Failures of commands: their exit codes, messages and hints.
 
-use crate::client::{self, Applied, Kind};
+use crate::client::{self, Kind};
 use crate::node::config::ConfigError;
 use crate::output::hints;
-use crate::session::destination::qualify_commands;
-use serde_json::json;
 use std::ffi::OsStr;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
@@ -160,56 +158,6 @@ impl CliError {
             Self::Usage(_) | Self::Config(_) | Self::Reworded { .. } | Self::PipeClosed | Self::SilentExit(_) => None,
         }
     }
-
-    /// Returns the member's problem document, or builds one in the same format for other failures.
-    pub(crate) fn to_problem_json(&self) -> String {
-        if let Self::WithHint { error, .. } | Self::Reworded { error, .. } = self {
-            return error.to_problem_json();
-        }
-        if let Self::Client(client::Error::Refused(problem)) = self
-            && !problem.code.is_empty()
-        {
-            return problem.document.clone();
-        }
-        let (code, applied) = match self {
-            Self::Client(error) => match error {
-                client::Error::Refused(_) => ("unexpected-answer", applied_field_text(error)),
-                client::Error::Unreachable { .. } => ("unreachable", "no"),
-                client::Error::Insecure { .. } => ("insecure", "no"),
-                client::Error::NoAnswer { .. } => ("no-answer", "no"),
-                client::Error::Lost { .. } => ("outcome-unknown", "unknown"),
-                client::Error::NotTenure { .. } => ("unexpected-answer", "unknown"),
-                client::Error::Local { .. } => ("local", "no"),
-                client::Error::Usage(_) => ("usage", "no"),
-            },
-            Self::Usage(_) => ("usage", "no"),
-            Self::Config(_) => ("config", "no"),
-            Self::Failed { code: OUTCOME_UNKNOWN, .. } => ("outcome-unknown", "unknown"),
-            Self::Failed { .. }
-            | Self::WithHint { .. }
-            | Self::Reworded { .. }
-            | Self::PipeClosed
-            | Self::SilentExit(_) => ("failed", "no"),
-        };
-        let mut document = json!({
-            "type": format!("urn:tenure:problem:{code}"),
-            "code": code,
-            "title": self.to_string(),
-            "detail": self.to_string(),
-            "applied": applied,
-        });
-        if let Some(hint) = self.hint() {
-            document["hint"] = qualify_commands(&hint).into();
-        }
-        document.to_string()
-    }
-}
-
-fn applied_field_text(error: &client::Error) -> &'static str {
-    match error.problem().and_then(|problem| problem.applied) {
-        Some(Applied::Unknown) => "unknown",
-        Some(Applied::No) | None => "no",
-    }
 }
 
 /// Converts a command's exit status into an exit code, as shells do.
@@ -249,11 +197,5 @@ mod tests {
         assert_eq!(CliError::from(client::Error::Usage(String::new())).exit_code(), USAGE);
         assert_eq!(CliError::PipeClosed.exit_code(), DONE);
         assert_eq!(CliError::other("x").exit_code(), OTHER);
-    }
-
-    #[test]
-    fn local_errors_use_the_problem_document_format() {
-        let document: serde_json::Value = serde_json::from_str(&unreachable_error().to_problem_json()).unwrap();
-        assert_eq!((&document["code"], &document["applied"]), (&json!("unreachable"), &json!("no")));
     }
 }

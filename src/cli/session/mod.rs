@@ -5,6 +5,7 @@ pub(crate) mod credentials;
 pub(crate) mod destination;
 pub(crate) mod fence;
 pub(crate) mod logins;
+pub(crate) mod precedence;
 
 use super::args::{Global, ReadFrom, Retry};
 use super::exit::{CliError, DENIED};
@@ -35,7 +36,7 @@ pub(crate) struct Session {
 
 impl Session {
     /// Opens a session. Flags take precedence, then the environment, then the context, then the defaults.
-    /// `context::override_environment` has already removed the variables that `--context` overrides.
+    /// `precedence::override_environment` has already removed the variables that `--context` overrides.
     pub(crate) fn open(global: &Global) -> Result<Self, CliError> {
         Self::build(global, None)
     }

@@ -1,8 +1,8 @@
 //! `guest`: the roles that the cluster's users have in a namespace.
 
+use super::holdings::report_leases;
 use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
 use super::tokens::{fetch_or_null, resource_exists, send_and_print};
-use super::users::report_leases;
 use crate::args::{GuestCommand, GuestName, GuestSet, UserRemove};
 use crate::client::{Method, Request, quote};
 use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};

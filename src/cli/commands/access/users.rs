@@ -4,11 +4,12 @@
 
 use super::auth::WHOAMI;
 use super::guests::{guest_request, list_namespace_roles};
+use super::holdings::{describe_leases, describe_tokens, report_leases};
 use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
 use super::tokens::{USERS, fetch_or_null, json_request, send_and_print, send_and_report, warn_about_operator_role};
 use crate::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
 use crate::client::{Kind, Method, Request, quote};
-use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, format_count, join_cells};
+use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
 use crate::exit::CliError;
 use crate::session::credentials::{Login, ask_current_password, read_new_login};
 use crate::session::{Session, print_note};
@@ -71,25 +72,6 @@ fn describe_user(user: &Value) -> Vec<String> {
         format_field("owns", [describe_tokens(&user["holdings"]), describe_leases(&user["holdings"])].concat()),
     ]
     .concat()
-}
-
-fn describe_tokens(holdings: &Value) -> Vec<String> {
-    array_items(&holdings["tokens"])
-        .iter()
-        .map(|token| format!("token {} ({})", format_cell(&token["name"]), format_cell(&token["id"])))
-        .collect()
-}
-
-fn describe_leases(holdings: &Value) -> Vec<String> {
-    let leases = array_items(&holdings["leases"]).iter().map(|id| format!("lease {}", format_cell(id)));
-    let claims = array_items(&holdings["claims"])
-        .iter()
-        .map(|claim| format!("a claim on the {} {}", format_cell(&claim["kind"]), format_cell(&claim["name"])));
-    let more = holdings["more"]
-        .as_u64()
-        .filter(|more| *more > 0)
-        .map(|more| format_count(more, "more lease or claim", "more leases and claims"));
-    leases.chain(claims).chain(more).collect()
 }
 
 fn describe_new_password(name: &str) -> String {
@@ -173,20 +155,6 @@ async fn end_leases_as_guest(session: &mut Session, namespace: &str, name: &str)
                 "the user was deleted. To revoke their leases: tenure --ns {namespace} guest remove --all {name}"
             )))
         }
-    }
-}
-
-/// Says what has become of the leases of a removed user or guest. `command` is `user` or `guest`.
-pub(super) fn report_leases(holdings: &Value, have_ended: bool, command: &str, name: &str) {
-    let leases = describe_leases(holdings);
-    leases
-        .iter()
-        .for_each(|lease| print_note(&format!("{} {lease}", if have_ended { "revoked" } else { "still active:" })));
-    if !have_ended && !leases.is_empty() {
-        let name = quote(name.as_bytes());
-        print_note(&format!(
-            "leases and claims stay active until they expire. To revoke them now: tenure {command} remove --all {name}"
-        ));
     }
 }
 

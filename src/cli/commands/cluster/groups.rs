@@ -2,8 +2,8 @@
 //!
 //! This module must not know how the server changes a group.
 
+use super::MEMBER_CHANGE_TIMEOUT;
 use super::autopilot::AUTOPILOT;
-use super::member::MEMBER_CHANGE_TIMEOUT;
 use crate::args::{GroupCommand, GroupPlacement};
 use crate::client::{Method, Request, format_api_duration};
 use crate::commands::access::tokens::{fetch_or_null, json_request, send_and_print};
@@ -194,7 +194,7 @@ mod tests {
             "group 2 is still changing: it should run on n4, n6, n7; its replicas so far: n4, n5 (unreachable), \
              n6 (learner), n7 (learner, unreachable)"
         );
-        let document: Value = serde_json::from_str(&error.to_problem_json()).unwrap();
+        let document: Value = serde_json::from_str(&crate::output::errors::format_problem_json(&error)).unwrap();
         assert_eq!((error.exit_code(), &document["applied"]), (OUTCOME_UNKNOWN, &json!("unknown")));
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! Invariant: only the member's own certificate file is trusted. This module must not know the user's credentials.
 
-use super::status::list_failed_checks;
 use crate::client::Endpoint;
 use crate::client::direct::{Page, fetch_from};
 use crate::internal::Settings;
@@ -72,6 +71,12 @@ impl OwnMember {
         let url = format!("{scheme}://{authority}/readyz?verbose");
         fetch_from(&url, &addresses, &ClientTls::load(&self.files)?, TIMEOUT).await
     }
+}
+
+/// Lists the checks that a verbose health response marks as failed.
+pub(super) fn list_failed_checks(response: &str) -> Option<String> {
+    let failed: Vec<&str> = response.lines().filter_map(|line| line.strip_prefix("[-]")).collect();
+    (!failed.is_empty()).then(|| failed.join(", "))
 }
 
 /// Replaces a loopback address by one of this host's that the certificate names. Only those can be bound.

@@ -1,6 +1,6 @@
 //! `status`, `health`, `hash` and `compact`: commands about members rather than keys.
 
-use super::own_member::OwnMember;
+use super::own_member::{OwnMember, list_failed_checks};
 use crate::args::{Compact, Hash, Status};
 use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration, is_redirect};
 use crate::commands::access::auth::WHOAMI;
@@ -297,11 +297,6 @@ pub(crate) async fn check_health(session: &mut Session) -> Result<(), CliError> 
 fn describe_health_failure(error: &Error) -> String {
     let Some(problem) = error.problem() else { return error.to_string() };
     list_failed_checks(&problem.document).unwrap_or_else(|| problem.summary())
-}
-
-pub(super) fn list_failed_checks(response: &str) -> Option<String> {
-    let failed: Vec<&str> = response.lines().filter_map(|line| line.strip_prefix("[-]")).collect();
-    (!failed.is_empty()).then(|| failed.join(", "))
 }
 
 pub(crate) async fn compact_history(session: &mut Session, args: &Compact) -> Result<(), CliError> {

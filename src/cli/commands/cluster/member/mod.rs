@@ -4,6 +4,7 @@ mod drain;
 mod remove;
 mod replace;
 
+use super::MEMBER_CHANGE_TIMEOUT;
 use crate::args::{LeaderCommand, MemberAdd, MemberCommand};
 use crate::client::{Method, Request, format_api_duration, quote};
 use crate::commands::access::tokens::fetch_or_null;
@@ -13,11 +14,8 @@ use crate::output::Mode;
 use crate::session::{Session, print_note};
 use replace::{MEMBERS, SYSTEMD_HINT};
 use serde_json::Value;
-use std::time::Duration;
 use tenure_dial::Address;
 
-/// Time allowed for a membership change itself, in addition to the wait for learners.
-pub(super) const MEMBER_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 

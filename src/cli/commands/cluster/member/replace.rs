@@ -3,10 +3,10 @@
 //! Invariant: after the first request, the old member is named by id, so a repeated request cannot begin a second
 //! replacement. It keeps no state: running the command again continues where it was interrupted.
 
-use super::MEMBER_CHANGE_TIMEOUT;
 use crate::args::MemberReplace;
 use crate::client::{Answer, Error, Kind, Method, Request, format_api_duration};
 use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::cluster::MEMBER_CHANGE_TIMEOUT;
 use crate::commands::listing::{array_items, format_cell};
 use crate::env::host_time;
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
