@@ -14,6 +14,7 @@ mod health_probe;
 pub(crate) mod history;
 pub(crate) mod keys;
 mod listing;
+mod map_diff;
 mod masking;
 mod rolling;
 pub(super) mod serve;

@@ -2,6 +2,7 @@
 //! template.
 
 use crate::args::Discover;
+use crate::commands::map_diff::{ChangeKind, Difference, diff_maps};
 use crate::commands::templates;
 use crate::exit::CliError;
 use crate::output::{Mode, Printer, escape_bytes};
@@ -99,14 +100,12 @@ fn print_instance_diff(
     known: &InstanceList,
     now: &InstanceList,
 ) -> Result<(), CliError> {
-    let gone = known.instances.iter().filter(|(key, _)| !now.instances.contains_key(*key));
-    let gone = gone.map(|(_, instance)| ("gone", instance));
-    let here = now.instances.iter().filter_map(|(key, instance)| match known.instances.get(key) {
-        None => Some(("here", instance)),
-        Some(former) if former != instance => Some(("changed", instance)),
-        Some(_) => None,
-    });
-    for (what, instance) in gone.chain(here) {
+    for Difference { kind, value: instance, .. } in diff_maps(&known.instances, &now.instances) {
+        let what = match kind {
+            ChangeKind::Added => "here",
+            ChangeKind::Changed => "changed",
+            ChangeKind::Removed => "gone",
+        };
         if mode == Mode::Ndjson {
             out.print_json_line(&Change { r#type: what, instance })?;
             continue;

@@ -4,6 +4,7 @@
 //! about members or processes.
 
 use crate::client::Entry;
+use crate::commands::map_diff::diff_maps;
 use crate::exit::CliError;
 use crate::formats::render::env_name_in_own_case;
 use crate::output::escape_bytes;
@@ -73,9 +74,8 @@ impl Environment {
 
     /// Names the variables that differ. Values are left out, because they may be secrets.
     pub(super) fn describe_changes(&self, other: &Self) -> String {
-        let names = self.variables.keys().chain(other.variables.keys()).map(String::as_str);
-        let changed: BTreeSet<&str> =
-            names.filter(|name| self.variables.get(*name) != other.variables.get(*name)).collect();
+        let differences = diff_maps(&self.variables, &other.variables);
+        let changed: BTreeSet<&str> = differences.iter().map(|difference| difference.key.as_str()).collect();
         let named = changed.iter().copied().take(CHANGES_NAMED_MAX).collect::<Vec<_>>().join(", ");
         match changed.len().saturating_sub(CHANGES_NAMED_MAX) {
             0 => named,

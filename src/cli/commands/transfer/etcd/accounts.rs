@@ -9,6 +9,7 @@ use super::clusters::Clusters;
 use crate::client::etcd::pb::authpb::Permission;
 use crate::client::etcd::{Etcd, EtcdError, Login};
 use crate::commands::listing::format_count;
+use crate::commands::map_diff::{ChangeKind, Difference, diff_maps};
 use crate::env::Entropy as _;
 use crate::env::SystemEntropy;
 use crate::exit::CliError;
@@ -205,11 +206,12 @@ impl AccountCopier {
         if !self.created_roles.contains(name) {
             return told(if had == wanted { Outcome::Kept } else { Outcome::Differs });
         }
-        for (_, gone) in had.iter().filter(|(range, _)| !wanted.contains_key(*range)) {
-            clusters.target.call_or_fail(async |etcd| etcd.revoke_permission(name, gone.clone()).await).await?;
-        }
-        for (_, given) in wanted.iter().filter(|(range, permission)| had.get(*range) != Some(*permission)) {
-            clusters.target.call_or_fail(async |etcd| etcd.grant_permission(name, given.clone()).await).await?;
+        for Difference { kind, value, .. } in diff_maps(&had, &wanted) {
+            if kind == ChangeKind::Removed {
+                clusters.target.call_or_fail(async |etcd| etcd.revoke_permission(name, value.clone()).await).await?;
+            } else {
+                clusters.target.call_or_fail(async |etcd| etcd.grant_permission(name, value.clone()).await).await?;
+            }
         }
         told(Outcome::Copied)
     }
