@@ -3,7 +3,7 @@
 //! Invariants: an edit keeps the file's comments and layout, and is atomic. Concurrent edits take turns. No password or
 //! token is saved or shown.
 
-use super::transfer::export::AtomicFile;
+use super::transfer::export::{AtomicFile, follow_links};
 use crate::args::{ContextCommand, ContextSet, Global};
 use crate::client::Endpoint;
 use crate::exit::CliError;
@@ -280,9 +280,7 @@ fn edit_file(
     edit: impl FnOnce(ContextFile, &mut DocumentMut) -> Result<Change, CliError>,
 ) -> Result<Change, CliError> {
     // Replace the target of a symlink, not the link itself.
-    let path = std::fs::canonicalize(path).unwrap_or_else(|_| {
-        make_absolute(&std::fs::read_link(path).map_or_else(|_| path.to_owned(), |target| path.with_file_name(target)))
-    });
+    let path = std::fs::canonicalize(path).unwrap_or_else(|_| make_absolute(&follow_links(path)));
     let (shown, directory) = (path.display().to_string(), path.parent().unwrap_or(&path));
     // The file itself is replaced, so the lock is on its directory.
     let lock = std::fs::create_dir_all(directory).and_then(|()| std::fs::File::open(directory));

@@ -4,7 +4,7 @@
 //! This module must not know what the contents are.
 
 use crate::args::Delivery;
-use crate::commands::transfer::export::AtomicFile;
+use crate::commands::transfer::export::{AtomicFile, follow_links};
 use crate::exit::CliError;
 use crate::session::print_note;
 use rustix::fs::{XattrFlags, fremovexattr, fsetxattr, getxattr, listxattr};
@@ -14,8 +14,6 @@ use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-/// The longest chain of symbolic links that is followed. Linux has the same limit.
-const LINKS_MAX: usize = 40;
 /// Linux's limit for an attribute's value, and for the list of names.
 const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
 /// A new file inherits this from its directory.
@@ -25,12 +23,6 @@ const ACCESS_LIST: &[u8] = b"system.posix_acl_access";
 pub(super) fn find_hidden_sibling(path: &Path, before: &str, after: &str) -> PathBuf {
     let name = [OsStr::new("."), before.as_ref(), path.file_name().unwrap_or_default(), after.as_ref()];
     path.with_file_name(name.join(OsStr::new("")))
-}
-
-/// Unlike `canonicalize`, this also follows a link to a file that does not exist yet.
-fn follow_links(path: &Path) -> PathBuf {
-    let follow = |path: &PathBuf| Some(path.parent()?.join(std::fs::read_link(path).ok()?));
-    std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
 }
 
 /// New contents that do not have their name yet.

@@ -55,6 +55,15 @@ pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), C
     Ok(())
 }
 
+/// The longest chain of symbolic links that is followed. Linux has the same limit.
+const LINKS_MAX: usize = 40;
+
+/// Unlike `canonicalize`, this also follows a link to a file that does not exist yet.
+pub(in crate::commands) fn follow_links(path: &Path) -> PathBuf {
+    let follow = |path: &PathBuf| Some(path.parent()?.join(std::fs::read_link(path).ok()?));
+    std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
+}
+
 /// An output file that appears under its name only when it is complete and on disk. Only its owner can read it, unless
 /// it replaces a file that others may read. Anything but a regular file, such as a pipe, is written directly.
 #[derive(Debug)]
