@@ -245,6 +245,14 @@ impl Call {
             Problem::new(Code::NotAcceptable, format!("this response is available only as {}", types.join(" or ")))
         })
     }
+
+    /// Adds `ns` to a path and query, so that the link works without the header or token that chose the namespace.
+    pub(crate) fn link_in_namespace(&self, target: &str) -> String {
+        match self.service.namespace() {
+            Some(name) => format!("{target}{}ns={name}", if target.contains('?') { '&' } else { '?' }),
+            None => target.to_owned(),
+        }
+    }
 }
 
 /// Reserves part of the member's byte budget for a request's body.

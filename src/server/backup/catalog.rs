@@ -13,10 +13,11 @@
 use super::error::BackupError;
 use super::location::{MARKER_SUFFIX, Place};
 use super::markers::Markers;
-use super::timeline::Timeline;
+use super::names::{
+    ENCRYPTED_SUFFIX, cluster_folder, parse_name_numbers, strip_encryption_suffix, with_encryption_suffix,
+};
 use crate::model::Revision;
 use crate::model::backup_periods::{GroupCoverage, IdleMark, Period};
-use crate::model::group::GroupId;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,7 +30,6 @@ const MERGED_BYTES_MAX: u64 = 16 << 20;
 const SMALL_SEGMENT_BYTES: u64 = 2 << 20;
 /// How far before an image the search for the segment that continues it begins.
 const TAIL_SEARCH_ENTRIES: u64 = 4_096;
-pub(super) const ENCRYPTED_SUFFIX: &str = ".age";
 pub(super) const KEY_SUFFIX: &str = ".key.age";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,18 +71,6 @@ pub struct Catalog {
     pub(super) idle_mark: Option<IdleMark>,
 }
 
-/// Returns the folder that holds a cluster's backups.
-pub(crate) fn cluster_folder(id: u64) -> String {
-    format!("{id:016x}")
-}
-
-pub(super) fn parse_name_numbers<const N: usize>(name: &str, suffix: &str) -> Option<[u64; N]> {
-    let mut numbers = name.strip_suffix(suffix)?.split('-').map(|number| number.parse().ok());
-    let read = [(); N].map(|()| numbers.next().flatten());
-    let whole = numbers.next().is_none() && read.iter().all(Option::is_some);
-    whole.then(|| read.map(Option::unwrap_or_default))
-}
-
 /// The ids of the clusters that have a folder in `place`.
 ///
 /// # Errors
@@ -90,28 +78,6 @@ pub(super) fn parse_name_numbers<const N: usize>(name: &str, suffix: &str) -> Op
 pub async fn list_cluster_ids(place: &Place) -> Result<Vec<u64>, BackupError> {
     let parse = |name: String| u64::from_str_radix(&name, 16).ok().filter(|id| cluster_folder(*id) == name);
     Ok(place.list_folders(None).await?.into_iter().filter_map(parse).collect())
-}
-
-/// Returns the catalog of each group other than 0 that has backups in the first timeline, including groups that have been
-/// removed.
-///
-/// # Errors
-/// If the store does not answer.
-pub async fn fetch_group_catalogs(place: &Place, cluster: u64) -> Result<Vec<(GroupId, Catalog)>, BackupError> {
-    let (timeline, mut found) = (Timeline::first(cluster), Vec::new());
-    for group in timeline.list_other_groups(place).await? {
-        found.push((group, Catalog::fetch(place, &timeline.group_folder(group)).await?));
-    }
-    Ok(found)
-}
-
-/// Adds the suffix that the name of an encrypted object has.
-pub(super) fn with_encryption_suffix(bare: String, is_sealed: bool) -> String {
-    if is_sealed { bare + ENCRYPTED_SUFFIX } else { bare }
-}
-
-pub(super) fn strip_encryption_suffix(stored: &str) -> &str {
-    stored.strip_suffix(ENCRYPTED_SUFFIX).unwrap_or(stored)
 }
 
 impl Image {

@@ -5,37 +5,31 @@
 //! the others say. They hold only indexes and times, which the names of other objects show too, so they are not
 //! encrypted. This module must not know when a group is idle.
 
-use super::catalog::parse_name_numbers;
 use super::error::BackupError;
 use super::location::Place;
-use super::timeline::Timeline;
+use super::names::parse_name_numbers;
 use crate::model::backup_periods::IdleMarks;
-use crate::model::group::GROUP_0;
 use std::collections::BTreeSet;
 
 /// How often the folder is listed, if its newest object is replaced and deleted before it can be read.
 const TRIES: usize = 3;
 
-fn folder(timeline: Timeline) -> String {
-    format!("{}/idle", timeline.group_folder(GROUP_0))
+pub(super) fn object_name(folder: &str, number: u64) -> String {
+    format!("{folder}/{number:020}.json")
 }
 
-pub(super) fn object_name(timeline: Timeline, number: u64) -> String {
-    format!("{}/{number:020}.json", folder(timeline))
-}
-
-pub(super) async fn list_numbers(place: &Place, timeline: Timeline) -> Result<BTreeSet<u64>, BackupError> {
+pub(super) async fn list_numbers(place: &Place, folder: &str) -> Result<BTreeSet<u64>, BackupError> {
     let mut numbers = BTreeSet::new();
     let add = |name: &str, _| numbers.extend(parse_name_numbers(name, ".json").map(|[number]| number));
-    place.list(&folder(timeline), None, add).await?;
+    place.list(folder, None, add).await?;
     Ok(numbers)
 }
 
 /// Returns the highest number, or 0, and the marks. A damaged object counts as empty, which only shortens the periods.
-pub(super) async fn fetch(place: &Place, timeline: Timeline) -> Result<(u64, IdleMarks), BackupError> {
+pub(super) async fn fetch(place: &Place, folder: &str) -> Result<(u64, IdleMarks), BackupError> {
     for _ in 0..TRIES {
-        let Some(number) = list_numbers(place, timeline).await?.pop_last() else { break };
-        if let Some(bytes) = place.get(&object_name(timeline, number)).await? {
+        let Some(number) = list_numbers(place, folder).await?.pop_last() else { break };
+        if let Some(bytes) = place.get(&object_name(folder, number)).await? {
             return Ok((number, serde_json::from_slice(&bytes).unwrap_or_default()));
         }
     }
@@ -43,13 +37,8 @@ pub(super) async fn fetch(place: &Place, timeline: Timeline) -> Result<(u64, Idl
 }
 
 /// Returns false if the number is taken, as it is after an earlier leader's late upload.
-pub(super) async fn put(
-    place: &Place,
-    timeline: Timeline,
-    number: u64,
-    marks: &IdleMarks,
-) -> Result<bool, BackupError> {
-    let name = object_name(timeline, number);
+pub(super) async fn put(place: &Place, folder: &str, number: u64, marks: &IdleMarks) -> Result<bool, BackupError> {
+    let name = object_name(folder, number);
     let text = serde_json::to_vec(marks).map_err(|error| BackupError::store(&name, error))?;
     Ok(place.put_if_absent(&name, text.into()).await?.is_none())
 }

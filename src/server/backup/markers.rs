@@ -6,7 +6,7 @@
 //!
 //! Invariant: a marker is written before the log entry that it describes. Only a layout has any content.
 
-use super::catalog::{ENCRYPTED_SUFFIX, parse_name_numbers, strip_encryption_suffix, with_encryption_suffix};
+use super::names::{ENCRYPTED_SUFFIX, parse_name_numbers, strip_encryption_suffix, with_encryption_suffix};
 use crate::model::backup_periods::Period;
 use crate::model::group::GroupId;
 use std::collections::{BTreeMap, BTreeSet};

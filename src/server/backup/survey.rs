@@ -39,7 +39,7 @@ impl Survey {
     ) -> Result<Self, BackupError> {
         let mut others = fetch_other_catalogs(place, timeline, known).await?;
         if !others.is_empty() {
-            let (_, marks) = idle_marks::fetch(place, timeline).await?;
+            let (_, marks) = idle_marks::fetch(place, &timeline.idle_folder()).await?;
             for (group, catalog) in others.iter_mut().chain([(&GROUP_0, &mut group_0)]) {
                 catalog.idle_mark = marks.get(group).copied();
             }

@@ -4,10 +4,11 @@
 //! Timeline 1 is the cluster's folder itself, as it was up to 0.3.0. Any other is `timeline-N/` within it. This module
 //! must not know how a store notices another history.
 
-use super::catalog::{Catalog, cluster_folder};
+use super::catalog::Catalog;
 use super::error::BackupError;
 use super::idle_marks;
 use super::location::Place;
+use super::names::cluster_folder;
 use crate::env::format_timestamp;
 use crate::model::backup_periods::Period;
 use crate::model::backup_policy::FIRST_TIMELINE;
@@ -38,9 +39,13 @@ impl Timeline {
         format!("{}/{group}", self.folder())
     }
 
+    pub(super) fn idle_folder(self) -> String {
+        format!("{}/idle", self.group_folder(GROUP_0))
+    }
+
     /// Returns a group's catalog, which also knows how long the group has been idle.
     pub(super) async fn fetch_catalog(self, place: &Place, group: GroupId) -> Result<Catalog, BackupError> {
-        let idle_mark = idle_marks::fetch(place, self).await?.1.remove(&group);
+        let idle_mark = idle_marks::fetch(place, &self.idle_folder()).await?.1.remove(&group);
         Ok(Catalog { idle_mark, ..Catalog::fetch(place, &self.group_folder(group)).await? })
     }
 
@@ -83,6 +88,18 @@ impl Timeline {
             }
         }
     }
+}
+
+/// Returns the catalog of each group other than 0 that has backups in the first timeline, including removed ones.
+///
+/// # Errors
+/// If the store does not answer.
+pub async fn fetch_group_catalogs(place: &Place, cluster: u64) -> Result<Vec<(GroupId, Catalog)>, BackupError> {
+    let (timeline, mut found) = (Timeline::first(cluster), Vec::new());
+    for group in timeline.list_other_groups(place).await? {
+        found.push((group, Catalog::fetch(place, &timeline.group_folder(group)).await?));
+    }
+    Ok(found)
 }
 
 /// Returns the timelines of a cluster that have any objects, each with the catalog of group 0.

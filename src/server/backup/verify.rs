@@ -1,9 +1,10 @@
 //! Reads a backup back and verifies it. An unverified backup cannot be relied on.
 
-use super::catalog::{self, Image};
+use super::catalog::Image;
 use super::encryption::Seal;
 use super::error::BackupError;
 use super::location::Place;
+use super::names;
 use super::segment::HistoryDigest;
 use super::timeline::Timeline;
 use crate::env::{TaskSet, yield_if_background};
@@ -92,7 +93,7 @@ pub(super) async fn fetch_proof(
     group: &str,
     image: &Image,
 ) -> Result<Option<StoredProof>, BackupError> {
-    let name = catalog::with_encryption_suffix(format!("{group}/{}", image.proof_object_name()), image.is_sealed);
+    let name = names::with_encryption_suffix(format!("{group}/{}", image.proof_object_name()), image.is_sealed);
     let Some(bytes) = place.get(&name).await? else { return Ok(None) };
     let opened = seal.decrypting_reader(&name, image.is_sealed, &*bytes)?;
     serde_json::from_reader(opened).map(Some).map_err(|why| BackupError::damaged(&name, why))
@@ -113,7 +114,7 @@ pub(super) async fn download_image(
         place.download(&bare, &file).await?;
         return Ok(file);
     }
-    let name = catalog::with_encryption_suffix(bare, image.is_sealed);
+    let name = names::with_encryption_suffix(bare, image.is_sealed);
     place.download(&name, &fetched).await?;
     let (seal, to) = (seal.clone(), file.clone());
     let opened = tasks.run_low_priority("backup", move || {

@@ -14,7 +14,8 @@ pub use crate::node::config::settings::Settings;
 pub use crate::node::recovery::backup_diff::KeyDifferences;
 pub use crate::node::recovery::contents::{Comparison, NamespaceContents, RebuiltState, StoreContents};
 pub use crate::node::start::backup_tasks::{BackupTarget, start_backup_tasks};
-pub use crate::schema::scalars::{choose_type_mark, is_type_mark, read_ambiguous_number, to_json_literal};
+pub use crate::schema::literals::{read_ambiguous_number, to_json_literal};
+pub use crate::schema::scalars::{choose_type_mark, is_type_mark};
 pub use crate::schema::tree::{Member, ReadError, Tree, check_depth};
 pub use crate::schema::yaml::{YamlDocument, YamlReader};
 pub use crate::schema::{PrefixDocument, Schema, Violations};
@@ -53,7 +54,7 @@ pub fn run_member(
 /// # Errors
 /// If the file cannot be read or is damaged anywhere.
 pub fn inspect_snapshot(file: &Path) -> Result<(SnapshotReport, Vec<NamespaceContents>), RestoreError> {
-    node::restore::inspect_with_namespaces(file)
+    node::recovery::contents::inspect_with_namespaces(file)
 }
 
 /// Returns the keys whose value is lost to disk damage, each after the name of its namespace, and the number of writes

@@ -6,7 +6,7 @@
 //! This module must not know what a schema says.
 
 use super::findings::Path;
-use super::scalars::{read_ambiguous_number, to_json_literal};
+use super::literals::{read_ambiguous_number, to_json_literal};
 use super::tree::{Member, ReadError, Tree};
 use super::yaml::YamlReader;
 use serde_json::Value;

@@ -13,6 +13,7 @@ mod document;
 mod findings;
 mod formats;
 mod lint;
+pub(crate) mod literals;
 mod names;
 mod outline;
 mod pattern;

@@ -1,7 +1,7 @@
 //! Reads YAML, keeping scalars as they were written: `1.10` stays `1.10`, and `no` is a string. The command line reads
 //! files with it, and a member reads stored values. This module must not know keys.
 
-use super::scalars::{read_ambiguous_number, to_json_literal};
+use super::literals::{read_ambiguous_number, to_json_literal};
 use super::tree::{Member, ReadError, Tree, check_depth};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

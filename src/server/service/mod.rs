@@ -57,7 +57,8 @@ pub use leases::lessor;
 pub use leases::lessor::Lessor;
 pub use leases::{KeyTtl, LeaseGrant, LeaseList, LeasePage, LeaseState};
 pub use namespaces::NamespaceUsage;
-pub(crate) use namespaces::request_limit::{CountedRequest, Sender};
+pub(crate) use namespaces::request_budget::Sender;
+pub(crate) use namespaces::request_limit::CountedRequest;
 pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails};
 pub use observe::certificates::{CERTIFICATE, CertificateEnd, Certificates};
 pub(crate) use observe::health::{

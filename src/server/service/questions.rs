@@ -2,7 +2,6 @@
 //! protocol.
 
 use super::core::Core;
-use super::erasure::EraseOrder;
 use crate::model::group::GroupId;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Caller, Failure, LeaseId, NamespaceId, Revision, codec};
@@ -83,6 +82,15 @@ pub(super) enum ReportRequest {
     CopyProgress,
     /// The answer is autopilot's `MemberReport`.
     Autopilot,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct EraseOrder {
+    /// An index in group 0's log, so a later erasure has a greater id.
+    pub(super) id: u64,
+    /// The counters of the table of groups. They show whether data may have travelled between members meanwhile.
+    pub(super) table_version: u64,
+    pub(super) replicas_issued: u64,
 }
 
 impl Question {

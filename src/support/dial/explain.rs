@@ -1,11 +1,13 @@
 //! Turns TLS handshake errors into messages that say what to do.
 
 use super::algorithms::{SUPPORTED_KEYS, name_algorithm};
-use super::internal::EXPIRED;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertRevocationListError, CertificateError, Error, PeerIncompatible};
 use std::error::Error as StdError;
 use std::io;
+
+/// How the description of an expired certificate begins. Dates follow.
+pub(crate) const EXPIRED: &str = "the certificate expired on";
 
 /// Explains a TLS error. Returns `None` for other errors.
 #[must_use]

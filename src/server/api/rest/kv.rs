@@ -7,7 +7,6 @@ use super::codec::media::{EXPECTED_MEDIA_TYPE, is_media_type};
 use super::codec::query::{AllowedParams, Query};
 use super::codec::secrets::{SecretFilter, SecretPolicy, TENURE_SECRETS};
 use super::codec::{idempotency, response};
-use super::list::link_in_namespace;
 use super::ttl::{LEASE_PARAMS, format_lease_expiry, lease_choice_from_query};
 use crate::api::body::Body;
 use crate::api::call::{
@@ -401,5 +400,5 @@ fn format_key_location(call: &Call) -> String {
     let uri = &call.parts.uri;
     let encoding = uri.query().unwrap_or_default().split('&').find(|part| part.starts_with("key_encoding="));
     let target = encoding.map_or_else(|| uri.path().to_owned(), |encoding| format!("{}?{encoding}", uri.path()));
-    link_in_namespace(call, &target)
+    call.link_in_namespace(&target)
 }

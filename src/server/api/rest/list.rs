@@ -272,14 +272,6 @@ pub(super) fn add_next_page_link(call: &Call, next: Option<&str>, answered: &mut
     }
 }
 
-/// Adds `ns` to a path and query, so that the link also works without the header or token that selected the namespace.
-pub(super) fn link_in_namespace(call: &Call, target: &str) -> String {
-    match call.service.namespace() {
-        Some(name) => format!("{target}{}ns={name}", if target.contains('?') { '&' } else { '?' }),
-        None => target.to_owned(),
-    }
-}
-
 fn has_namespace_param(call: &Call) -> bool {
     matches!(parse_namespace_param(call.parts.uri.query()), Ok(Some(_)))
 }
@@ -294,7 +286,7 @@ fn format_next_page_link(call: &Call, cursor: &str) -> String {
         }
     }
     let link = link + "cursor=" + cursor;
-    format!("<{}>; rel=\"next\"", if has_namespace_param(call) { link } else { link_in_namespace(call, &link) })
+    format!("<{}>; rel=\"next\"", if has_namespace_param(call) { link } else { call.link_in_namespace(&link) })
 }
 
 /// Streams the whole range at one revision, a page at a time, as fast as the client reads.

@@ -10,6 +10,7 @@ use self::key_file::Key;
 use super::catalog::{self, Catalog, Image};
 use super::error::BackupError;
 use super::location::Place;
+use super::names;
 use super::timeline::Timeline;
 use crate::env::block_in_place_if;
 use crate::model::group::{GROUP_0, GroupId};
@@ -126,7 +127,7 @@ impl Seal {
         group: GroupId,
         writes: bool,
     ) -> Result<Self, BackupError> {
-        let cluster = catalog::cluster_folder(timeline.cluster);
+        let cluster = names::cluster_folder(timeline.cluster);
         Self::load_keys_in(image, file, place, &cluster, &timeline.group_folder(group), writes).await
     }
 

@@ -2,10 +2,10 @@
 //! leads from it to the same state. This module must not know how the log is replayed.
 
 use super::{Rebuilder, panic_fault, uncovered_time_error};
-use crate::backup::catalog::{self, Catalog, Image};
+use crate::backup::catalog::{Catalog, Image};
 use crate::backup::encryption::Seal;
 use crate::backup::error::BackupError;
-use crate::backup::verify;
+use crate::backup::{names, verify};
 use crate::machine::Machines;
 use crate::model::Fault;
 use crate::model::group::GroupId;
@@ -44,7 +44,7 @@ impl Rebuilder<'_> {
         match loaded.unwrap_or_else(panic_fault) {
             // The fault names the temporary copy.
             Err(Fault::Corrupt { detail, .. }) => {
-                let name = catalog::with_encryption_suffix(format!("{group}/{}", image.object_name()), image.is_sealed);
+                let name = names::with_encryption_suffix(format!("{group}/{}", image.object_name()), image.is_sealed);
                 Err(BackupError::damaged(&name, detail))
             }
             loaded => Ok((seal, loaded?)),

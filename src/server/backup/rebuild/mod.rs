@@ -5,10 +5,11 @@ mod images;
 pub(crate) mod summary;
 
 use self::summary::{Ending, GroupMoment, RestoreSummary};
-use super::catalog::{self, Catalog, Image, Segment, list_cluster_ids};
+use super::catalog::{Catalog, Image, Segment, list_cluster_ids};
 use super::encryption::Seal;
 use super::error::BackupError;
 use super::location::Place;
+use super::names;
 use super::segment::SegmentContent;
 use super::timeline::{self, Timeline, TimelineChoice};
 use super::verify;
@@ -360,13 +361,13 @@ pub(super) async fn fetch_segment(
     segment: &Segment,
 ) -> Result<SegmentContent, BackupError> {
     let bare = format!("{group}/{}", segment.object_name());
-    let name = catalog::with_encryption_suffix(bare, segment.is_sealed);
+    let name = names::with_encryption_suffix(bare, segment.is_sealed);
     let bytes = place.get(&name).await?.ok_or_else(|| BackupError::Gone(name.clone()))?;
     decrypt_and_decode_segment(seal, &name, bytes)
 }
 
 pub(super) fn decrypt_and_decode_segment(seal: &Seal, name: &str, bytes: Bytes) -> Result<SegmentContent, BackupError> {
-    if !name.ends_with(catalog::ENCRYPTED_SUFFIX) {
+    if !name.ends_with(names::ENCRYPTED_SUFFIX) {
         return SegmentContent::decode(name, bytes);
     }
     let mut opened = Vec::new();

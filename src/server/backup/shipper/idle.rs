@@ -52,7 +52,7 @@ impl GroupShipper {
     ) -> Result<Option<(u64, IdleMarks)>, BackupError> {
         let (number, before) = match stored {
             Some(stored) => stored,
-            None => idle_marks::fetch(&self.place, work.timeline).await?,
+            None => idle_marks::fetch(&self.place, &work.timeline.idle_folder()).await?,
         };
         // A group that has stalled keeps its last mark, so that no moment ceases to be restorable.
         let mut all = before.clone();
@@ -63,17 +63,17 @@ impl GroupShipper {
             return Ok(Some((number, all)));
         }
         let number = number.saturating_add(1);
-        Ok(idle_marks::put(&self.place, work.timeline, number, &all).await?.then_some((number, all)))
+        Ok(idle_marks::put(&self.place, &work.timeline.idle_folder(), number, &all).await?.then_some((number, all)))
     }
 
     pub(super) async fn delete_old_idle_marks(&self, work: &TermState) {
         if self.group != GROUP_0 || self.idle_marks.borrow().is_empty() {
             return;
         }
-        let Ok(mut numbers) = idle_marks::list_numbers(&self.place, work.timeline).await else { return };
+        let Ok(mut numbers) = idle_marks::list_numbers(&self.place, &work.timeline.idle_folder()).await else { return };
         // The newest object stays. Without it, the backups of idle groups would seem to end at their last write.
         numbers.pop_last();
-        let to_name = |number: &u64| idle_marks::object_name(work.timeline, *number);
+        let to_name = |number: &u64| idle_marks::object_name(&work.timeline.idle_folder(), *number);
         self.delete_objects(work, &Vec::from_iter(numbers), to_name).await;
     }
 }

@@ -4,10 +4,10 @@
 //! ones that the right key can read. This module must not know what is uploaded.
 
 use super::{GroupShipper, TermState};
-use crate::backup::catalog::{self, Catalog};
+use crate::backup::catalog::Catalog;
 use crate::backup::encryption::{self, Seal};
 use crate::backup::error::BackupError;
-use crate::backup::verify;
+use crate::backup::{names, verify};
 use crate::model::backup_policy::describe_wrong_key;
 use crate::model::group::GROUP_0;
 use crate::storage::mutant::PlantedBug;
@@ -104,7 +104,7 @@ impl GroupShipper {
 
     /// Restores the key object if it goes missing.
     pub(super) async fn keep_key_object_present(&self, work: &TermState) {
-        let name = encryption::key_object_path(&catalog::cluster_folder(self.cluster_id));
+        let name = encryption::key_object_path(&names::cluster_folder(self.cluster_id));
         loop {
             self.pause_between_checks(KEY_CHECK_INTERVAL).await;
             let Some((seal, _)) = work.seal.get() else { continue };
@@ -119,7 +119,7 @@ impl GroupShipper {
     }
 
     fn report_missing_key(&self, outcome: &str, alarm: Duration) {
-        let name = encryption::key_object_path(&catalog::cluster_folder(self.cluster_id));
+        let name = encryption::key_object_path(&names::cluster_folder(self.cluster_id));
         let text = format!(
             "the key object {name} was missing, {outcome}. Check the lifecycle rules of {}",
             self.place.display_name()

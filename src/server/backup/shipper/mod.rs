@@ -20,11 +20,12 @@ use self::alarm::{AlarmState, FailureStreak};
 use self::audit::Listing;
 use self::history::Origin;
 use self::lag::{Lag, ShippedRange};
-use super::catalog::{self, Catalog, Segment};
+use super::catalog::{Catalog, Segment};
 use super::encryption::Seal;
 use super::error::BackupError;
 use super::location::Place;
 use super::markers::{Break, Markers};
+use super::names;
 use super::rebuild;
 use super::segment::{HistoryDigest, SegmentContent};
 use super::timeline::Timeline;
@@ -146,7 +147,7 @@ impl TermState {
     }
 
     fn full_object_name(&self, bare: &str, is_sealed: bool) -> String {
-        catalog::with_encryption_suffix(format!("{}/{bare}", self.folder), is_sealed)
+        names::with_encryption_suffix(format!("{}/{bare}", self.folder), is_sealed)
     }
 
     fn shipped_index(&self) -> u64 {

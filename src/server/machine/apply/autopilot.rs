@@ -2,7 +2,7 @@
 //!
 //! Invariant: a step that changes a group is recorded in the same entry. It must not know why a step was chosen.
 
-use super::groups::{add_group, remove_group, set_members};
+use super::group_table::{add_group, remove_group, set_members};
 use crate::machine::state::scalars::FEATURE_LEVEL_0_5;
 use crate::model::Rejection;
 use crate::model::group::GroupTable;

@@ -8,6 +8,7 @@ mod auth;
 mod autopilot;
 mod compare;
 mod fence;
+mod group_table;
 mod groups;
 mod guard;
 mod lease;

@@ -11,10 +11,11 @@ use super::index::Index;
 use super::leases::{AttachedKeys, Leases};
 use super::messages::Messages;
 use super::namespaces::Namespaces;
-use super::rules::{RuleIndex, WriterQueue};
+use super::rules::{RuleIndex, SecretPattern, WriterQueue, find_covering_scopes};
 use super::scalars::Numbers;
 use super::timeline::Timeline;
 use super::values::ValueCache;
+use crate::model::key::rules::Scope;
 use crate::model::log::NamespaceLimits;
 use crate::model::{LogPosition, Revision, limits};
 use crate::storage::blocks::MissingRecord;
@@ -208,6 +209,26 @@ impl Root {
         ];
         // The limit counts only once it is set, so that earlier states keep their hash.
         self.sum.finish(&scalars[..scalars.len() - usize::from(numbers.txn_limit.is_none())])
+    }
+
+    /// Returns the scopes of all schemas, in order.
+    pub(crate) fn list_scopes(&self) -> &[Scope] {
+        self.rules.list_scopes(&self.index)
+    }
+
+    /// Like `list_scopes`, but with those of removed schemas.
+    pub(crate) fn list_known_scopes(&self) -> &[Scope] {
+        self.rules.list_known_scopes(&self.index)
+    }
+
+    /// Returns the scopes that cover a key, outermost first.
+    pub(crate) fn find_scopes<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Scope> {
+        find_covering_scopes(self.list_scopes(), key)
+    }
+
+    /// Returns the patterns that exist, followed by those that were removed last.
+    pub(crate) fn list_secret_patterns(&self) -> &[SecretPattern] {
+        self.rules.list_secret_patterns(&self.index)
     }
 }
 

@@ -6,7 +6,6 @@
 //! This module must not know what a schema says.
 
 use super::index::{Direction, Head, Index};
-use super::root::Root;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
 use crate::model::limits::{SCHEMA_QUEUE_MAX, SCHEMA_TURN_MS, SECRET_PATTERNS_MAX};
 use crate::model::{KeyPattern, KeyRange, Revision};
@@ -46,27 +45,19 @@ pub(crate) fn find_covering_scopes<'a>(scopes: &'a [Scope], key: &[u8]) -> impl 
     ends.filter_map(move |end| Some(&scopes[scopes.binary_search_by(|scope| scope.0[..].cmp(&key[..end])).ok()?]))
 }
 
-impl Root {
-    /// Returns the scopes of all schemas, in order.
-    pub(crate) fn list_scopes(&self) -> &[Scope] {
-        self.rules.scopes.get_or_init(|| collect_scopes(&self.index, Head::is_live))
+impl RuleIndex {
+    pub(super) fn list_scopes(&self, index: &Index) -> &[Scope] {
+        self.scopes.get_or_init(|| collect_scopes(index, Head::is_live))
     }
 
-    /// Like `list_scopes`, but with those of removed schemas.
-    pub(crate) fn list_known_scopes(&self) -> &[Scope] {
-        self.rules.known_scopes.get_or_init(|| collect_scopes(&self.index, |_| true))
+    pub(super) fn list_known_scopes(&self, index: &Index) -> &[Scope] {
+        self.known_scopes.get_or_init(|| collect_scopes(index, |_| true))
     }
 
-    /// Returns the scopes that cover a key, outermost first.
-    pub(crate) fn find_scopes<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Scope> {
-        find_covering_scopes(self.list_scopes(), key)
-    }
-
-    /// Returns the patterns that exist, followed by those that were removed last.
-    pub(crate) fn list_secret_patterns(&self) -> &[SecretPattern] {
-        self.rules.secrets.get_or_init(|| {
+    pub(super) fn list_secret_patterns(&self, index: &Index) -> &[SecretPattern] {
+        self.secrets.get_or_init(|| {
             let find_end = |head: &Head| if head.is_live() { Revision::MAX } else { head.main };
-            let rules = iter_rules(&self.index, SECRET_PREFIX);
+            let rules = iter_rules(index, SECRET_PREFIX);
             let mut names: Vec<_> = rules.map(|(name, head)| (Reverse(find_end(head)), name)).collect();
             names.sort_unstable();
             let existing = names.partition_point(|(end, _)| end.0 == Revision::MAX);

@@ -14,6 +14,7 @@ pub use crate::compat::model::AuthCommand;
 #[doc(hidden)]
 pub use crate::compat::renamed::model_auth::*;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use std::fmt;
 use thiserror::Error;
 
@@ -99,6 +100,10 @@ impl TokenHash {
     #[must_use]
     pub fn new(hash: [u8; 32]) -> Self {
         Self(hash)
+    }
+
+    pub(crate) fn from_token(token: &str) -> Self {
+        Self(Sha256::digest(token.as_bytes()).into())
     }
 
     #[must_use]

@@ -1,7 +1,7 @@
 //! Describes what a snapshot file or a rebuilt backup holds, and compares the two. It must not know where they came from.
 
 use super::backup_diff::{KeyDifferences, find_differences};
-use super::restore::{RestoreError, load_snapshot_file, open_scratch_engine};
+use super::restore::{RestoreError, SnapshotReport, inspect_and_load, load_snapshot_file, open_scratch_engine};
 use crate::backup::rebuild::RestoreRequest;
 use crate::backup::rebuild::summary::RestoreSummary;
 use crate::env::TaskSet;
@@ -44,7 +44,11 @@ fn view_store(machines: &Machines, id: NamespaceId) -> Option<View> {
     machines.get(id).map(|store| store.reader().view())
 }
 
-pub(super) fn list_contents(machines: &Machines) -> Vec<NamespaceContents> {
+pub(crate) fn inspect_with_namespaces(file: &Path) -> Result<(SnapshotReport, Vec<NamespaceContents>), RestoreError> {
+    inspect_and_load(file).map(|(report, machines)| (report, list_contents(&machines)))
+}
+
+fn list_contents(machines: &Machines) -> Vec<NamespaceContents> {
     let table = machines.reader().view().group_table().clone();
     let describe = |view: View| StoreContents {
         revision: view.revision(),

@@ -7,7 +7,6 @@
 //! Invariants: a restore that fails leaves nothing behind; the identity is written last, so `serve` refuses a directory
 //! whose restore was killed.
 
-use super::contents::{NamespaceContents, list_contents};
 use super::restore_marker::{Mark, Origin};
 use crate::backup::RestorePoint;
 use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
@@ -181,10 +180,10 @@ impl RestoreError {
 /// # Errors
 /// If the file cannot be read or is damaged anywhere.
 pub fn inspect(file: &Path) -> Result<SnapshotReport, RestoreError> {
-    Ok(inspect_with_namespaces(file)?.0)
+    Ok(inspect_and_load(file)?.0)
 }
 
-pub(crate) fn inspect_with_namespaces(file: &Path) -> Result<(SnapshotReport, Vec<NamespaceContents>), RestoreError> {
+pub(super) fn inspect_and_load(file: &Path) -> Result<(SnapshotReport, Machines), RestoreError> {
     let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
     let machine = load_snapshot_file(file, Arc::new(MemoryEngine::new()))?;
     let view = machine.reader().view();
@@ -198,7 +197,7 @@ pub(crate) fn inspect_with_namespaces(file: &Path) -> Result<(SnapshotReport, Ve
         bytes: summary.file_bytes,
         sha256: summary.digest.iter().map(|byte| format!("{byte:02x}")).collect(),
     };
-    Ok((report, list_contents(&machine)))
+    Ok((report, machine))
 }
 
 /// Writes a data directory that a single member boots from.

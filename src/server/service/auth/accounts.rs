@@ -3,7 +3,7 @@
 //! Invariants: a change is one proposal, so it is atomic; if a user was changed concurrently, the user is read again; a
 //! failure after a change never claims that nothing was changed.
 
-use super::guests::GuestChanges;
+use super::guests::{GuestChanges, sort_and_dedup};
 use super::password::Attempt;
 use super::{Password, names, reject_auth};
 use crate::machine::{
@@ -397,13 +397,6 @@ impl Accounts<'_> {
         let raise = Command::RaiseFeatureLevel { level: AUTH_FEATURE_LEVEL };
         self.core.propose(&Context::system(context.timeout), raise, None).await.map(|_| ())
     }
-}
-
-/// Sorts and deduplicates roles, as the tables store them.
-pub(super) fn sort_and_dedup(mut roles: Vec<String>) -> Vec<String> {
-    roles.sort();
-    roles.dedup();
-    roles
 }
 
 #[cfg(test)]

@@ -6,12 +6,12 @@
 
 use super::jwt::{Bearer, TokenNamespace};
 use super::password::{Attempt, Password};
-use super::tokens::{TOKEN_PREFIX, Token, hash_token, issued_ttl_ms};
+use super::tokens::{TOKEN_PREFIX, Token, issued_ttl_ms};
 use super::{AUTHENTICATE_TIMEOUT, JwtConfig, PresentedCredentials, jwt, reject_auth};
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::log::{AuthCommand, Command};
-use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, Why};
+use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, TokenHash, Why};
 use crate::service::audit::{AuthMethod, Trail};
 use crate::service::{Answer, Context, Login, Sender, Service, to_millis};
 use std::net::IpAddr;
@@ -218,7 +218,7 @@ impl Login<'_> {
         let home = self.service.namespace_table().find_caller_namespace(caller);
         trail.record_user_namespace(&home.core.namespace.name);
         if let PresentedCredentials::Token(token) = shown {
-            let hash = hash_token(token);
+            let hash = TokenHash::from_token(token);
             trail.record_token(hash.id(), home.core.view().find_named_token(&hash).map(|token| token.name));
         }
     }

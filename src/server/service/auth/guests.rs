@@ -3,7 +3,6 @@
 //! The namespace decides who may ask, and group 0 stores the answer with the account. Invariants: a change is answered
 //! once the namespace's group has applied it; a new role has no guests, whatever an earlier one of its name had.
 
-use super::accounts::sort_and_dedup;
 use super::reject_auth;
 use crate::machine::{AccountChange, FEATURE_LEVEL_0_4, UserResources, View};
 use crate::model::auth::guest::Guest;
@@ -172,4 +171,11 @@ impl Accounts<'_> {
         }
         outcome.map(drop)
     }
+}
+
+/// Sorts and deduplicates roles, as the tables store them.
+pub(super) fn sort_and_dedup(mut roles: Vec<String>) -> Vec<String> {
+    roles.sort();
+    roles.dedup();
+    roles
 }

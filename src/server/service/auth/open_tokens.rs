@@ -6,7 +6,6 @@
 
 use super::PresentedCredentials;
 use super::jwt;
-use super::tokens::hash_token;
 use crate::machine::TokenLife;
 use crate::model::{Caller, Need, TokenHash};
 use crate::service::{Service, Tokens};
@@ -71,7 +70,7 @@ impl Tokens<'_> {
         if caller.account().is_none() || jwt::is_signed(token) {
             return None;
         }
-        let (home, hash) = (self.service.namespace_table().find_caller_namespace(caller), hash_token(token));
+        let (home, hash) = (self.service.namespace_table().find_caller_namespace(caller), TokenHash::from_token(token));
         let mut all = home.tokens().state.open.0.lock();
         // The namespace may have moved away and back, which leaves an older entry with a store that is no longer used.
         if let Some(open) = all.get(&hash).and_then(Weak::upgrade).filter(|open| open.home.core.ensure_exists().is_ok())

@@ -15,7 +15,6 @@ use crate::service::{Answer, Context, ReadOptions, Tokens, to_millis};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
-use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -37,7 +36,7 @@ impl Token {
     }
 
     pub(super) fn hash(&self) -> TokenHash {
-        hash_token(&self.0)
+        TokenHash::from_token(&self.0)
     }
 }
 
@@ -100,15 +99,11 @@ fn renewal_threshold_ms(promised_ms: u64, issued_ms: u64) -> u64 {
     promised_ms.saturating_add(promised_ms / 8).min(issued_ms - issued_ms / 32)
 }
 
-pub(super) fn hash_token(token: &str) -> TokenHash {
-    TokenHash::new(Sha256::digest(token.as_bytes()).into())
-}
-
 /// Returns the id of a stored token, and the namespace that stores it. `None` for a signed token, which is not stored.
 #[must_use]
 pub fn locate_token(token: &str) -> Option<(NamedTokenId, &str)> {
     let namespace = token.strip_prefix(TOKEN_PREFIX).and_then(|rest| rest.split_once('.')).map(|(name, _)| name);
-    (!jwt::is_signed(token)).then(|| (hash_token(token).id(), namespace.unwrap_or(DEFAULT_NAME)))
+    (!jwt::is_signed(token)).then(|| (TokenHash::from_token(token).id(), namespace.unwrap_or(DEFAULT_NAME)))
 }
 
 /// The identity that a named token acts as.
@@ -173,12 +168,12 @@ impl Tokens<'_> {
     /// Revokes a token, whichever user holds it.
     pub async fn revoke(self, context: &Context, token: &str) -> Result<Answer<i64>, Failure> {
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
-        let end = AuthCommand::TokenEnd { hash: hash_token(token) };
+        let end = AuthCommand::TokenEnd { hash: TokenHash::from_token(token) };
         self.service.accounts().propose_change(&Context::system(context.timeout), end).await
     }
 
     pub(super) async fn identify(self, token: &str) -> Result<Bearer, Failure> {
-        let hash = hash_token(token);
+        let hash = TokenHash::from_token(token);
         let found = match self.core.view().token(&hash) {
             Some(found) => Some(found),
             None => {
@@ -204,7 +199,7 @@ impl Tokens<'_> {
 
     /// Whether a login token's time has run out, unless it was renewed in an entry that this member lacks.
     pub(super) fn is_past_idle_time(self, token: &str) -> bool {
-        let life = self.core.view().token(&hash_token(token)).map(|token| token.life);
+        let life = self.core.view().token(&TokenHash::from_token(token)).map(|token| token.life);
         matches!(life, Some(TokenLife::Renewed { ends_ms, .. }) if ends_ms <= self.estimate_log_time_ms())
     }
 

@@ -5,11 +5,12 @@
 //!
 //! This module must not know who asked for the erasure.
 
-use super::{EraseOrder, LooseFiles, OtherReplica};
+use super::{LooseFiles, OtherReplica};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::{EraseError, Eraser};
 use crate::service::Service;
 use crate::service::groups::GroupState;
+use crate::service::questions::EraseOrder;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -7,7 +7,7 @@
 mod job;
 
 use super::observe::reports::MemberAnswer;
-use super::questions::Question;
+use super::questions::{EraseOrder, Question};
 use super::{Context, Erasure, Service};
 use crate::machine::FEATURE_LEVEL_0_4;
 use crate::model::group::{GroupCommand, GroupId};
@@ -46,15 +46,6 @@ pub(crate) struct OtherReplica {
     pub(crate) path: PathBuf,
     /// The group, if this is a replica of this cluster that was set aside as lost.
     pub(crate) lost_from: Option<GroupId>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct EraseOrder {
-    /// An index in group 0's log, so a later erasure has a greater id.
-    id: u64,
-    /// The counters of the table of groups. They show whether data may have travelled between members meanwhile.
-    table_version: u64,
-    replicas_issued: u64,
 }
 
 /// What a member says about its newest order.

@@ -2,10 +2,10 @@
 //!
 //! Invariant: the counts are local to this member, and are forgotten when it stops or the namespace is deleted.
 
-use super::request_limit::RequestBudget;
+use super::request_budget::RequestBudget;
 use crate::model::NamespaceId;
 use crate::service::claims::queue_orders::QueueOrders;
-use crate::service::rules::propose::ScopeLocks;
+use crate::service::rules::scope_locks::ScopeLocks;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -7,6 +7,7 @@
 pub(super) mod member_usage;
 pub(super) mod ports;
 mod presence;
+pub(crate) mod request_budget;
 pub(crate) mod request_limit;
 
 use super::core::Namespace;

@@ -7,7 +7,8 @@
 //! This module must not know which API a request came from.
 
 pub(super) mod cache;
-pub(super) mod propose;
+mod propose;
+pub(super) mod scope_locks;
 pub(super) mod secrets;
 mod validate;
 

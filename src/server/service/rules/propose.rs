@@ -13,26 +13,8 @@ use crate::model::log::{Command, Outcome, Proposal, SchemaCheck};
 use crate::model::{Failure, RejectionKind, Why};
 use crate::service::Context;
 use crate::service::core::Core;
-use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
+use std::collections::BTreeSet;
 use std::time::Duration;
-
-/// The locks of the scopes that this member is writing to.
-#[derive(Debug, Default)]
-pub(in crate::service) struct ScopeLocks(Mutex<BTreeMap<Option<Scope>, Weak<tokio::sync::Mutex<()>>>>);
-
-impl ScopeLocks {
-    /// The first scope is the outermost, so writers under nested schemas share a lock.
-    fn find_lock(&self, scopes: &BTreeSet<Scope>) -> Arc<tokio::sync::Mutex<()>> {
-        let mut locks = self.0.lock();
-        locks.retain(|_, lock| lock.strong_count() > 0);
-        let slot = locks.entry(scopes.first().cloned()).or_default();
-        let lock = slot.upgrade().unwrap_or_default();
-        *slot = Arc::downgrade(&lock);
-        lock
-    }
-}
 
 fn is_unchecked(outcome: &Outcome) -> bool {
     outcome.result.as_ref().is_err_and(|rejection| rejection.kind() == Some(RejectionKind::SchemaUnchecked))

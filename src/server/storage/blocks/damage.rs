@@ -6,31 +6,14 @@
 
 use super::generations::BlockPlace;
 use super::read::{BlockLocation, BlockSource};
-use super::state::{SealedBlock, SealedContent, State};
+use super::state::{DamageCounts, SealedBlock, SealedContent, State};
 use super::{BlockStore, Shared};
 use crate::model::{Fault, Revision};
 use crate::storage::record::Block;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// How many blocks one step of the check lists while it holds the store's lock.
 const CHECKED_BLOCKS_MAX: usize = 256;
-
-/// The damage to all histories that share the engines.
-#[derive(Debug, Default)]
-pub(super) struct Damage {
-    /// The blocks that wait for repair.
-    pub(super) blocks: BTreeSet<BlockPlace>,
-    /// Whether the writer should start a new value file, because the open one is damaged or missing.
-    pub(super) is_open_file_suspect: bool,
-    pub(super) counts: DamageCounts,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct DamageCounts {
-    pub(crate) found_blocks: u64,
-    pub(crate) repaired_records: u64,
-}
 
 /// How far a check of the value files has got.
 #[derive(Debug, Clone, Copy, Default)]

@@ -8,8 +8,8 @@
 //! the blocks that this one was the first to refer to are read back first. This module must not know the snapshot's
 //! format.
 
+use super::file_engine::{FileEngine, FileSettings};
 use super::generations::BlockPlace;
-use super::large::{FileEngine, FileSettings};
 use super::read::{BlockContent, BlockLocation, BlockSource, find_block_from};
 use super::state::HistoryHandle;
 use super::{BlockStore, Shared};

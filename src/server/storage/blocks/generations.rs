@@ -9,8 +9,7 @@
 //! The block map records which engine holds each block, so readers need not know. A reader that still uses a replaced
 //! engine keeps it alive.
 
-use super::large::FileEngine;
-use super::read::BlockSource;
+use super::file_engine::FileEngine;
 use crate::model::Fault;
 use crate::storage::engine::Engine;
 use crate::storage::record::Place;
@@ -153,9 +152,8 @@ impl Generations {
         self.older.iter().chain([&self.newest])
     }
 
-    pub(super) fn find_source(&self, number: u64) -> Option<BlockSource> {
-        let found = self.iter().chain(&self.files).find(|generation| generation.number == number)?;
-        Some(found.file.clone().map_or_else(|| BlockSource::Engine(Arc::clone(&found.engine)), BlockSource::ValueFile))
+    pub(super) fn find(&self, number: u64) -> Option<&Generation> {
+        self.iter().chain(&self.files).find(|generation| generation.number == number)
     }
 
     pub(super) fn find_open_file(&self) -> Option<&Generation> {

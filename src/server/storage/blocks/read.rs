@@ -1,8 +1,8 @@
 //! Reads records: a single one by position, or a run of whole revisions. Readers hold the state lock only to consult
 //! the block map, never during engine calls.
 
+use super::file_engine::FileEngine;
 use super::generations::BlockPlace;
-use super::large::FileEngine;
 use super::state::{BlockInfo, Engines, History, HistoryHandle, SealedBlock, SealedContent};
 use super::{BlockStore, Shared, engine_key};
 use crate::model::{Fault, Revision, limits};
@@ -127,7 +127,10 @@ impl Engines {
     pub(super) fn locate_block(&self, (history, first): BlockPlace, info: &BlockInfo) -> Result<BlockLocation, Fault> {
         let source = match info.engine_number {
             None => self.pending.get(&info.id).cloned().map(BlockSource::Memory),
-            Some(number) => self.generations.find_source(number),
+            Some(number) => self.generations.find(number).map(|found| match &found.file {
+                Some(file) => BlockSource::ValueFile(Arc::clone(file)),
+                None => BlockSource::Engine(Arc::clone(&found.engine)),
+            }),
         };
         let source = source.ok_or_else(|| Fault::Invariant(format!("block {first:?} is nowhere")))?;
         Ok(BlockLocation { history, first, last: info.last, id: info.id, engine_number: info.engine_number, source })

@@ -2,10 +2,9 @@
 //! histories share the engines and the write queue. This is plain data under one lock, and makes no engine calls.
 
 use super::BlockStats;
-use super::damage::Damage;
-use super::gaps::Gaps;
+use super::file_engine::FileSettings;
 use super::generations::{BlockPlace, Generations};
-use super::large::{FileSettings, LARGE_RECORD_BYTES};
+use super::missing::Gaps;
 use crate::model::{Fault, Revision, limits};
 use crate::storage::engine::Engine;
 use crate::storage::record::{Place, Record};
@@ -14,6 +13,9 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+
+/// A block with a record of this size belongs in a value file.
+const LARGE_RECORD_BYTES: u64 = 1 << 10;
 
 #[derive(Debug, Clone)]
 pub(super) struct BlockInfo {
@@ -206,6 +208,22 @@ pub(super) struct Engines {
     next_id: u64,
     pub(super) failed: Option<Fault>,
     pub(super) closed: bool,
+}
+
+/// The damage to all histories that share the engines.
+#[derive(Debug, Default)]
+pub(super) struct Damage {
+    /// The blocks that wait for repair.
+    pub(super) blocks: BTreeSet<BlockPlace>,
+    /// Whether the writer should start a new value file, because the open one is damaged or missing.
+    pub(super) is_open_file_suspect: bool,
+    pub(super) counts: DamageCounts,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct DamageCounts {
+    pub(crate) found_blocks: u64,
+    pub(crate) repaired_records: u64,
 }
 
 /// One store's records: its block map, its tail, and the counts of what is still live.

@@ -3,8 +3,8 @@
 //! their cached pages. Readers leave that to this thread because it takes milliseconds, and they may hold the state
 //! machine's lock.
 
+use super::file_engine::FileSettings;
 use super::generations::{BlockPlace, Destination};
-use super::large::FileSettings;
 use super::state::{Engines, SealedBlock, SealedContent};
 use super::{Shared, engine_key};
 use crate::model::Fault;

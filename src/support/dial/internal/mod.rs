@@ -6,5 +6,4 @@ mod backoff;
 mod tls_problem;
 
 pub use backoff::Backoff;
-pub(crate) use tls_problem::EXPIRED;
 pub use tls_problem::TlsProblem;

@@ -1,6 +1,6 @@
 //! The TLS failures for which a caller has advice of its own. It must not know that advice.
 
-use crate::explain::{describe_tls_error, find_rustls_error};
+use crate::explain::{EXPIRED, describe_tls_error, find_rustls_error};
 use rustls::{AlertDescription, CertificateError, Error};
 use std::error::Error as StdError;
 
@@ -14,9 +14,6 @@ pub enum TlsProblem {
     /// The other end says that this side's certificate has expired.
     OwnExpired,
 }
-
-/// How the description of `TlsProblem::Expired` begins. Dates follow.
-pub(crate) const EXPIRED: &str = "the certificate expired on";
 
 impl TlsProblem {
     /// Finds the problem among the causes of an error.

@@ -1,6 +1,6 @@
 //! Users, roles and named tokens: `/v1/users`, `/v1/roles`, `/v1/tokens`.
 
-use super::{guests, rules};
+use super::rules;
 use crate::api::access::credentials::{Credentials, client_ip};
 use crate::api::access::guard::Scope;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
@@ -11,7 +11,6 @@ use crate::api::receive;
 use crate::api::rest::codec::fields::Fields;
 use crate::api::rest::codec::idempotency;
 use crate::api::rest::codec::query::AllowedParams;
-use crate::api::rest::list::link_in_namespace;
 use crate::env::format_timestamp;
 use crate::model::auth::rule::{Rule, list_rules};
 use crate::model::namespace::DEFAULT_ID;
@@ -116,7 +115,7 @@ pub(in crate::api::rest) fn respond_with_list<T>(
 
 pub(in crate::api::rest) fn with_location_header(call: &Call, mut reply: Reply, at: &str, name: &str) -> Reply {
     let location = format!("/v1/{at}/{}", utf8_percent_encode(name, PATH_SEGMENT_ESCAPES));
-    if let Ok(location) = HeaderValue::try_from(link_in_namespace(call, &location)) {
+    if let Ok(location) = HeaderValue::try_from(call.link_in_namespace(&location)) {
         reply.response.headers_mut().insert(LOCATION, location);
     }
     reply
@@ -156,7 +155,15 @@ fn write_user_with_extras(
 fn write_roles_as_guest(json: &mut Writer, service: &Service, user: &str) {
     if service.namespace().is_none() {
         let user = Caller::from_user(DEFAULT_ID, user.to_owned(), 0);
-        guests::write_namespace_roles(json, &service.accounts().list_namespace_roles(&user));
+        write_namespace_roles(json, service, &user);
+    }
+}
+
+/// Writes the roles that a user of the cluster has in namespaces, if there are any.
+pub(super) fn write_namespace_roles(json: &mut Writer, service: &Service, user: &Caller) {
+    let roles = service.accounts().list_namespace_roles(user);
+    if !roles.is_empty() {
+        json.write_raw_json("namespace_roles", serde_json::json!(roles).to_string().as_bytes());
     }
 }
 

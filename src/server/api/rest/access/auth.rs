@@ -1,6 +1,6 @@
 //! `/v1/auth`: turning authentication on and off, logging in and out, and checking permissions.
 
-use super::{accounts, guests, rules};
+use super::{accounts, rules};
 use crate::api::access::credentials::{Credentials, client_ip, find_certified_name};
 use crate::api::access::session_cookie;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
@@ -184,7 +184,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
         if is_guest {
             json.write_bool("is_guest", true);
         }
-        guests::write_namespace_roles(&mut json, &call.service.accounts().list_namespace_roles(&call.caller));
+        accounts::write_namespace_roles(&mut json, &call.service, &call.caller);
         json.write_field_name("rules");
         rules::write_rules(
             &mut json,

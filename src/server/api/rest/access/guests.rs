@@ -12,7 +12,6 @@ use crate::api::json::Writer;
 use crate::model::Failure;
 use crate::model::auth::guest::Guest;
 use hyper::StatusCode;
-use std::collections::BTreeMap;
 
 fn write_guest(json: &mut Writer, guest: &Guest, more: impl FnOnce(&mut Writer)) {
     json.begin_object();
@@ -20,13 +19,6 @@ fn write_guest(json: &mut Writer, guest: &Guest, more: impl FnOnce(&mut Writer))
     write_string_array(json, "roles", &guest.roles);
     more(json);
     json.end_object();
-}
-
-/// Writes the roles that a user of the cluster has in namespaces, if there are any.
-pub(super) fn write_namespace_roles(json: &mut Writer, roles: &BTreeMap<String, Vec<String>>) {
-    if !roles.is_empty() {
-        json.write_raw_json("namespace_roles", serde_json::json!(roles).to_string().as_bytes());
-    }
 }
 
 fn explain_unknown_user(failure: Failure, detail: String, hint: &'static str) -> Problem {

@@ -3,14 +3,17 @@
 use super::LAG_ENTRIES_MAX;
 use super::autopilot::{advise_on_lost_identity, is_autopilot, join_startable_members, parse_lost_name};
 use super::groups::{describe_outage, name_group_0, name_groups_on, name_leaderless_groups_on};
-use super::maintenance::{advice_for_tls_failure, format_rough_duration};
+use super::maintenance::{advice_for_tls_failure, format_rough_duration, to_millis};
 use crate::model::quote;
 use crate::node::doctor::facts::{ClockOffset, ClusterFacts, MemberFacts, MemberReport};
 use crate::node::doctor::finding::{Finding, Level, join_with_and};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// Tolerated clock skew. A clock kept by NTP is only a few milliseconds off.
 const CLOCK_SKEW_MS_MAX: i64 = 500;
+/// Log time may be this far ahead of a clock without a finding.
+const LOG_TIME_LEAD_MAX: Duration = Duration::from_secs(60);
 /// An upgrade does not explain leader changes that come more often than this and exceed `ELECTIONS_AT_START`.
 const MINUTES_PER_ELECTION_MIN: u64 = 10;
 const ELECTIONS_AT_START: f64 = 5.0;
@@ -422,6 +425,33 @@ pub(super) fn check_clock_skew(examined: &ClusterFacts) -> Vec<Finding> {
         Some(Finding::new(Level::Soon, "clock", problem).with_members(whom).with_advice(advice))
     };
     clocks.iter().filter_map(wrong).collect()
+}
+
+/// Reports log time that is ahead of the clocks. It never goes back, so it stays ahead after a clock was corrected.
+pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
+    let lead =
+        |own: &MemberReport| Duration::try_from_secs_f64(own.metrics_after.value("tenure_log_time_ahead_seconds"));
+    let leads = examined.member_reports().filter_map(|(name, own)| Some((lead(own).ok()?, name)));
+    // To a member whose own clock is behind, the right time seems to be ahead.
+    let skews = check_clock_skew(examined);
+    let is_skewed = |name: &str| skews.iter().any(|skew| skew.members == [name]);
+    let leads: Vec<_> = leads.filter(|(lead, name)| *lead > LOG_TIME_LEAD_MAX && !is_skewed(name)).collect();
+    let Some((lead_ms, _)) = leads.iter().max().map(|(lead, name)| (to_millis(*lead), name)) else { return Vec::new() };
+    let members: Vec<&str> = leads.iter().map(|(_, name)| *name).collect();
+    let lead = format_rough_duration(lead_ms);
+    let problem = format!(
+        "new writes are timestamped {lead} ahead of the clock on {}, probably because a member's clock was set too far \
+         forward. If you use `--at TIME` to read or restore the data as of a given time, you will get older data than \
+         you expect",
+        join_with_and(&members)
+    );
+    // Log time runs at least 90 % as fast as the leader's clock.
+    let advice = format!(
+        "check NTP on every member. Once the clocks are correct, the timestamps will adjust gradually over about {}. In \
+         the meantime, find the last write that you want to include in `tenure log`, and pass its timestamp to `--at`",
+        format_rough_duration(lead_ms.saturating_mul(10))
+    );
+    vec![Finding::new(Level::Soon, "log-time", problem).with_members(members).with_advice(advice)]
 }
 
 /// Reports frequent leader changes.

@@ -1,6 +1,5 @@
 //! Checks on what an operator must maintain: certificates, backups, settings and access control.
 
-use super::connectivity::check_clock_skew;
 use crate::env::parse_timestamp;
 use crate::model::backup_policy::BackupTrouble;
 use crate::model::quote;
@@ -22,9 +21,6 @@ const CERTIFICATE_NOTE: Duration = Duration::from_secs(30 * 24 * 3_600);
 const BACKUP_GRACE_PERIOD: Duration = DAY;
 /// Time allowed to take a backup image, upload it and read it back.
 const IMAGE_TIME_ALLOWED: Duration = Duration::from_secs(3_600);
-
-/// Log time may be this far ahead of a clock without a finding.
-const LOG_TIME_LEAD_MAX: Duration = Duration::from_secs(60);
 
 /// Settings that are expected to differ between members.
 const PER_MEMBER_SETTINGS: &[&str] = &[
@@ -50,7 +46,7 @@ const PER_MEMBER_SETTINGS: &[&str] = &[
 /// The defaults of these settings follow each member's memory limit, so they may differ.
 const MEMORY_SIZED_SETTINGS: &[&str] = &["value-cache-bytes", "admission-bytes"];
 
-fn to_millis(duration: Duration) -> u64 {
+pub(super) fn to_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -212,33 +208,6 @@ fn is_externally_reachable(address: &str) -> bool {
         Ok(address) => !address.ip().is_loopback(),
         Err(_) => !address.is_empty() && !address.starts_with("localhost:"),
     }
-}
-
-/// Reports log time that is ahead of the clocks. It never goes back, so it stays ahead long after a clock was corrected.
-pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
-    let lead =
-        |own: &MemberReport| Duration::try_from_secs_f64(own.metrics_after.value("tenure_log_time_ahead_seconds"));
-    let leads = examined.member_reports().filter_map(|(name, own)| Some((lead(own).ok()?, name)));
-    // To a member whose own clock is behind, the right time seems to be ahead.
-    let skews = check_clock_skew(examined);
-    let is_skewed = |name: &str| skews.iter().any(|skew| skew.members == [name]);
-    let leads: Vec<_> = leads.filter(|(lead, name)| *lead > LOG_TIME_LEAD_MAX && !is_skewed(name)).collect();
-    let Some((lead_ms, _)) = leads.iter().max().map(|(lead, name)| (to_millis(*lead), name)) else { return Vec::new() };
-    let members: Vec<&str> = leads.iter().map(|(_, name)| *name).collect();
-    let lead = format_rough_duration(lead_ms);
-    let problem = format!(
-        "new writes are timestamped {lead} ahead of the clock on {}, probably because a member's clock was set too far \
-         forward. If you use `--at TIME` to read or restore the data as of a given time, you will get older data than \
-         you expect",
-        join_with_and(&members)
-    );
-    // Log time runs at least 90 % as fast as the leader's clock.
-    let advice = format!(
-        "check NTP on every member. Once the clocks are correct, the timestamps will adjust gradually over about {}. In \
-         the meantime, find the last write that you want to include in `tenure log`, and pass its timestamp to `--at`",
-        format_rough_duration(lead_ms.saturating_mul(10))
-    );
-    vec![Finding::new(Level::Soon, "log-time", problem).with_members(members).with_advice(advice)]
 }
 
 pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {

@@ -42,7 +42,7 @@ const CHECKS: &[Check] = &[
     resources::check_slow_fsyncs,
     connectivity::check_replication_lag,
     connectivity::check_clock_skew,
-    maintenance::check_log_time,
+    connectivity::check_log_time,
     maintenance::check_access_control,
     maintenance::check_secret_files,
     maintenance::check_backups,

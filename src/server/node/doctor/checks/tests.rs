@@ -663,7 +663,7 @@ fn log_time_far_ahead_of_the_clocks_is_reported() {
         let mut cluster = healthy_cluster(3);
         let page = format!("tenure_log_time_ahead_seconds {seconds}\n");
         cluster.members[1].report.as_mut().unwrap().metrics_after = Metrics::parse(&page);
-        format!("{:?}", super::maintenance::check_log_time(&cluster))
+        format!("{:?}", super::connectivity::check_log_time(&cluster))
     };
     assert_eq!(examine(60), "[]");
     let found = examine(5 * 3_600);
@@ -673,5 +673,5 @@ fn log_time_far_ahead_of_the_clocks_is_reported() {
     let behind = report_mut(&mut cluster, 2);
     behind.metrics_after = Metrics::parse("tenure_log_time_ahead_seconds 86400\n");
     behind.clock.ahead_ms -= 86_400_000;
-    assert_eq!(super::maintenance::check_log_time(&cluster), []);
+    assert_eq!(super::connectivity::check_log_time(&cluster), []);
 }
