@@ -213,7 +213,8 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// Like `fetch`, but lists the log only from the newest verified image on. The older segments are taken from `self`.
+    /// Like `fetch`, but lists the log only from the newest verified image on. The older segments are taken from
+    /// `self`.
     pub(super) async fn fetch_newest(&self, place: &Place, group: &str) -> Result<Self, BackupError> {
         let mut images = CatalogBuilder::default();
         images.list_and_add_images(place, group).await?;
@@ -232,8 +233,8 @@ impl Catalog {
         }
     }
 
-    /// Brings a catalog up to date with few requests. It lists everything if the log seems to have become shorter, because a
-    /// merge during the listing looks like that.
+    /// Brings a catalog up to date with few requests. It lists everything if the log seems to have become shorter,
+    /// because a merge during the listing looks like that.
     pub(super) async fn refresh(&self, place: &Place, group: &str) -> Result<Self, BackupError> {
         let fresh = self.fetch_newest(place, group).await?;
         if fresh.newest_restorable_index() < self.newest_restorable_index() {

@@ -1,8 +1,8 @@
 //! Stores the marks that tell an idle group from one whose backup has stalled. One object has those of all groups, so
 //! that an idle group uploads nothing.
 //!
-//! The objects are `idle/NUMBER.json` in the folder of group 0. Invariants: the one with the highest number has all that
-//! the others say. They hold only indexes and times, which the names of other objects show too, so they are not
+//! The objects are `idle/NUMBER.json` in the folder of group 0. Invariants: the one with the highest number has all
+//! that the others say. They hold only indexes and times, which the names of other objects show too, so they are not
 //! encrypted. This module must not know when a group is idle.
 
 use super::error::BackupError;

@@ -1,7 +1,8 @@
 //! The small objects beside the images that say what the log's names cannot. Releases up to 0.3.0 ignore them.
 //!
 //! - `INDEX-TIME.break`: that entry cannot be replayed, because it restores a backup or adopts a namespace.
-//! - `GROUP-TIME.added` and `GROUP-TIME.removed`, in group 0: when another group got its first namespace, and when it ended.
+//! - `GROUP-TIME.added` and `GROUP-TIME.removed`, in group 0: when another group got its first namespace, and when it
+//!   ended.
 //! - `VERSION-TIME.layout`, in group 0: the namespaces of the other groups at that version of the table, as JSON.
 //!
 //! Invariant: a marker is written before the log entry that it describes. Only a layout has any content.

@@ -2,11 +2,11 @@
 //! bucket as it is applied, and periodically a full image of the state. The state at any moment can be rebuilt from
 //! these.
 //!
-//! Each timeline of a cluster has a folder for each group, with `image/` and `log/` (`catalog`). Invariants: no object is ever
-//! overwritten; an image counts only once it has been read back and verified, and only then are older ones deleted; a
-//! segment holds only applied entries, so any member that ships the same range ships the same entries; a restore never
-//! combines two histories (`timeline`); what counts as restorable comes from the objects (`survey`). It must not know
-//! requests, or what a command means.
+//! Each timeline of a cluster has a folder for each group, with `image/` and `log/` (`catalog`). Invariants: no object
+//! is ever overwritten; an image counts only once it has been read back and verified, and only then are older ones
+//! deleted; a segment holds only applied entries, so any member that ships the same range ships the same entries; a
+//! restore never combines two histories (`timeline`); what counts as restorable comes from the objects (`survey`). It
+//! must not know requests, or what a command means.
 
 mod catalog;
 mod encryption;

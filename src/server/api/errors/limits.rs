@@ -58,7 +58,10 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
             explain_large_backup(problem, service, &what.to_string(), *limit)
         }
         Rejection::KeyTooLong { .. } => problem.with_hint("use a shorter key; this limit is fixed"),
-        Rejection::TooLarge { bytes, limit } if matches!(operation, Operation::Revert | Operation::Apply | Operation::Undo) && *limit == REVERT_BYTES_MAX as u64 => {
+        Rejection::TooLarge { bytes, limit }
+            if matches!(operation, Operation::Revert | Operation::Apply | Operation::Undo)
+                && *limit == REVERT_BYTES_MAX as u64 =>
+        {
             let (verb, hint) = describe_large_change(operation);
             problem.with_detail(format!("the {verb} would write {bytes} bytes, the limit is {limit}")).with_hint(hint)
         }
@@ -73,7 +76,9 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
         Rejection::TooManyOps { what: TooMany::Levels, .. } => {
             problem.with_hint("nest less deeply; this limit is fixed")
         }
-        Rejection::TooManyOps { .. } => problem.with_hint("split the transaction, or raise `max-txn-ops` on all members; a nested transaction shares the limit"),
+        Rejection::TooManyOps { .. } => problem.with_hint(
+            "split the transaction, or raise `max-txn-ops` on all members; a nested transaction shares the limit",
+        ),
         Rejection::QuotaExceeded { quota_bytes } => {
             let stats = service.namespace_table().own_stats();
             let (used, history) = (stats.used_bytes, stats.retained_bytes);
@@ -100,21 +105,21 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
             let stats = service.namespace_table().own_stats();
             let count = if *what == TooMany::Keys { stats.keys } else { stats.leases };
             let detail = format!("this request would exceed the limit on {what} ({count} of {limit} in use)");
-            problem.with_detail(detail).with_hint(
-                format!(
-                    "remove {what}, or {}; reads and deletes still work",
-                    format_raise_limit_hint(service, &what.to_string())
-                ),
-            )
+            problem.with_detail(detail).with_hint(format!(
+                "remove {what}, or {}; reads and deletes still work",
+                format_raise_limit_hint(service, &what.to_string())
+            ))
         }
         Rejection::IdempotencyTableFull => problem
             .with_detail(format!(
-                "{rejection}: it holds {IDEMPOTENCY_RECORDS_MAX} or about as many bytes as the quota, each for {} minutes",
+                "{rejection}: it holds {IDEMPOTENCY_RECORDS_MAX} or about as many bytes as the quota, \
+                 each for {} minutes",
                 IDEMPOTENCY_KEPT_MS / 60_000
             ))
             .with_hint("retry later, or write without an idempotency key"),
         Rejection::Auth(AuthRefusal::TooMany { what, of, limit }) => {
-            let rule = if of == ACCOUNT_BYTES { "they may take as many bytes as the quota" } else { "this limit is fixed" };
+            let rule =
+                if of == ACCOUNT_BYTES { "they may take as many bytes as the quota" } else { "this limit is fixed" };
             problem
                 .with_detail(format!("{what} would exceed the limit of {limit} {of}"))
                 .with_hint(format!("remove some that you no longer need; {rule}"))

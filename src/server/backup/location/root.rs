@@ -1,7 +1,7 @@
 //! The path in a bucket below which the backups are stored. It must not know what they contain.
 //!
-//! Up to 0.3.0, characters such as `ü` and `~` in that path were percent-encoded in the objects' names. A bucket that has
-//! backups under the encoded path keeps using it, so that they are found, continued and expired.
+//! Up to 0.3.0, characters such as `ü` and `~` in that path were percent-encoded in the objects' names. A bucket that
+//! has backups under the encoded path keeps using it, so that they are found, continued and expired.
 
 use super::failure;
 use object_store::path::Path;

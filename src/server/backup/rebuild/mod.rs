@@ -162,7 +162,8 @@ pub(crate) async fn rebuild_with_summary(
     Ok((Rebuilt { machines, ..rebuilt }, summary))
 }
 
-/// Like `rebuild_with_summary`, but it extracts no namespace. With `only`, the state may lack the other groups' other namespaces.
+/// Like `rebuild_with_summary`, but it extracts no namespace. With `only`, the state may lack the other groups' other
+/// namespaces.
 pub(crate) async fn rebuild_groups(
     request: &RestoreRequest,
     only: Option<&str>,

@@ -1,4 +1,5 @@
-//! Says exactly what a rebuild gave. Each group is rebuilt from its own backup, so namespaces can differ in their moment.
+//! Says exactly what a rebuild gave. Each group is rebuilt from its own backup, so namespaces can differ in their
+//! moment.
 
 use super::GroupState;
 use crate::model::Revision;

@@ -1,6 +1,7 @@
 //! Lists the location regularly, and raises the alarm from what a restore would find there.
 //!
-//! A group's leader does this. While there is none, every replica does, because the last writes may never have been shipped.
+//! A group's leader does this. While there is none, every replica does, because the last writes may never have been
+//! shipped.
 
 use super::GroupShipper;
 use crate::backup::catalog::Catalog;
@@ -54,8 +55,8 @@ impl GroupShipper {
         if self.group == GROUP_0 { self.report_later_timeline(timeline).await } else { Ok(()) }
     }
 
-    /// A restore takes the timeline that began last. If that is a clone's, nothing in this store's own timeline shows it.
-    /// Starting another one would not help, because the clone would do the same.
+    /// A restore takes the timeline that began last. If that is a clone's, nothing in this store's own timeline shows
+    /// it. Starting another one would not help, because the clone would do the same.
     async fn report_later_timeline(&self, own: Timeline) -> Result<(), BackupError> {
         // If the cluster has changed its timeline during the request, the later one may be its own.
         let later = own.find_later(&self.place).await?.filter(|_| self.read_timeline() == own);

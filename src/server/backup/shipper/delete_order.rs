@@ -1,8 +1,9 @@
 //! Chooses which objects to delete next, when the store refuses some of them. It must not know what the objects are.
 //!
 //! Objects under retention come in long runs, so trying each would waste thousands of requests in every pass. But a run
-//! that can never be deleted must not protect the objects behind it. After a refused batch, single objects are therefore
-//! probed at doubling distances. Once a probe succeeds, the objects before it are deleted backwards up to the run.
+//! that can never be deleted must not protect the objects behind it. After a refused batch, single objects are
+//! therefore probed at doubling distances. Once a probe succeeds, the objects before it are deleted backwards up to the
+//! run.
 
 use std::ops::Range;
 

@@ -1,7 +1,7 @@
 //! Measures how far the restorable end of a group's backup is behind what this member has applied.
 //!
-//! Invariant: the end comes from a listing of the location. Uploads move it on only until the next listing. This outlives
-//! leadership terms, so a change of leader does not reset the lag. It must not know how objects are named.
+//! Invariant: the end comes from a listing of the location. Uploads move it on only until the next listing. This
+//! outlives leadership terms, so a change of leader does not reset the lag. It must not know how objects are named.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -73,7 +73,8 @@ impl Lag {
         self.end = end.map_or(End::NoImage, |end| End::At(self.shipped.iter().fold(end, |end, part| part.extend(end))));
     }
 
-    /// Sets the end from a quick look at the location, unless a listing has been finished. Listing a long log takes a while.
+    /// Sets the end from a quick look at the location, unless a listing has been finished. Listing a long log takes a
+    /// while.
     pub(super) fn estimate_end(&mut self, end: u64) {
         if matches!(self.end, End::Unwatched | End::UnknownSince(_)) {
             self.end = End::At(end);
@@ -87,7 +88,8 @@ impl Lag {
         self.shipped.push(range);
     }
 
-    /// Forgets the end. The time of an unanswered listing stays, because a leader that keeps changing would never reach it.
+    /// Forgets the end. The time of an unanswered listing stays, because a leader that keeps changing would never reach
+    /// it.
     pub(super) fn stop_watching(&mut self) {
         if !self.is_end_unknown() {
             self.end = End::Unwatched;

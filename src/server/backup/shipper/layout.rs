@@ -1,5 +1,5 @@
-//! Records in group 0's backup which other groups exist, and which namespaces they have. Without that, the objects could
-//! not show that a group's backup is missing.
+//! Records in group 0's backup which other groups exist, and which namespaces they have. Without that, the objects
+//! could not show that a group's backup is missing.
 
 use super::{GroupShipper, TermState};
 use crate::backup::error::BackupError;

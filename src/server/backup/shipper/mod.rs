@@ -274,8 +274,8 @@ impl GroupShipper {
         }
     }
 
-    /// Marks the entries that restore a backup or adopt a moving namespace, and asks for the image that they need. Their
-    /// data is not in the log. Returns their indexes.
+    /// Marks the entries that restore a backup or adopt a moving namespace, and asks for the image that they need.
+    /// Their data is not in the log. Returns their indexes.
     async fn mark_breaks(&self, work: &TermState, entries: &[WalEntry]) -> Result<Vec<u64>, BackupError> {
         let mut indexes = Vec::new();
         for entry in entries.iter().filter(|entry| is_restore(&entry.bytes)) {
@@ -289,8 +289,8 @@ impl GroupShipper {
         Ok(indexes)
     }
 
-    /// Reads the entries between the newest verified image and the end of the backup. A leader of 0.3.0 may have shipped
-    /// them, which marks no breaks. If this member no longer has them all, it assumes that there is one.
+    /// Reads the entries between the newest verified image and the end of the backup. A leader of 0.3.0 may have
+    /// shipped them, which marks no breaks. If this member no longer has them all, it assumes that there is one.
     async fn find_breaks_in_shipped_log(&self, work: &TermState, found: &Catalog) {
         let (Some(image), Some(end)) = (found.newest_verified_image(), found.newest_index()) else { return };
         let mut last = image.index;

@@ -2,8 +2,8 @@
 //! caught up, and remove a learner that is no longer wanted.
 //!
 //! Invariants: a step depends only on the current membership, so any leader continues where another stopped; a replica
-//! takes another's place in one joint change, so the group never depends on the newcomer; a replica counts only for what
-//! it has applied. It must not know why a replica is wanted.
+//! takes another's place in one joint change, so the group never depends on the newcomer; a replica counts only for
+//! what it has applied. It must not know why a replica is wanted.
 
 use crate::model::group::ReplicaId;
 use crate::model::{Failure, Why};
