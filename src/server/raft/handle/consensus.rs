@@ -316,13 +316,17 @@ impl Consensus {
         if *replica.recovered.borrow() && !blockage.is_blocked() {
             return timeout;
         }
+
         let (began, is_alone) = (replica.clock().monotonic(), self.0.roster.list().len() <= 1);
         if blockage.is_blocked() {
             let patience = self.limit_repair_wait(timeout);
             drop(Box::pin(tokio::time::timeout(patience, blockage.wait_until_unblocked())).await);
         } else if !is_alone {
+            // Only a member with peers waits. One that has yet to join has no leader to find, and would use up the time
+            // in which its client could try another member.
             Box::pin(self.wait_recovered(timeout)).await;
         }
+
         timeout.saturating_sub(replica.clock().monotonic().saturating_sub(began))
     }
 

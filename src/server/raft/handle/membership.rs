@@ -386,15 +386,19 @@ impl Membership {
     ) -> Result<(), Failure> {
         let (link, level) = (&self.replica.link, self.replica.link.applier.feature_level());
         let term = link.term();
+
         let announcement = link.applier.default_reader().view().group_table().announce_voter_change(former_voters);
         if let Some(command) = announcement.filter(|_| level >= FEATURE_LEVEL_0_5) {
             let proposal = Proposal { caller: Caller::System, idempotency: None, command: Command::Group(command) };
             // An announcement alone changes nothing, so the caller may try again whatever has happened to it.
             let announced = self.replica.batcher.propose(&proposal, level, ANNOUNCE_TIMEOUT).await;
+            // In another term, another leader may have announced the opposite since. Whoever finishes this change would
+            // follow that, and could remove members that should stay as learners.
             if !announced.is_ok_and(|outcome| outcome.result.is_ok()) || link.term() != term {
                 return Err(Failure::not_proposed(Why::NoLeader));
             }
         }
+
         self.submit_change_with(ChangeMembers::ReplaceAllVoters(voters), former_voters).await
     }
 

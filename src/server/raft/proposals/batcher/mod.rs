@@ -96,6 +96,7 @@ impl Batcher {
         let queue = Arc::new(Queue::default());
         let (refuse, refused) = mpsc::channel(limits::BATCHES_IN_FLIGHT_MAX + 1);
         let (gauge, log_clock) = (log.clone(), Arc::<Mutex<LogClock>>::default());
+
         let worker = Worker {
             log,
             clock: clock.clone(),
@@ -107,11 +108,12 @@ impl Batcher {
             tasks: tasks.clone(),
         };
         tasks.spawn_until_stop("batcher", worker.run());
+
         Self { queue, is_long: Arc::new(move |command| gauge.is_long_command(command)), clock, log_clock, metrics }
     }
 
-    /// Returns the current log time, for an entry of `term` that bypasses the batcher. It is `None` before the term's first
-    /// batch, whose timestamp must come from a quorum's wall clocks.
+    /// Returns the current log time, for an entry of `term` that bypasses the batcher. It is `None` before the term's
+    /// first batch, whose timestamp must come from a quorum's wall clocks.
     pub(crate) fn log_time(&self, term: u64, applied_ms: u64, wall_ms: u64) -> Option<u64> {
         let mut log_clock = self.log_clock.lock();
         (!log_clock.is_new_term(term))
@@ -128,12 +130,15 @@ impl Batcher {
     /// Queues a proposal and waits up to `timeout` for its outcome.
     pub(crate) async fn propose(&self, proposal: &Proposal, feature_level: u32, timeout: Duration) -> ProposalResult {
         let mut waiting = self.enqueue(proposal.encode(feature_level)?.into(), timeout, &proposal.command, false)?;
+
         let pending = PendingGuard::new(&self.metrics);
         let answer = match tokio::time::timeout(timeout, &mut waiting).await {
             Ok(answer) => answer,
+            // Without `give_up`, the batcher could still submit a proposal that was reported as not proposed.
             Err(_) => waiting.give_up(self.queue.timeout_reason()),
         };
         drop(pending);
+
         match answer {
             Ok(_) => self.metrics.proposals_committed.inc(),
             Err(_) => self.metrics.proposals_failed.inc(),
@@ -189,6 +194,7 @@ impl Batcher {
             // The channel closes at shutdown, when the queue is closed too.
             _ = leading.wait_for(Option::is_none) => {}
         }
+
         for item in self.queue.take_forwarded() {
             item.ticket.send_result(Err(Failure::not_proposed(Why::NoLeader)));
         }
@@ -243,16 +249,19 @@ impl<L: Log> Worker<L> {
     async fn dispatch_batch(&mut self, items: Vec<QueuedProposal>, flight: InFlightGuard, attempt: u32) {
         let now = self.clock.monotonic();
         let route = self.log.route();
+
         let mut live = Vec::with_capacity(items.len());
         for item in items {
             if item.deadline <= now {
                 item.ticket.send_result(Err(Failure::not_proposed(self.queue.timeout_reason())));
             } else if item.forwarded && !matches!(route, Route::Here { .. }) {
+                // If it were forwarded again, members that disagree about the leader would pass it back and forth.
                 item.ticket.send_result(Err(Failure::not_proposed(Why::NoLeader)));
             } else {
                 live.push(item);
             }
         }
+
         match route {
             Route::Here { term } => self.append_batch(live, flight, attempt, now, term).await,
             Route::To(leader) => self.forward_batch(live, flight, attempt, now, leader),
@@ -280,9 +289,13 @@ impl<L: Log> Worker<L> {
         } else {
             wall_ms
         };
+
+        // Mark after the wait for the clocks, so that a timeout during it still counts as not proposed. Mark before the
+        // entry is built, or it could hold a write whose caller was told that it failed.
         if !mark_all_proposed(&mut live) {
             return;
         }
+
         let at = self.log_clock.lock().next_timestamp(term, applied_ms, now, target_ms);
         let bytes = match join_proposals(at, wall_ms, live.iter().map(|item| &*item.encoded)) {
             Ok(bytes) => bytes,
@@ -290,6 +303,7 @@ impl<L: Log> Worker<L> {
         };
         // The conversion is exact, because a batch has at most 256 proposals.
         self.metrics.batch_proposals.observe(f64::from(u16::try_from(live.len()).unwrap_or(u16::MAX)));
+
         let (refuse, queue) = (self.retry_sender.clone(), self.queue.clone());
         let answer = Callback::new(move |result| deliver_write_result(result, live, flight, attempt, &refuse, &queue));
         self.log.write(LogBatch { bytes: bytes.into() }, answer).await;
@@ -303,19 +317,24 @@ impl<L: Log> Worker<L> {
         now: Duration,
         leader: Peer,
     ) {
+        // Mark before sending, or a caller that times out would hear "not proposed" of a write that the leader commits.
         if !mark_all_proposed(&mut live) {
             return;
         }
+
+        // The call waits for the latest deadline, or one impatient caller would leave all outcomes unknown.
         let longest = live.iter().map(|item| item.deadline.saturating_sub(now)).max().unwrap_or_default();
         let batch = live.iter().map(|item| Forwarded {
             remaining_ms: u64::try_from(item.deadline.saturating_sub(now).as_millis()).unwrap_or(u64::MAX),
             encoded: item.encoded.clone(),
         });
         let batch = batch.collect();
+
         let (log, refuse, queue) = (self.log.clone(), self.retry_sender.clone(), self.queue.clone());
         self.tasks.spawn_until_stop("forwarded batch", async move {
             match log.forward(leader, batch, longest).await {
                 Ok(answers) if answers.len() == live.len() => {
+                    // Clear the flag first. Delivery may queue a retry, which sets it so that timeouts say "no leader".
                     queue.set_last_batch_rejected(false);
                     deliver_forwarded_results(live, answers, flight, attempt, &refuse);
                 }
@@ -324,6 +343,7 @@ impl<L: Log> Worker<L> {
                     fail_all(live, &Failure::from(Fault::Invariant(why)));
                 }
                 Err(TransportError::Unreachable(_)) => queue_for_retry(live, flight, attempt, &refuse),
+                // The leader may have appended the batch, so a retry could apply each write twice.
                 Err(TransportError::Failed(why)) => {
                     tracing::debug!(proposals = live.len(), "the response to forwarded proposals was lost: {why}");
                     let lost = Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown };
@@ -339,6 +359,7 @@ impl<L: Log> Worker<L> {
         if self.queue.is_closed() {
             return;
         }
+
         let RejectedBatch { items, attempt, flight } = refused;
         self.queue.set_last_batch_rejected(true);
         tokio::time::sleep(BACKOFF.pause_after(attempt)).await;
@@ -363,9 +384,12 @@ fn queue_for_retry(
     if items.is_empty() {
         return;
     }
+
+    // A caller that times out from now on hears "not proposed", and knows that it is safe to try again.
     for item in &items {
         item.ticket.mark_queued();
     }
+
     // The channel has room for every batch in flight, so this only fails if it is closed. Dropping the tickets then
     // fails the proposals.
     drop(refuse.try_send(RejectedBatch { items, attempt, flight }));
@@ -383,6 +407,7 @@ fn deliver_forwarded_results(
     let mut back = Vec::new();
     for (item, answer) in items.into_iter().zip(answers) {
         match answer {
+            // Only `NotProposed` may be retried. With an unknown outcome, the write could be applied twice.
             Err(Failure::Unavailable {
                 why: Why::NoLeader | Why::ShuttingDown | Why::NotReady | Why::DiskStalled,
                 outcome: Outcome::NotProposed,
@@ -403,12 +428,16 @@ fn deliver_write_result(
 ) {
     match result {
         Ok(response) => {
+            // Otherwise every timeout after one election would go on being reported as "no leader".
             queue.set_last_batch_rejected(false);
+
             let outcomes = response.data.0;
+            // Outcomes are matched by position, so a caller could otherwise get the result of another's write.
             if outcomes.len() != items.len() {
                 let why = format!("{} outcomes for {} proposals", outcomes.len(), items.len());
                 return fail_all(items, &Failure::from(Fault::Invariant(why)));
             }
+
             // Let the next batch start while the callers are woken.
             drop(flight);
             for (item, outcome) in items.into_iter().zip(outcomes) {
@@ -416,6 +445,8 @@ fn deliver_write_result(
             }
         }
         Err(ClientWriteError::ForwardToLeader(_)) => queue_for_retry(items, flight, attempt, refuse),
+        // An entry that was discarded from this log may still be committed by another leader, so a retry could apply it
+        // twice.
         Err(_) => fail_all(items, &Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown }),
     }
 }
