@@ -102,6 +102,8 @@ impl Resumer {
         if !self.request.take_progress(trailers) {
             replace_params(&mut self.request.parts, trailers.remove(RESUME_WITH)?.to_str().ok()?)?;
         }
+        // The request's body broke off, or is no longer kept from the resume point on. The new stream would miss or
+        // repeat some of what the client sent.
         if !self.request.prepare_resume() {
             return None;
         }

@@ -121,6 +121,8 @@ async fn open_response(sealed: RelayBody) -> Result<(Response, bool), BoxError> 
     if let Some(timeout) = ack_timeout {
         response.extensions_mut().insert(AckTimeout(timeout));
     }
+    // Only this member can repeat the request or resume its stream when the namespace moves. Without the extension, the
+    // client would get the old group's error, or its stream would end.
     if let Some(reroute) = reroute {
         response.extensions_mut().insert(reroute);
     }

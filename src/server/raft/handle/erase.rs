@@ -98,6 +98,8 @@ impl<'a> Eraser<'a> {
     async fn scrub_namespace(self, namespace: NamespaceId) -> Result<(), EraseError> {
         let Some(reader) = self.0.readers().get(namespace) else { return Ok(()) };
         let compacted = reader.view().compacted_revision();
+        // `try_begin_scrub` also waits for the trim, but only for `PATIENCE`. Without this loop, a long trim would fail
+        // the erasure with an error that blames a request or a snapshot.
         while self.0.readers().get(namespace).is_some_and(|reader| !reader.is_trimmed_to(compacted)) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }

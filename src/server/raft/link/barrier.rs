@@ -166,6 +166,8 @@ async fn confirm_with_retries(raft: &impl ReadIndex, patience: Duration) -> Resu
     let retries = async {
         loop {
             match raft.confirm_and_wait_applied().await {
+                // The leader's barrier never asks another leader for the index. If it kept retrying after this member
+                // has stepped down, its readers would wait out `patience` instead of trying the new leader.
                 Err(Failure::Unavailable { why: Why::NoLeader, .. }) if raft.should_retry() => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }

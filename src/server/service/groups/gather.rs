@@ -42,6 +42,8 @@ impl Groups<'_> {
         while self.core.table_view().name_of_namespace(namespace).is_some() {
             let group = self.core.group_table().group_of_namespace(namespace);
             let replicas = self.list_replicas(group);
+            // A learner may still be catching up. Its read barrier would then have to time out before the next replica
+            // is asked.
             for replica in replicas.all.into_iter().filter(|replica| replicas.voters.contains(&replica.id)) {
                 match transport.fetch_namespace(group, replica, namespace).await {
                     // Another voter may answer, or the namespace may have moved, which the next pass will see.

@@ -64,6 +64,8 @@ impl Groups<'_> {
                 let reader = self.core.cluster().readers().get(namespace);
                 return Ok(reader.map(|reader| NamespaceReport::new(&reader.view()).usage).unwrap_or_default());
             };
+            // A surviving replica may still report the usage, but a lost group cannot commit the freeze. The move would
+            // start, and block other moves until it times out.
             if self.is_lost(group) {
                 let problem = format!("the move was not started, because group {from} is lost: restore its namespaces");
                 return Err(RejectionKind::MoveUndone.with_problem(problem));
