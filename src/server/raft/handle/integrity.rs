@@ -243,6 +243,8 @@ impl Integrity {
         }
         let apply_log = async {
             let applied = self.replica.link.wait_until_applied(at.index).await;
+            // A long command counts as applied from its start. When it ends, it would put its old store into the new
+            // state.
             applier.wait_for_long_commands().await;
             applied.map(drop)
         };

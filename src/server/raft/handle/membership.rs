@@ -216,6 +216,7 @@ impl Membership {
             return Err(Rejection::MemberExists(member.name).into());
         }
 
+        // The flag was set when the member was added as a voter. If the join dropped it, it would stay a learner.
         let mut member = match other.incarnation.has_auto_promote() {
             true => Member { incarnation: member.incarnation.with_auto_promote(), ..member },
             false => member,
@@ -454,7 +455,8 @@ impl Membership {
     async fn finish_joint_change(&self, voters: BTreeSet<MemberId>) {
         let Ok(_one_at_a_time) = self.change_lock.try_lock() else { return };
         let link = &self.replica.link;
-        // The table must show the announcement that precedes the change.
+        // Wait until the announcement that precedes the change is applied. With an older `former_voters`, this could
+        // remove members that should stay as learners.
         if !link.applier.progress().covers(self.roster.latest_index()) {
             return;
         }

@@ -174,7 +174,9 @@ impl Repairs {
             return None;
         }
 
-        // A member that needs a snapshot gets none while the asker waits for its answer.
+        // A member that is still applying its log may yet get the records. If it reported them as lacking, the asker
+        // could mark them as lost too early. One that needs a snapshot must report them, because it gets no snapshot
+        // while the asker waits for its answer.
         let is_final = state.applied >= state.committed && !link.applier.has_long_command()
             || link.applier.blockage.find_stuck().is_some_and(|stuck| stuck.fault.is_value_lost());
 
@@ -346,6 +348,8 @@ impl Repairs {
         let is_repairing = self.report.lock().update(counts.repaired_records, losses, link.applier.feature_level());
         // A snapshot would let the log and older snapshots go, and they may have the last copy of a record.
         snapshots.set_repairing(is_repairing || link.applier.blockage.is_blocked());
+        // A snapshot could not be read for sending. Transfers would keep failing until the throttled scrub finds the
+        // damage and has the snapshot rewritten. An outdated snapshot is rewritten anyway.
         if snapshots.store().take_failed_read() && !snapshots.is_outdated() {
             self.is_scrub_urgent.store(true, Ordering::Relaxed);
             self.request_scrub();

@@ -77,6 +77,8 @@ fn choose_way(own: MemberId, voters: &BTreeSet<MemberId>, fates: &BTreeMap<Membe
             None
         }
     };
+    // A learner never decides. The voters do not wait for its answer, so they could miss that it has voided the
+    // proposal, and keep the writes.
     match voters.iter().map(ask).collect::<Option<Vec<bool>>>().filter(|_| voters.contains(&own)) {
         // It may have been acknowledged before a restart, so its writes must be kept.
         Some(may_have_applied) if may_have_applied.contains(&true) => Way::DropReads,

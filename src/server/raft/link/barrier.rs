@@ -128,6 +128,7 @@ impl RoundRunner {
         let mut last = 0;
         loop {
             self.shared.round_requested.notified().await;
+            // Readers that were just answered often read again. Let them join, or they would need a round of their own.
             for _ in 0..BATCHING_YIELDS {
                 if self.shared.next.lock().waiters >= last {
                     break;

@@ -50,7 +50,7 @@ impl Builder {
             }
             // The member is shutting down, and the log still has every entry.
             Ok(None) => {}
-            // The repair asks for another snapshot.
+            // The repair asks for another snapshot, but `set_repairing` would not if this were recorded in `failure`.
             Err(fault) if fault.is_value_damaged() => self.snapshots.tail.finish_snapshot(false),
             Err(fault) => {
                 // Nothing is lost, because the log is still complete. The next attempt comes when it has grown a little

@@ -162,6 +162,7 @@ impl Snapshots {
         timeout: Duration,
     ) -> Result<LogPosition, Failure> {
         let Some(wanted) = applier.progress().applied else { return Err(Failure::not_proposed(Why::NotReady)) };
+        // A snapshot of a state that may have diverged would let the log be purged in favour of that state.
         if self.suspect.load(Ordering::SeqCst) {
             return Err(Failure::not_proposed(Why::Diverged));
         }
