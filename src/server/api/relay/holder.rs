@@ -67,6 +67,7 @@ fn build_request(head: RequestHead, body: Body) -> Result<Request, BoxError> {
     if is_encrypted {
         extensions.insert(Encrypted);
     }
+    // Without the marker, the audit log would record a call of the JSON gateway as gRPC.
     if is_from_gateway {
         extensions.insert(ByGateway);
     }

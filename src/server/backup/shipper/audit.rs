@@ -29,6 +29,8 @@ impl GroupShipper {
     pub(super) async fn audit_location(&self) {
         let mut is_responsible = self.audit.is_responsible.subscribe();
         loop {
+            // A failed first listing is retried even if this member is no longer responsible. Otherwise the lag would
+            // keep counting from that attempt, and raise a false alarm once it is responsible again.
             if !self.audit.lag.lock().is_end_unknown() && is_responsible.wait_for(|is| *is).await.is_err() {
                 return;
             }
@@ -85,6 +87,8 @@ impl GroupShipper {
             // Without a leader, the last writes may never be shipped, and no alarm would say so unless the replicas
             // check.
             let is_responsible = is_leader || now.saturating_sub(led_at) >= LEADERLESS_DELAY;
+            // The audit may still be in a long pause, and no lag shows until it lists the location. A new leader wakes
+            // it in `ship_while_leading`.
             if !self.audit.is_responsible.send_replace(is_responsible) && is_responsible && !is_leader {
                 self.audit.wakeup.notify_one();
             }
@@ -94,6 +98,7 @@ impl GroupShipper {
             if let Some(applied) = progress.applied.filter(|_| progress.now_ms > 0) {
                 lag.record_applied(applied.index, now);
             }
+            // Another member's uploads do not advance the end that is known here, so they would later count as lag.
             if !is_responsible {
                 lag.stop_watching();
             }

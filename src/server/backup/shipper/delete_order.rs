@@ -38,6 +38,8 @@ impl DeleteOrder {
     /// Records whether any object of the batch from `next_batch` was deleted.
     pub(super) fn record_result(&mut self, batch: Range<usize>, has_deleted: bool) {
         if !self.skipped.is_empty() {
+            // A refusal on the way back has reached the run that cannot be deleted. Trying the rest would waste
+            // requests.
             self.skipped.end = if has_deleted { batch.start } else { self.skipped.start };
             return;
         }

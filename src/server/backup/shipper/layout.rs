@@ -17,6 +17,8 @@ impl GroupShipper {
         let mut known = work.markers.lock().await;
         let (table, layout) = {
             let view = self.consensus.reader().view();
+            // The cluster has never had another group. Checking `groups` instead would miss the removal of the last
+            // one.
             if view.group_table().last_group == GROUP_0 {
                 return Ok(());
             }

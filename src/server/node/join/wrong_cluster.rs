@@ -116,6 +116,7 @@ impl Guard {
                 tokio::time::timeout(ALARM_DURATION, visits.changed()).await.is_ok(),
             );
             self.service.health().set_wrong_cluster_alarm(is_alarmed);
+            // Only the visit that raises the alarm counts. Visits repeat twice a second, and would flood the log.
             let visit = visits.borrow_and_update().clone().filter(|_| is_alarmed && !was_alarmed);
             let Some(Expectation { cluster_id, name }) = visit else { continue };
             let problem = format!(

@@ -96,6 +96,7 @@ async fn read_newest_snapshot_with_values(repairs: &Repairs) -> Result<(), Fault
     let Some(reader) = snapshots.run_blocking(open).await? else { return Ok(()) };
     run_steps(repairs, (snapshots, id, reader.skip_digest()), |(snapshots, id, reader)| {
         let mut bytes = 0;
+        // An error in a snapshot that has been replaced would make the caller mark the new one as outdated.
         while bytes < STEP_BYTES && snapshots.newest_id() == Some(*id) {
             let Some(block) = reader.next().transpose()? else { break };
             bytes += block.len() as u64;
@@ -111,6 +112,8 @@ async fn mend_snapshots(repairs: &Repairs, damaged_snapshots: u64) -> Result<(),
     let (own, level) = (Arc::clone(snapshots), link.applier.feature_level());
     let is_newest_good = move || {
         let Some(id) = own.newest_id() else { return Ok(true) };
+        // A snapshot from below this level fails to load if a single value is damaged. Until the level is raised, a new
+        // one would be no better, and every pass would write another.
         let could_be_safer = level >= FEATURE_LEVEL_0_5 && own.store().needs_intact_values(id);
         Ok(!could_be_safer && own.store().has_all_files(id)?)
     };

@@ -377,6 +377,8 @@ impl JoinHandler {
                 Err(format!("{} was restored from a backup and is not serving yet", self.0.card.name))
             }
             Question::Expect(expectation) => {
+                // This member's own cluster also sends this when it cannot reach the member. That must not raise the
+                // wrong-cluster alarm, or stop a new store.
                 if expectation.cluster_id != self.identity().cluster_id
                     && expectation.name.len() <= MEMBER_NAME_BYTES_MAX
                 {
@@ -387,6 +389,7 @@ impl JoinHandler {
             Question::Report(other) => Ok(self.handle_restore_report(&other, visitor)),
             Question::JoinRestored(other) => self.handle_restored_join(other, visitor).await,
             Question::Describe(card) => {
+                // Otherwise, new members whose --join names only this one would never find each other.
                 if self.0.is_adoptable && card.cluster_id == 0 {
                     self.record_discovered_member(card);
                 }
@@ -432,6 +435,8 @@ impl JoinHandler {
                 self.0.card.name, own.cluster_id
             ));
         }
+        // This member is about to found a cluster alone. It would do so under the adopted id, and two separate clusters
+        // would share that id.
         if !self.0.is_adoptable {
             return Err(format!("{} is not waiting for a cluster to be created", self.0.card.name));
         }
