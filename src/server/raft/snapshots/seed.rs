@@ -167,6 +167,8 @@ pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64
             let Some(wanted) = RestoreTarget::from_batch(&batch) else {
                 return machine.apply_batch(at, &batch).map(|_| Replayed::Applied);
             };
+            // A restore that is refused changes nothing and needs no file. Stopping there would leave out the entries
+            // after it for no reason.
             if machine.try_apply_restore_without_file(wanted.single_namespace(), at, &batch)?.is_none() {
                 return Ok(Replayed::Restores);
             }

@@ -88,6 +88,8 @@ impl Observation {
 
     fn judge_health(&self, settings: AutopilotSettings, now: Duration) -> MemberHealth {
         let ms_since = |moment| to_millis(now.saturating_sub(moment));
+        // The member's own count outlasts a change of leader, so an election does not make every member `Starting`
+        // again. It is capped by the last time that the leader saw the member lag or fail to report.
         let own_ms = self.report.as_ref().and_then(|report| report.healthy_for_ms).unwrap_or(0);
         let healthy_ms = self.last_unhealthy_at.map_or(own_ms, |moment| own_ms.min(ms_since(moment)));
         match self.silent_since {

@@ -40,6 +40,7 @@ impl Groups<'_> {
             Some(running) if running.core.header().leader_name.is_none() => {
                 let (loaded, now) =
                     (self.state.loaded_at.read().get(&group).copied(), self.core.parts().clock.monotonic());
+                // Without a time limit, a group that has lost its quorum would keep a restarted member unready.
                 ("no leader is known".to_owned(), loaded.is_none_or(|loaded| now < loaded + LEADER_PATIENCE))
             }
             Some(running) => match running.core.read_barrier(&Context::system(timeout)).await {

@@ -60,6 +60,7 @@ impl Groups<'_> {
         loop {
             let table = self.core.group_table();
             let from = table.group_of_namespace(namespace);
+            // Group 0 has no entry in the table. Every member holds it, so there is no need to ask another.
             let Some(group) = table.groups.get(&from) else {
                 let reader = self.core.cluster().readers().get(namespace);
                 return Ok(reader.map(|reader| NamespaceReport::new(&reader.view()).usage).unwrap_or_default());

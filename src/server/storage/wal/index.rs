@@ -101,6 +101,8 @@ impl LogIndex {
             }
             left -= 1;
         }
+        // Any entries that remain to be dropped were in deleted segments. If they still counted as missing, recovery
+        // would refuse an intact log.
         self.missing_entries -= left;
         self.next_index = Some(from.min(next));
     }
@@ -114,6 +116,8 @@ impl LogIndex {
         match self.next_index {
             Some(next) if next > upto => {
                 let mut left = (upto + 1).saturating_sub(self.first_index().unwrap_or(next));
+                // During recovery, the oldest entries may be in deleted segments and have no location. Popping
+                // locations for them would drop live entries.
                 let absent = self.missing_entries.min(left);
                 self.missing_entries -= absent;
                 left -= absent;

@@ -171,6 +171,7 @@ impl ReplayedLog {
         if active.is_none() {
             state.begin_segment();
         }
+        // Without a mark, the next start would take damage in the last recovered group for a torn write, and drop it.
         let first_group = if marked { Vec::new() } else { state.take_group_with_durable_mark() };
         state.marked = true;
         let needed = state.index.oldest_segment().unwrap_or(state.tail.segment);

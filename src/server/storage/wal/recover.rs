@@ -161,6 +161,7 @@ impl Replay {
             Kind::Vote => self.vote = Some(Bytes::copy_from_slice(payload)),
             Kind::Committed => self.committed = Some(Bytes::copy_from_slice(payload)),
             Kind::Truncate => self.index.truncate(header.index),
+            // The index after the purge would overflow.
             Kind::Purge if header.index == u64::MAX => return Err(inconsistent("a purge of the greatest index")),
             Kind::Purge => self.index.purge(header.index, Bytes::copy_from_slice(payload)),
             Kind::Checkpoint => {

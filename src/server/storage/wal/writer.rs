@@ -172,6 +172,8 @@ impl Writer {
             }
         }
 
+        // Only a rotation uses up the spare. On a full disk, trying after every group would add a failed allocation to
+        // each write.
         if rotated && let Err(fault) = self.ensure_spare_segment() {
             self.fail_log(fault, Vec::new());
             return false;

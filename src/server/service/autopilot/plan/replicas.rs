@@ -188,6 +188,8 @@ fn replace_departing_member(facts: &ClusterFacts, id: GroupId, old: u64, plan: &
     } else if facts.members.get(&old).is_some_and(|old| old.is_drained()) && choose_size(facts) < group.members.len() {
         shrink_group(facts, id, reason, plan);
     } else if best.is_none() && !facts.select_members(|member| member.is_voter && member.is_staying()).is_empty() {
+        // A single replica needs a voter. While no voter stays, `voters::hand_over_vote` first has to promote a
+        // learner, so asking for more members would be premature.
         plan.wait_for_operator(format!(
             "{reason}, and no member can take its replicas: {}",
             suggest_more_members(facts)
@@ -225,6 +227,7 @@ pub(super) fn add_groups(facts: &ClusterFacts, plan: &mut Plan) {
         let text = format!("add Raft group {id} on {}", facts.join_names(members.iter().copied()));
         plan.offer(Action::ChangeGroup(GroupChange::Add { members }), text, reason);
     } else if facts.select_members(|member| member.is_staying() && !member.health.is_healthy()).is_empty() {
+        // An unhealthy member may recover and take the group, so an operator is called only if there is none.
         plan.wait_for_operator(format!(
             "{reason}, but too few members have room for another (each holds at most {GROUPS_PER_MEMBER_MAX}): start \
              more members, or lower --groups"
@@ -264,6 +267,8 @@ pub(super) fn resize_groups(facts: &ClusterFacts, plan: &mut Plan) {
     let (size, wanted) = (choose_size(facts), facts.settings.replicas);
     for (id, group) in list_sound_groups(facts) {
         let reason = format!("its replica count is {}, and the target is {wanted}", group.members.len());
+        // `size` is rounded down to an odd number that the members can fill. Shrinking to it would drop working
+        // replicas that the operator has asked for.
         if group.members.len() as u64 > wanted {
             shrink_group(facts, id, reason, plan);
         } else if group.members.len() < size {
