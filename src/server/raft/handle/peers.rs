@@ -96,6 +96,10 @@ impl Responder<'_> {
             Call::Change { change, remaining_ms } => {
                 encode_response(&self.run_change_in_task(change, Duration::from_millis(remaining_ms)).await)
             }
+            // A rolled-back member may have forgotten a later term, and would confirm a leader that has been replaced.
+            Call::IsLatestTerm(_) if replica.rolled_back.is_cancelled() => {
+                Err(to_transport_error("this member shuts down"))
+            }
             Call::IsLatestTerm(term) => encode_response(&(replica.link.log.vote_term() <= term)),
             Call::WouldLead => encode_response(&consensus.leader().can_accept_transfer()),
             Call::IsMember(id) => encode_response(&consensus.roster().contains(id)),
