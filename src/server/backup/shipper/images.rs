@@ -115,6 +115,8 @@ impl GroupShipper {
         let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
         let every_ms = u64::try_from(self.retention.image_every.as_millis()).unwrap_or(u64::MAX);
         let log_bytes: u64 = catalog.contiguous_segments_after(newest.index).iter().map(|segment| segment.bytes).sum();
+        // A restore replays all the log since the image. Without the size limit, a busy store would have up to
+        // `image_every` of writes to replay. The minimum keeps a small store from uploading an image at every check.
         now_ms.saturating_sub(newest.at_ms) >= every_ms || log_bytes >= newest.bytes.max(LOG_BYTES_MIN)
     }
 

@@ -94,6 +94,8 @@ impl FormingClient {
         session: u64,
     ) -> Result<(), NodeError> {
         let members = consensus.roster().list();
+        // A lone member has no peers that could count its vote twice. A copy of it is a separate store, which this
+        // check would keep from starting while the original runs.
         let Some(own) = members.get(&id).filter(|_| members.len() > 1) else { return Ok(()) };
         // A member may be unable to reach its own advertised address, and that must not keep it from starting.
         let Ok(heard) = self.send_question(&own.peer_url, Question::Session).await else { return Ok(()) };

@@ -274,6 +274,8 @@ async fn found_new_cluster(
     if identity.cluster_id == 0 {
         // If these members have lost their disks, they would form an empty store in place of their old cluster.
         if !others.is_empty() {
+            // A lone founder need not wait, because `wrong_cluster::Guard` can stop its store for as long as it is
+            // alone and has no users. A store formed with others can be stopped only while it is very new.
             wait_while_expected_elsewhere(reception, asker).await;
         }
         identity = identity.into_founder(&*asker.entropy);

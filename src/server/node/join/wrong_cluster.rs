@@ -123,6 +123,8 @@ impl Guard {
                 "cluster {cluster_id:016x} expects its member {name:?} at this address, but this is a separate store"
             );
             let remedy = "If that member lost its disk, stop this process, empty its data directory, and run `tenure member replace` for it";
+            // A visit may be meant for an earlier owner of this address, and must not take down a store that is in use.
+            // The uptime tells such a store from one that several members have just formed by accident.
             if self.should_keep_serving(self.clock.monotonic().saturating_sub(started)) {
                 tracing::warn!("{problem}. {remedy}");
             } else {

@@ -32,6 +32,8 @@ impl Restores {
         loop {
             tokio::time::sleep(SWEEP_EVERY).await;
             let table = Arc::clone(self.replica.link.applier.default_reader().view().group_table());
+            // Only group 0 has a `last_version`. Without `copied_version`, the other groups would never remove an
+            // image.
             let (version, purged) = (table.last_version.max(table.copied_version), self.replica.state().purged);
             let now = Some((version, table.current_move, purged));
             if version == 0 || swept_at == now {

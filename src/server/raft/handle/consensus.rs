@@ -346,6 +346,8 @@ impl Consensus {
                 let has_changed = self.0.repairs.wait_for_round().await;
                 match attempt() {
                     Err(failure) if failure.is_repair_pending() && has_changed => {}
+                    // The round changed nothing. Each retry requests another one and resets the search's backoff, so
+                    // without a pause the other members would be asked for copies almost continuously.
                     Err(failure) if failure.is_repair_pending() => tokio::time::sleep(REPAIR_RETRY_PAUSE).await,
                     settled => return settled,
                 }

@@ -159,6 +159,8 @@ impl Membership {
                 self.wait_until_caught_up(id, max_lag, Duration::from_millis(wait_ms), false).await?;
             }
             Change::Replace { new, max_lag, wait_ms, .. } => {
+                // The replacement may not have been started yet. Unless it counts as a newcomer, its silence would end
+                // the wait early.
                 self.wait_until_caught_up(new, max_lag, Duration::from_millis(wait_ms), true).await?;
             }
             _ => {}

@@ -343,6 +343,8 @@ impl Repairs {
         let mut losses = Vec::new();
         if !stores.is_empty() {
             let count = move || Ok(stores.iter().map(|(id, repair)| (*id, repair.count_losses())).collect());
+            // The count fails only if it panics. The repair loop must go on, or requests would wait for a round that
+            // never comes. Until a count succeeds, missing records do not hold snapshots back.
             losses = snapshots.run_blocking(count).await.unwrap_or_default();
         }
         let is_repairing = self.report.lock().update(counts.repaired_records, losses, link.applier.feature_level());

@@ -36,6 +36,8 @@ impl Groups<'_> {
         max_pause: Duration,
     ) -> Result<(), Failure> {
         if to == GROUP_0 {
+            // `check_headroom` counts group 0's learners too, and assumes that a silent member has room. It alone could
+            // let a move start while the group refuses writes for lack of space.
             self.service.disk().ensure_cluster_has_space()?;
         } else if !self.core.group_table().groups.contains_key(&to) {
             // The proposal reports an unknown group.

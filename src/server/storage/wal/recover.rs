@@ -89,6 +89,8 @@ impl Replay {
         }
 
         let records = match sealed {
+            // The next segment continues from `previous_end`, and the writer leaves only zeros after it. If stray bytes
+            // there decoded as a record, recovery would refuse a log that is complete.
             Some(next) => bytes.get(..next.previous_end as usize).unwrap_or(bytes),
             None => bytes,
         };

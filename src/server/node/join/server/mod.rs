@@ -354,6 +354,8 @@ impl JoinHandler {
         let asked: Asked = codec::decode("peer's question", question).map_err(failed)?;
         let is_proven = secret.as_ref().is_some_and(|secret| secret.verify_proof(asked.proof, key, own.hash()));
         // A join may bring a token instead of the secret, and `handle_join` checks its credentials.
+        // `Session` may come from a copy of this data directory that was started without the secret. It would take a
+        // refusal for an unreachable address, and run as a duplicate of this member.
         let forms = !matches!(asked.question, Question::Join(_) | Question::Session);
         if forms && secret.is_some() && !is_proven {
             return Err(format!("{} accepts only members that have the same --cluster-secret-file", self.0.card.name));

@@ -137,6 +137,8 @@ impl JoinHandler {
         let (mut node_id, is_awaited) = (other.card.restored_member_id(key), mark.is_awaiting_member(&member.name));
         match members.iter().find(|(_, known)| known.name == member.name && !known.incarnation.is_awaiting_join()) {
             // A late member keeps the id of the slot that it filled. It may be retrying after a lost response.
+            // Once the name is no longer awaited, the same key with another id may be a directory that has served
+            // and kept only its key. It would get its id back without its votes and entries.
             Some((id, known))
                 if known.incarnation.is_same_directory(member.incarnation) && (*id == node_id || is_awaited) =>
             {
@@ -151,6 +153,8 @@ impl JoinHandler {
                     self.authorize_join(None, visitor, consensus, &members).await?;
                 }
                 if is_awaited {
+                    // An awaited member is meant to vote. If the founder made no slot for it, it joins as a learner,
+                    // and without the flag the join would leave it one.
                     member.incarnation = member.incarnation.with_auto_promote();
                 }
                 let added = consensus.membership().add_joining(node_id, member, JOIN_TIMEOUT).await;
