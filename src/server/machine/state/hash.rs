@@ -25,7 +25,7 @@ impl HashSum {
 
     /// Returns the final hash, which combines the sum with the state's scalar values.
     pub(crate) fn finish(self, numbers: &[u64]) -> u128 {
-        let mut part = ItemHasher::new(ItemKind::Whole);
+        let mut part = ItemHasher::with_capacity(ItemKind::Whole, size_of::<u128>() + size_of_val(numbers));
         part.bytes.extend_from_slice(&self.0.to_le_bytes());
         for number in numbers {
             part.bytes.extend_from_slice(&number.to_le_bytes());

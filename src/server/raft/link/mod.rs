@@ -91,8 +91,10 @@ impl LeaderContact {
     }
 }
 
-fn is_sole_voter(mut voters: impl Iterator<Item = MemberId>, id: MemberId) -> bool {
-    voters.next() == Some(id) && voters.next().is_none()
+/// Every read asks this, and openraft's `voter_ids` would copy the sets.
+fn is_sole_voter(membership: &Membership, id: MemberId) -> bool {
+    let sets = membership.get_joint_config();
+    sets.iter().all(|voters| voters.iter().all(|voter| *voter == id)) && sets.iter().any(|voters| !voters.is_empty())
 }
 
 impl Link {
@@ -104,7 +106,7 @@ impl Link {
     /// is committed, which needs this member's vote.
     pub(crate) fn is_leader_and_sole_voter(&self) -> bool {
         let server = self.server_metrics.borrow_watched();
-        server.state == ServerState::Leader && is_sole_voter(server.membership_config.voter_ids(), self.id)
+        server.state == ServerState::Leader && is_sole_voter(server.membership_config.membership(), self.id)
     }
 
     pub(crate) fn is_leader(&self) -> bool {
