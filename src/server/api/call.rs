@@ -5,6 +5,7 @@ use super::accept::Accept;
 use super::body::Body;
 use super::errors::problem::Problem;
 use super::errors::status::Code;
+use super::headers::list_header_values;
 use super::json::{Writer, pretty_print};
 use super::operation::{Effect, OperationDef};
 use super::relay::Continuation;
@@ -145,7 +146,7 @@ impl Call {
 
     /// Returns a header's value as text. A value that is not visible ASCII is refused, not skipped.
     pub(crate) fn header_text(&self, name: &str) -> Result<Option<&str>, Problem> {
-        let mut values = self.parts.headers.get_all(name).iter();
+        let mut values = list_header_values(&self.parts.headers, name);
         let Some(value) = values.next() else { return Ok(None) };
         if values.next().is_some() {
             return Err(Problem::invalid_parameter(name, format!("`{name}` is given more than once")));
@@ -213,8 +214,11 @@ impl Call {
             if is_owed { self.force_charge_response(text.len()) } else { self.reserve_response_budget(text.len())? };
         let mut response = Response::new(Body::from_bytes(text).with_admission(Some(admission)));
         *response.status_mut() = status;
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+        let headers = response.headers_mut();
+        // This leaves room for the headers that the handler and the dispatcher add.
+        headers.reserve(10);
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
         Ok(Reply { header, response })
     }
 

@@ -11,6 +11,7 @@ use super::errors::status::{Applied, Code};
 use super::errors::{limits, refusal};
 use super::etcd::gateway::{self, Gateway};
 use super::etcd::{self, Etcd};
+use super::headers::find_header;
 use super::long_request::LongRequest;
 use super::operation::{Effect, OperationDef};
 use super::relay::{self, Continuation, Destination, Relay, Relayed, RepeatableRequest, Reroute, Route};
@@ -641,7 +642,7 @@ async fn run_operation(
 
 /// Calls the handler. A read, or a wait for a claim, is refused if the caller's token is revoked meanwhile.
 async fn call_until_revoked(operation: Operation, call: &mut Call, token: &TokenLimits) -> Outcome {
-    if call.parts.headers.contains_key(message::TENURE_MESSAGE) {
+    if find_header(&call.parts.headers, message::TENURE_MESSAGE).is_some() {
         Box::pin(message::attach_from_header(call)).await?;
     }
     let (is_write, waits_for_claim) = (call.operation.effect.is_write(), call.operation.waits_for_claim);

@@ -14,6 +14,7 @@ mod console;
 mod dispatch;
 mod errors;
 mod etcd;
+mod headers;
 mod json;
 mod long_request;
 mod operation;

@@ -3,6 +3,7 @@
 //! It only reads credentials and must not check them.
 
 use super::session_cookie;
+use crate::api::headers::find_header;
 use crate::api::relay::Relayed;
 use crate::model::AuthRefusal;
 use crate::net::Client;
@@ -96,7 +97,7 @@ impl Credentials {
     }
 
     fn from_header(headers: &HeaderMap, name: &str) -> Result<Self, AuthRefusal> {
-        let Some(value) = headers.get(name) else { return Ok(Self::Nothing) };
+        let Some(value) = find_header(headers, name) else { return Ok(Self::Nothing) };
         let text = value.to_str().map_err(|_| AuthRefusal::InvalidToken)?.trim();
         match text.split_once(' ') {
             None if text.is_empty() => Ok(Self::Nothing),

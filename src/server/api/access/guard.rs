@@ -8,6 +8,7 @@
 use super::credentials::{Credentials, client_ip};
 use super::token_expiry::TokenLimits;
 use crate::api::State;
+use crate::api::headers::find_header;
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS};
 use crate::model::namespace::USER_NAMESPACE_HEADER;
 use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
@@ -99,7 +100,7 @@ impl Guard<'_> {
             });
         }
         let (credentials, home) = match self.protocol {
-            Protocol::Rest => (Credentials::from_rest(self.headers), self.headers.get(USER_NAMESPACE_HEADER)),
+            Protocol::Rest => (Credentials::from_rest(self.headers), find_header(self.headers, USER_NAMESPACE_HEADER)),
             Protocol::Etcd => (Credentials::from_grpc(self.headers), None),
         };
         let credentials = credentials.map_err(IdentifyError::MalformedCredentials)?;

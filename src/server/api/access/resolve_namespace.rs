@@ -6,6 +6,7 @@
 
 use crate::api::State;
 use crate::api::errors::problem::Problem;
+use crate::api::headers::list_header_values;
 use crate::api::rest::codec::query;
 use crate::model::namespace::{DEFAULT_NAME, NAMESPACE_HEADER};
 use crate::net::{Port, ServerName};
@@ -30,7 +31,7 @@ pub(in crate::api) fn resolve_namespace(
     }
     let asked = query::parse_namespace_param(uri.query())?.map(|name| ("`ns`", Arc::from(name)));
     // A header that is not UTF-8 matches no existing namespace.
-    let header = headers.get_all(NAMESPACE_HEADER).into_iter().map(|name| String::from_utf8_lossy(name.as_bytes()));
+    let header = list_header_values(headers, NAMESPACE_HEADER).map(|name| String::from_utf8_lossy(name.as_bytes()));
     let header = header.map(|name| ("`Tenure-Namespace`", Arc::from(name)));
     let port = extensions.get::<Port>().map(|Port(name)| ("the port", Arc::clone(name)));
     let by_host = state.options.namespace_domain.is_some() || state.service.namespace_table().has_hosts();

@@ -3,6 +3,7 @@
 
 use super::methods::MethodDef;
 use crate::api::access::credentials::client_ip;
+use crate::api::headers::find_header;
 use crate::api::request_id;
 use crate::service::audit::{Ending, Request as Told, Trail};
 use crate::service::{Admits, Service};
@@ -42,7 +43,9 @@ pub(super) fn is_access_denied(headers: &HeaderMap) -> bool {
 }
 
 fn read_code(headers: &HeaderMap) -> Code {
-    headers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse::<i32>().ok()).map_or(Code::Ok, Code::from)
+    find_header(headers, "grpc-status")
+        .and_then(|code| code.to_str().ok()?.parse::<i32>().ok())
+        .map_or(Code::Ok, Code::from)
 }
 
 pub(super) fn end_trail_with_code(trail: &Trail, code: Code) {

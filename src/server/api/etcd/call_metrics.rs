@@ -1,6 +1,7 @@
 //! Metrics for gRPC calls: bytes received and sent, and each call's final status.
 
 use super::methods::{METHODS, MethodDef};
+use crate::api::headers::find_header;
 use crate::api::operation::OperationTotals;
 use crate::telemetry::grpc::{GrpcCall, GrpcMethod, GrpcMetrics};
 use axum::body::Body as Plain;
@@ -47,7 +48,7 @@ pub(super) fn count_sent_bytes(answer: Response, mut call: GrpcCall) -> Response
 }
 
 fn record_final_status(call: &mut GrpcCall, headers: &HeaderMap) {
-    let code = headers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok());
+    let code = find_header(headers, "grpc-status").and_then(|code| code.to_str().ok()?.parse().ok());
     if let Some(code) = code {
         call.note_end(code);
     }

@@ -1,6 +1,7 @@
 //! The single mapping from failures to etcd's gRPC codes and messages. The messages must be exact, because clients
 //! identify errors by them. Every match is exhaustive, so a new rejection does not compile without a row.
 
+use crate::api::headers::find_header;
 use crate::api::relay::Progress;
 use crate::model::{AuthRefusal, Failure, Outcome, Rejection, RejectionKind, Why};
 use crate::schema::Violations;
@@ -97,7 +98,7 @@ pub(super) fn may_mean_moved(headers: &HeaderMap) -> bool {
 
 /// Whether the client wants its call to fail, or its stream to close, when there is no leader.
 pub(super) fn asks_for_leader(headers: &HeaderMap) -> bool {
-    headers.get("hasleader").is_some_and(|wanted| wanted == "true")
+    find_header(headers, "hasleader").is_some_and(|wanted| wanted == "true")
 }
 
 /// Returns the status that ends a stream if the failure will pass. etcd's client opens the stream again after

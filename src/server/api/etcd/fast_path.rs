@@ -8,6 +8,7 @@
 use super::chunked_response::{ChunkedResponse, FRAME_HEADER_BYTES};
 use super::methods::{PUT, RANGE, TXN};
 use super::{GrpcHandler, status_response};
+use crate::api::headers::find_header;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -36,7 +37,7 @@ pub(super) async fn try_serve_directly(
     request: Request,
     bytes_max: usize,
 ) -> ControlFlow<Response, Request> {
-    if !matches!(request.uri().path(), RANGE | PUT | TXN) || request.headers().contains_key("grpc-encoding") {
+    if !matches!(request.uri().path(), RANGE | PUT | TXN) || find_header(request.headers(), "grpc-encoding").is_some() {
         return ControlFlow::Continue(request);
     }
     let (mut parts, mut body) = request.into_parts();

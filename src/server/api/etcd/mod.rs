@@ -36,6 +36,7 @@ use super::access::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, Req
 use super::access::resolve_namespace;
 use super::access::token_expiry::{TokenEnd, TokenLimits};
 use super::relay::{Continuation, Relay, Relayed, RepeatableRequest, resume_after_moves};
+use crate::api::headers::find_header;
 use crate::api::long_request::LongRequest;
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::{AuthRefusal, Caller, Failure, Rejection, Why};
@@ -474,7 +475,7 @@ impl GrpcHandler {
 
 /// Parses `grpc-timeout`, the client's deadline for the whole call: at most eight digits and a unit.
 fn parse_grpc_timeout(metadata: &MetadataMap) -> Option<Duration> {
-    let text = metadata.get("grpc-timeout")?.to_str().ok()?;
+    let text = find_header(metadata.as_ref(), "grpc-timeout")?.to_str().ok()?;
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let number: u64 = number.parse().ok().filter(|_| number.len() <= 8)?;
     Some(match unit {

@@ -3,6 +3,7 @@
 
 use super::query::percent_decode;
 use crate::api::errors::problem::Problem;
+use crate::api::headers::list_header_values;
 use crate::model::claim::is_valid_name;
 use crate::model::limits::{FENCES_MAX, NAME_BYTES_MAX, REVISION_MAX};
 use crate::model::{ClaimKind, ClaimName, Fence, Revision};
@@ -13,7 +14,7 @@ pub(crate) const TENURE_FENCE: &str = "tenure-fence";
 /// Reads a request's fences. A fence that would be ignored is refused.
 pub(crate) fn from_headers(headers: &HeaderMap, can_be_fenced: bool) -> Result<Vec<Fence>, Problem> {
     let mut fences = Vec::new();
-    for value in headers.get_all(TENURE_FENCE) {
+    for value in list_header_values(headers, TENURE_FENCE) {
         let text =
             value.to_str().map_err(|_| malformed_fence_error("it contains characters other than visible ASCII"))?;
         fences.extend(text.split(',').map(|part| parse(part.trim())).collect::<Result<Vec<_>, _>>()?);

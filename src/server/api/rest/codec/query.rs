@@ -16,7 +16,8 @@ pub(crate) struct AllowedParams {
 
 /// Extracts `ns` from a raw query, before the operation's other parameters are known.
 pub(crate) fn parse_namespace_param(raw: Option<&str>) -> Result<Option<String>, Problem> {
-    for part in raw.unwrap_or_default().split('&') {
+    let Some(raw) = raw else { return Ok(None) };
+    for part in raw.split('&') {
         let (name, value) = part.split_once('=').unwrap_or((part, ""));
         if form_decode(name).is_some_and(|name| name == b"ns") {
             let named = form_decode(value).and_then(|value| String::from_utf8(value).ok());
