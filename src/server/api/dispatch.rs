@@ -151,17 +151,18 @@ struct EtcdApi {
 fn build_handler(state: Arc<State>, relay: Option<Arc<Relay>>) -> SharedHandler {
     let api =
         Arc::new(EtcdApi { etcd: Arc::new(Etcd::new(Arc::clone(&state), relay.clone())), gateway: Gateway::new() });
-    let router = super::routes::build_router(handle_rest_request)
-        .with_state(Arc::new(RestApi { state: Arc::clone(&state), relay }));
-    Arc::new(move |request| dispatch_by_protocol(&state, &api, &router, request))
+    let rest = Arc::new(RestApi { state, relay });
+    let router = super::routes::build_router(handle_rest_request).with_state(Arc::clone(&rest));
+    Arc::new(move |request| dispatch_by_protocol(&rest, &api, &router, request))
 }
 
 fn dispatch_by_protocol(
-    state: &Arc<State>,
+    rest: &Arc<RestApi>,
     api: &Arc<EtcdApi>,
     router: &Router,
     request: Request,
 ) -> BoxFuture<'static, Response> {
+    let state = &rest.state;
     if request.extensions().get::<Unprotected>().is_some() {
         return Box::pin(ready(reject_plaintext(state, &request)));
     }
@@ -172,6 +173,9 @@ fn dispatch_by_protocol(
     }
     if etcd::is_grpc(request.headers()) {
         return Box::pin(serve_etcd_grpc(Arc::clone(state), Arc::clone(api), request));
+    }
+    if let Some(found) = RouteMatch::find_key_operation(request.method(), request.uri().path()) {
+        return Box::pin(handle_rest_request(Arc::clone(rest), found, request));
     }
     if etcd::is_gateway_path(request.uri().path()) {
         return Box::pin(serve_etcd_gateway(Arc::clone(state), Arc::clone(api), request));

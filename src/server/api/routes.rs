@@ -310,6 +310,19 @@ pub(crate) enum RouteMatch {
     Nothing,
 }
 
+impl RouteMatch {
+    /// Matches a get or a put of one key, as the router would. The router would add an eighth to the cost of a get.
+    pub(super) fn find_key_operation(method: &hyper::Method, path: &str) -> Option<Self> {
+        const PREFIX: &str = "/v1/kv/";
+        let operation = match *method {
+            hyper::Method::GET => Operation::KvGet,
+            hyper::Method::PUT => Operation::KvPut,
+            _ => return None,
+        };
+        path.starts_with(PREFIX).then_some(Self::Operation { operation, rest: PREFIX.len() })
+    }
+}
+
 /// Builds the router. It calls `handle` with the match result for every request, even if nothing matched.
 pub(crate) fn build_router<S, H, F>(handle: H) -> Router<S>
 where
