@@ -8,6 +8,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The labels of a gRPC method. Only existing methods get labels, so clients cannot invent new ones.
@@ -25,6 +26,12 @@ struct Handled {
     grpc_service: &'static str,
     grpc_method: &'static str,
     grpc_code: &'static str,
+}
+
+impl Handled {
+    fn new(GrpcMethod { grpc_type, grpc_service, grpc_method }: GrpcMethod, grpc_code: &'static str) -> Self {
+        Self { grpc_type, grpc_service, grpc_method, grpc_code }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -59,6 +66,7 @@ const CODES: [&str; 17] = [
 /// The codes that correspond to a 5xx status.
 const SERVER_ERRORS: [&str; 6] =
     ["Unknown", "DeadlineExceeded", "Unimplemented", "Internal", "Unavailable", "DataLoss"];
+const OK: usize = 0;
 const CANCELED: usize = 1;
 const UNKNOWN: &str = "Unknown";
 
@@ -93,9 +101,7 @@ impl GrpcMetrics {
     /// Returns `None` if the method has not been called yet.
     pub(crate) fn read_totals(&self, method: GrpcMethod) -> Option<RequestTotals> {
         let requests = self.started.get(&method)?.get();
-        let GrpcMethod { grpc_type, grpc_service, grpc_method } = method;
-        let count =
-            |grpc_code| Some(self.handled.get(&Handled { grpc_type, grpc_service, grpc_method, grpc_code })?.get());
+        let count = |code| Some(self.handled.get(&Handled::new(method, code))?.get());
         let errors = SERVER_ERRORS.into_iter().filter_map(count).sum();
         let histogram = self.handling.get(&method).map(|histogram| histogram.clone());
         Some(RequestTotals {
@@ -109,25 +115,56 @@ impl GrpcMetrics {
         self.received.inc_by(bytes as u64);
     }
 
+    /// Returns the counter of `note_received`.
+    pub(crate) fn received_bytes(&self) -> Counter {
+        self.received.clone()
+    }
+
     #[must_use]
     pub fn begin(&self, method: GrpcMethod) -> GrpcCall {
-        self.started.get_or_create(&method).inc();
-        GrpcCall { metrics: self.clone(), method, started_at: host_time(), code: CANCELED }
+        self.add_method(method).begin()
+    }
+
+    /// Makes the method appear in the metrics.
+    pub(crate) fn add_method(&self, method: GrpcMethod) -> Arc<MethodMetrics> {
+        Arc::new(MethodMetrics {
+            method,
+            started: self.started.get_or_create_owned(&method),
+            succeeded: self.handled.get_or_create_owned(&Handled::new(method, CODES[OK])),
+            handling: self.handling.get_or_create_owned(&method),
+            all: self.clone(),
+        })
+    }
+}
+
+/// The metrics of one method. A caller keeps them, because finding them by their labels is slow.
+#[derive(Debug)]
+pub(crate) struct MethodMetrics {
+    method: GrpcMethod,
+    started: Counter,
+    succeeded: Counter,
+    handling: Histogram,
+    all: GrpcMetrics,
+}
+
+impl MethodMetrics {
+    pub(crate) fn begin(self: &Arc<Self>) -> GrpcCall {
+        self.started.inc();
+        GrpcCall { metrics: Arc::clone(self), started_at: host_time(), code: CANCELED }
     }
 }
 
 /// A call in progress. Dropping it counts it as finished, with status `Canceled` unless `note_end` was called.
 #[derive(Debug)]
 pub struct GrpcCall {
-    metrics: GrpcMetrics,
-    method: GrpcMethod,
+    metrics: Arc<MethodMetrics>,
     started_at: Duration,
     code: usize,
 }
 
 impl GrpcCall {
     pub fn note_sent(&self, bytes: usize) {
-        self.metrics.sent.inc_by(bytes as u64);
+        self.metrics.all.sent.inc_by(bytes as u64);
     }
 
     pub fn note_end(&mut self, code: usize) {
@@ -137,11 +174,13 @@ impl GrpcCall {
 
 impl Drop for GrpcCall {
     fn drop(&mut self) {
-        let took = host_time().saturating_sub(self.started_at);
-        self.metrics.handling.get_or_create(&self.method).observe(took.as_secs_f64());
-        let GrpcMethod { grpc_type, grpc_service, grpc_method } = self.method;
-        let grpc_code = CODES.get(self.code).copied().unwrap_or(UNKNOWN);
-        self.metrics.handled.get_or_create(&Handled { grpc_type, grpc_service, grpc_method, grpc_code }).inc();
+        let MethodMetrics { method, succeeded, handling, all, .. } = &*self.metrics;
+        handling.observe(host_time().saturating_sub(self.started_at).as_secs_f64());
+        if self.code == OK {
+            succeeded.inc();
+        } else {
+            all.handled.get_or_create(&Handled::new(*method, CODES.get(self.code).copied().unwrap_or(UNKNOWN))).inc();
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use super::methods::{METHODS, MethodDef};
 use crate::api::headers::find_header;
 use crate::api::operation::OperationTotals;
-use crate::telemetry::grpc::{GrpcCall, GrpcMethod, GrpcMetrics};
+use crate::telemetry::grpc::{GrpcCall, GrpcMethod, GrpcMetrics, MethodMetrics};
 use axum::body::Body as Plain;
 use axum::extract::Request;
 use axum::response::Response;
@@ -11,14 +11,27 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::HeaderMap;
 use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 fn to_labels(method: &MethodDef) -> GrpcMethod {
     GrpcMethod { grpc_type: method.grpc_type, grpc_service: method.service_name(), grpc_method: method.name() }
 }
 
-pub(super) fn begin_call_metrics(metrics: &GrpcMetrics, method: &MethodDef) -> GrpcCall {
-    metrics.begin(to_labels(method))
+/// The metrics of each of `METHODS`, from its first call on.
+pub(super) struct MetricsByMethod(Box<[OnceLock<Arc<MethodMetrics>>]>);
+
+impl MetricsByMethod {
+    pub(super) fn new() -> Self {
+        Self(METHODS.iter().map(|_| OnceLock::new()).collect())
+    }
+
+    pub(super) fn begin_call(&self, metrics: &GrpcMetrics, method: &MethodDef) -> GrpcCall {
+        match METHODS.iter().zip(&self.0).find(|(known, _)| known.path == method.path) {
+            Some((_, slot)) => slot.get_or_init(|| metrics.add_method(to_labels(method))).begin(),
+            None => metrics.begin(to_labels(method)),
+        }
+    }
 }
 
 /// Returns the totals of each method that counts as traffic. They include calls through the JSON gateway.
@@ -30,8 +43,10 @@ pub(in crate::api) fn read_method_totals(metrics: &GrpcMetrics) -> impl Iterator
 }
 
 pub(super) fn count_received_bytes(request: Request, metrics: &GrpcMetrics) -> Request {
-    let metrics = metrics.clone();
-    let note = move |frame: &Frame<Bytes>| metrics.note_received(frame.data_ref().map_or(0, Bytes::len));
+    let received = metrics.received_bytes();
+    let note = move |frame: &Frame<Bytes>| {
+        received.inc_by(frame.data_ref().map_or(0, Bytes::len) as u64);
+    };
     request.map(|body| Plain::new(MeasuredBody { body, on_frame: note }))
 }
 

@@ -91,6 +91,7 @@ pub(super) struct Etcd {
     handler: GrpcHandler,
     relay: Option<Arc<Relay>>,
     reflection: Option<Reflection>,
+    method_metrics: call_metrics::MetricsByMethod,
     message_bytes_max: usize,
 }
 
@@ -124,7 +125,13 @@ impl Etcd {
     pub(super) fn new(state: Arc<State>, relay: Option<Arc<Relay>>) -> Self {
         let message_bytes_max = state.options.request_bytes_max.saturating_add(MESSAGE_OVERHEAD_BYTES);
         let door = GrpcHandler { service: state.service.clone(), state, url: None, trail: None };
-        Self { handler: door, relay, reflection: build_reflection_services(), message_bytes_max }
+        Self {
+            handler: door,
+            relay,
+            reflection: build_reflection_services(),
+            method_metrics: call_metrics::MetricsByMethod::new(),
+            message_bytes_max,
+        }
     }
 
     /// Handles a gRPC call to any service.
@@ -262,7 +269,7 @@ impl Etcd {
             };
         }
         let Some(method) = method else { return self.dispatch_to_service(request, access).await };
-        let counted = call_metrics::begin_call_metrics(metrics, method);
+        let counted = self.method_metrics.begin_call(metrics, method);
         let trail = audit::begin_audit_trail(self.handler.service(), method, &mut request);
         let answer = self.dispatch_to_service(call_metrics::count_received_bytes(request, metrics), access).await;
         if let Some(trail) = trail {
