@@ -32,6 +32,7 @@ stop() {
     trap - EXIT
     for id in "${pids[@]}"; do kill -TERM "$id" 2>/dev/null || true; done
     TENURE_LOCAL=$work/tenure scripts/cluster.sh down || true
+    [ ! -d "$work/other" ] || TENURE_LOCAL=$work/other scripts/cluster.sh down || true
     for id in "${pids[@]}"; do wait "$id" 2>/dev/null || true; done
     [ "$code" = 0 ] || tail -n 5 "$work"/*.log >&2 2>/dev/null || true
     rm -rf "$work"
@@ -69,6 +70,16 @@ start_tenure() {
     scripts/cluster.sh up "$count" >/dev/null
     tenure=
     for n in $(seq 1 "$count"); do tenure=$tenure${tenure:+,}127.0.0.1:$((base + 100 * (n - 1))); done
+}
+
+# A second cluster, of OTHER_BIN.
+other=
+start_other() {
+    local n base
+    base=$(free_base)
+    TENURE_BIN=$OTHER_BIN TENURE_LOCAL=$work/other CLIENT_PORT=$base PEER_PORT=$((base + 1)) \
+        scripts/cluster.sh up "$count" >/dev/null
+    for n in $(seq 1 "$count"); do other=$other${other:+,}127.0.0.1:$((base + 100 * (n - 1))); done
 }
 
 start_etcd() {
@@ -191,15 +202,21 @@ scenario() {
 
 # Through gRPC, of both.
 grpc() {
-    local name=$1 ours theirs
+    local name=$1 ours others='' theirs
     shift
     run "$tenure" "$@" --grpc
     ours=$(kept)
+    if [ -n "$other" ]; then
+        run "$other" "$@" --grpc
+        others=$(kept)
+    fi
     run "$etcd" "$@" --grpc
     theirs=$cpu
     row "$name" 'etcd, gRPC' >"$work/theirs"
     echo "$name|$ours $(kept)" >>"$work/pairs"
+    [ -z "$other" ] || echo "$name (OTHER_BIN)|$others $(kept)" >>"$work/pairs"
     told "$name" 'Tenure, gRPC' "$theirs" "$ours"
+    [ -z "$other" ] || told "$name" 'OTHER_BIN, gRPC' "$theirs" "$others"
     cat "$work/theirs"
 }
 
@@ -326,6 +343,7 @@ if [ "$mode" = join ]; then
     exit "$bad"
 fi
 seconds=${amount:-10}
+[ "$mode" != etcd ] || [ -z "${OTHER_BIN:-}" ] || start_other
 [ "$mode" != etcd ] || start_etcd
 header
 for _ in $(seq 1 "${ROUNDS:-1}"); do

@@ -26,6 +26,7 @@ all servers together.
                   joins that gets them as a snapshot, while clients write at a steady rate
 
   TENURE_BIN    the binary, such as the one from `scripts/package.py --pgo`; without it, the build described above
+  OTHER_BIN     with --against-etcd: a second binary of Tenure, which takes turns too in the gRPC scenarios
   ETCD_BIN      the binary of etcd (`etcd` on the PATH)
   TENURE_URL    a running node, or several separated by commas, to load instead of fresh ones
   ROUNDS        how many times --against-etcd goes through its scenarios (1)

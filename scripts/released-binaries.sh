@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Prints the paths of the released binaries, separated by colons, for use as TENURE_RELEASED.
+# Prints the paths of the released binaries, separated by colons, for use as TENURE_RELEASED. With --last-optimised,
+# it prints only the last release, built with the profile `release`.
 #
 # They are kept in target/ci/released. A missing one is unpacked from ../shared/released/COMMIT if it is there, and is
 # otherwise built from the commit that tests/released/VERSION/commit names.
@@ -7,6 +8,10 @@ set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 
 released=$(readlink -m "${CARGO_TARGET_DIR:-target}/ci/released")
+folders=(tests/released/*/) profile=dev output=debug suffix=
+if [ "${1:-}" = --last-optimised ]; then
+    folders=("$(printf '%s\n' "${folders[@]}" | sort -V | tail -n 1)") profile=release output=release suffix=-optimised
+fi
 # Build outside the repository, or Cargo would treat the old sources as part of the current workspace.
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/tenure-released.XXXXXX")
 trap 'rm -rf "$scratch"' EXIT
@@ -21,15 +26,16 @@ build_commit() {
     mkdir "$sources"
     # Cargo compares modification times, so the files must not get the commit's date.
     git archive "$1" | tar -x --touch -C "$sources"
-    (cd "$sources" && CARGO_TARGET_DIR=$released/target CARGO_INCREMENTAL=0 cargo build --quiet --locked --bin tenure)
-    cp "$released/target/debug/tenure" "$2"
+    (cd "$sources" && CARGO_TARGET_DIR=$released/target CARGO_INCREMENTAL=0 \
+        cargo build --quiet --locked --profile "$profile" --package tenure --bin tenure)
+    cp "$released/target/$output/tenure" "$2"
 }
 
 mkdir -p "$released"
 paths=
-for folder in tests/released/*/; do
+for folder in "${folders[@]}"; do
     version=$(basename "$folder") commit=$(cat "$folder/commit")
-    binary=$released/tenure-$version packed=../shared/released/${commit:0:7}/tenure-$(uname -m)-linux.zst
+    binary=$released/tenure-$version$suffix packed=../shared/released/${commit:0:7}/tenure-$(uname -m)-linux.zst
     if [ ! -x "$binary" ]; then
         if [ -e "$packed" ] && command -v zstd >/dev/null; then
             zstd -dfq "$packed" -o "$binary.new"

@@ -1,0 +1,18 @@
+# shellcheck shell=bash
+# No request takes over 3 % more instructions than in the last release. For changes to the path of a put or a get.
+
+prepare() {
+    install_c_compiler
+    require_program python3 python3
+    require_program valgrind valgrind
+    require_program strace strace
+    # Without zstd, a packed binary is ignored and built again.
+    install_program zstd zstd || true
+    scripts/released-binaries.sh --last-optimised >"$RUN_DIR/last-release"
+    # Without --package, tokio would get a feature that only the tests need.
+    cargo build --quiet --locked --release --package tenure
+}
+
+check() {
+    scripts/count-costs.py --ratio-max 1.03 "$(cat "$RUN_DIR/last-release")" "$TARGET/release/tenure"
+}

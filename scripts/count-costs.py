@@ -1,0 +1,332 @@
+#!/usr/bin/env python3
+"""Counts what one request costs a member, in units that do not depend on the machine's speed.
+
+For a put, a get, a compare-and-swap and a watch event, over REST and gRPC, it counts instructions, allocations, copied
+bytes, system calls and context switches. With two binaries, it also prints the ratios of the second to the first.
+
+One client sends one request at a time, so every batch has the same size. Each workload runs once briefly and once for
+longer. The difference leaves out what connecting costs, and what an idle member does in that time is subtracted.
+
+Needs Linux, valgrind, strace and optimised binaries. Allocations are counted only in a binary with symbols, and copied
+bytes only in one that is linked dynamically. System calls and context switches depend on timing, and need a quiet machine.
+"""
+
+import argparse
+import ctypes
+import json
+import os
+import platform
+import re
+import shutil
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+INSTRUCTIONS, ALLOCATIONS, COPIED, SYSTEM_CALLS, SWITCHES = UNITS = (
+    "instructions",
+    "allocations",
+    "bytes copied",
+    "system calls",
+    "context switches",
+)
+START_TIMEOUT_S = 120
+IDLE_S = 3
+# Slow timers keep the heartbeats few, and let no election start although valgrind slows the members down.
+TIMERS = ["--heartbeat", "1s", "--election-timeout", "5s..6s"]
+CALLGRIND = ["valgrind", "--tool=callgrind", "--compress-strings=no"]
+DHAT = ["valgrind", "--tool=dhat", "--mode=copy", "--num-callers=1", "--dhat-out-file=/dev/null"]
+# Under valgrind, reading the clock becomes a system call, so those are counted without it.
+STRACE = ["strace", "--daemonize", "--follow-forks", "--quiet=all", "--signal=none", "--output=trace"]
+# Rust reaches mimalloc through these functions.
+ALLOCATING_CALL = re.compile(r"^cfn=mi_(?:malloc|zalloc|realloc)_aligned\ncalls=(\d+)", re.MULTILINE)
+
+Costs = dict[str, float]
+
+
+@dataclass(frozen=True)
+class Workload:
+    """The arguments of `tenure bench`: those of both runs, and those that make a run short or long."""
+
+    name: str
+    arguments: str
+    short: str
+    long: str
+
+
+KEYS = "--keys sequential --key-space 100"
+WORKLOADS = [
+    Workload("put REST", f"put -c 1 {KEYS}", "-n 100", "-n 1100"),
+    Workload("put gRPC", f"put --grpc -c 1 --clients 1 {KEYS}", "-n 100", "-n 1100"),
+    Workload("get REST", f"get --no-fill -c 1 {KEYS}", "-n 100", "-n 3100"),
+    Workload("get gRPC", f"get --no-fill --grpc -c 1 --clients 1 {KEYS}", "-n 100", "-n 3100"),
+    Workload("cas REST", "cas -c 1", "-d 300ms", "-d 3s"),
+    Workload("cas gRPC", "cas --grpc -c 1", "-d 300ms", "-d 3s"),
+    # An event includes its share of the put, which is a fiftieth.
+    Workload("event REST", "watch --streams 50 --rate 20", "-d 300ms", "-d 4s"),
+    Workload("event gRPC", "watch --grpc --streams 5 --watches-per-stream 10 --rate 20", "-d 300ms", "-d 4s"),
+]
+
+
+def hide_real_auxiliary_vector() -> None:
+    """Makes prctl(PR_GET_AUXV) fail in this process and its children, so that rustix reads /proc/self/auxv instead.
+
+    valgrind emulates only that file. The real vector names a vDSO that valgrind has unmapped, and a member would crash.
+    """
+    prctl = {"x86_64": 157, "aarch64": 167}[platform.machine()]
+    load, jump_if_equal, finish = 0x20, 0x15, 0x06
+    get_auxv, fail_with_einval, allow = 0x41555856, 0x00050016, 0x7FFF0000
+    steps = [
+        (load, 0, 0, 0),  # The number of the system call.
+        (jump_if_equal, 0, 3, prctl),
+        (load, 0, 0, 16),  # Its first argument.
+        (jump_if_equal, 0, 1, get_auxv),
+        (finish, 0, 0, fail_with_einval),
+        (finish, 0, 0, allow),
+    ]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+    program = struct.pack("HP", len(steps), ctypes.addressof(code))
+    set_no_new_privileges, set_seccomp, mode_filter = 38, 22, 2
+    libc = ctypes.CDLL(None, use_errno=True)
+    if libc.prctl(set_no_new_privileges, 1, 0, 0, 0) or libc.prctl(set_seccomp, mode_filter, program, 0, 0):
+        raise OSError(ctypes.get_errno(), "cannot install a seccomp filter")
+
+
+def find_free_addresses(count: int) -> list[str]:
+    with ExitStack() as sockets:
+        listeners = [sockets.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners]
+
+
+@dataclass(frozen=True)
+class Setup:
+    """What to measure. All binaries get their requests from the same client."""
+
+    binary: Path
+    client: Path
+    members: int
+
+
+class Cluster:
+    """Fresh members, each in a folder of its own. Requests go to the leader."""
+
+    def __init__(self, setup: Setup, root: Path, tool: list[str]) -> None:
+        self.client = setup.client
+        addresses = find_free_addresses(2 * setup.members)
+        self.addresses, peers = addresses[: setup.members], addresses[setup.members :]
+        self.folders = [root / f"n{number}" for number in range(setup.members)]
+        initial = ",".join(f"{folder.name}=http://{peer}" for folder, peer in zip(self.folders, peers))
+        # A member on one core has one worker thread, whatever the machine.
+        cores = sorted(os.sched_getaffinity(0))
+        self.processes: list[subprocess.Popen[bytes]] = []
+        for number, (folder, address, peer) in enumerate(zip(self.folders, self.addresses, peers)):
+            folder.mkdir()
+            command = ["taskset", "--cpu-list", str(cores[number % len(cores)]), *tool, str(setup.binary), "serve"]
+            command += ["--name", folder.name, "--listen-client", address, "--listen-peer", peer, *TIMERS]
+            with (folder / "log").open("w") as log:
+                self.processes.append(
+                    subprocess.Popen([*command, "--initial-cluster", initial], cwd=folder, stderr=log)
+                )
+        self.leader = ""
+        # The sum of callgrind's dumps. It starts again at zero after each.
+        self.dumped: Counter[str] = Counter()
+
+    def wait_for_leader(self) -> None:
+        deadline = time.monotonic() + START_TIMEOUT_S
+        while not (leaders := [address for address in self.addresses if is_ready_leader(address)]):
+            if time.monotonic() > deadline or any(process.poll() is not None for process in self.processes):
+                sys.exit(f"the members did not start:\n{self.read_logs()}")
+            time.sleep(0.2)
+        self.leader = leaders[0]
+
+    def read_logs(self) -> str:
+        return "".join((folder / "log").read_text() for folder in self.folders)
+
+    def run(self, workload: Workload, length: str) -> int:
+        """Runs a workload, and returns the number of operations or events."""
+        command = [str(self.client), "--endpoints", self.leader, "--output", "json", "bench"]
+        done = subprocess.run(
+            [*command, *workload.arguments.split(), *length.split()], capture_output=True, check=False
+        )
+        report = json.loads(done.stdout) if done.returncode == 0 else {}
+        count = report.get("delivered", report.get("operations"))
+        if not count or report.get("errors"):
+            sys.exit(f"{workload.name} failed: {done.stdout.decode()}{done.stderr.decode()}")
+        return int(count)
+
+    def stop(self) -> None:
+        """Shuts the members down, which lets valgrind print its totals."""
+        for process in self.processes:
+            process.terminate()
+        for process in self.processes:
+            process.wait()
+
+    def read_callgrind(self) -> Counter[str]:
+        for process, folder in zip(self.processes, self.folders):
+            subprocess.run(["vgdb", f"--pid={process.pid}", "dump"], check=True, capture_output=True)
+            for dump in folder.glob("callgrind.out.*.*"):
+                text = dump.read_text(errors="replace")
+                dump.unlink()
+                self.dumped[INSTRUCTIONS] += int(text.rpartition("totals:")[2])
+                self.dumped[ALLOCATIONS] += sum(map(int, ALLOCATING_CALL.findall(text)))
+        return self.dumped.copy()
+
+    def read_system_calls(self) -> Counter[str]:
+        # A call that another thread interrupts takes two lines.
+        traces = [(folder / "trace").read_bytes() for folder in self.folders]
+        return Counter({SYSTEM_CALLS: sum(trace.count(b"\n") - trace.count(b" resumed>") for trace in traces)})
+
+    def read_context_switches(self) -> Counter[str]:
+        total = 0
+        for process in self.processes:
+            for status in Path(f"/proc/{process.pid}/task").glob("*/status"):
+                # A thread may end meanwhile.
+                with suppress(OSError):
+                    total += sum(map(int, re.findall(r"ctxt_switches:\s+(\d+)", status.read_text())))
+        return Counter({SWITCHES: total})
+
+
+def is_ready_leader(address: str) -> bool:
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        with direct.open(f"http://{address}/readyz", timeout=5), direct.open(f"http://{address}/v1/status") as status:
+            return bool(json.load(status)["is_leader"])
+    except OSError:
+        return False
+
+
+@contextmanager
+def start_cluster(setup: Setup, tool: list[str]) -> Iterator[Cluster]:
+    """Starts the members under a tool, and writes the keys that the gets read."""
+    with tempfile.TemporaryDirectory() as root:
+        cluster = Cluster(setup, Path(root), tool)
+        try:
+            cluster.wait_for_leader()
+            cluster.run(WORKLOADS[0], WORKLOADS[0].short)
+            yield cluster
+        finally:
+            for process in cluster.processes:
+                process.kill()
+                process.wait()
+
+
+def measure(cluster: Cluster, workloads: list[Workload], read: Callable[[], Counter[str]]) -> dict[str, Costs]:
+    """Returns each workload's costs for one operation. `read` returns the totals so far."""
+
+    def sample(work: Callable[[], int]) -> tuple[Counter[str], int, float]:
+        before, begun = read(), time.monotonic()
+        operations = work()
+        seconds = time.monotonic() - begun
+        return read() - before, operations, seconds
+
+    def wait(seconds: float) -> int:
+        time.sleep(seconds)
+        return 0
+
+    # valgrind translates code when it first runs, and the member sets some things up on first use.
+    for workload in workloads:
+        cluster.run(workload, workload.short)
+    idle, _, idle_seconds = sample(lambda: wait(IDLE_S))
+    costs = {}
+    for workload in workloads:
+        short, few, short_seconds = sample(partial(cluster.run, workload, workload.short))
+        long, many, long_seconds = sample(partial(cluster.run, workload, workload.long))
+        idle_share = (long_seconds - short_seconds) / idle_seconds
+        costs[workload.name] = {
+            unit: (long[unit] - short[unit] - idle[unit] * idle_share) / (many - few) for unit in +long
+        }
+    return costs
+
+
+def count_instructions(setup: Setup, workloads: list[Workload]) -> dict[str, Costs]:
+    with start_cluster(setup, CALLGRIND) as cluster:
+        return measure(cluster, workloads, cluster.read_callgrind)
+
+
+def count_system_calls(setup: Setup, workloads: list[Workload]) -> dict[str, Costs]:
+    with start_cluster(setup, STRACE) as cluster:
+        return measure(cluster, workloads, cluster.read_system_calls)
+
+
+def count_context_switches(setup: Setup, workloads: list[Workload]) -> dict[str, Costs]:
+    with start_cluster(setup, []) as cluster:
+        return measure(cluster, workloads, cluster.read_context_switches)
+
+
+def count_copied_bytes(setup: Setup, workloads: list[Workload]) -> dict[str, Costs]:
+    """DHAT reports only when a program ends, so each run needs members of its own."""
+
+    def run(workload: Workload, length: str) -> tuple[int, int]:
+        with start_cluster(setup, DHAT) as cluster:
+            operations = cluster.run(workload, length)
+            cluster.stop()
+            totals = re.findall(r"Total: +([\d,]+) bytes", cluster.read_logs())
+        return sum(int(total.replace(",", "")) for total in totals), operations
+
+    costs: dict[str, Costs] = {}
+    for workload in workloads:
+        (short, few), (long, many) = run(workload, workload.short), run(workload, workload.long)
+        costs[workload.name] = {COPIED: (long - short) / (many - few)} if long else {}
+    return costs
+
+
+def format_cell(values: list[float | None]) -> str:
+    cell = " → ".join("–" if value is None else f"{value:,.{0 if value >= 1000 else 2}f}" for value in values)
+    first, last = values[0], values[-1]
+    return f"{cell} ({last / first:.3f})" if len(values) > 1 and first and last else cell
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("binary", type=Path, help="the program `tenure`")
+    parser.add_argument("other", type=Path, nargs="?", help="a second binary, to compare with the first")
+    parser.add_argument("--members", type=int, choices=(1, 3), default=1, help="the costs are summed over all members")
+    parser.add_argument("--only", default="", metavar="REGEX", help="run only the workloads whose names match")
+    parser.add_argument("--quick", action="store_true", help="count only instructions and allocations")
+    parser.add_argument(
+        "--ratio-max", type=float, metavar="RATIO", help="fail if the second binary needs more instructions than this"
+    )
+    asked = parser.parse_args()
+    binaries = [path.resolve() for path in (asked.binary, asked.other) if path]
+    workloads = [workload for workload in WORKLOADS if re.search(asked.only, workload.name)]
+    if not workloads:
+        parser.error(f"--only: the workloads are {', '.join(workload.name for workload in WORKLOADS)}")
+    if asked.ratio_max and not asked.other:
+        parser.error("--ratio-max needs two binaries")
+    for program in ("valgrind", "vgdb", "strace", "taskset", *binaries):
+        if not shutil.which(program):
+            parser.error(f"{program} is missing or cannot be run")
+
+    hide_real_auxiliary_vector()
+    for name in [name for name in os.environ if name.startswith("TENURE_")]:
+        del os.environ[name]
+    counters = [count_instructions]
+    if not asked.quick:
+        counters += [count_copied_bytes, count_system_calls, count_context_switches]
+    results: dict[str, list[Costs]] = {workload.name: [{} for _ in binaries] for workload in workloads}
+    for position, binary in enumerate(binaries):
+        for count in counters:
+            print(f"{binary}: {count.__name__.replace('_', ' ')}", file=sys.stderr)
+            for name, costs in count(Setup(binary, binaries[-1], asked.members), workloads).items():
+                results[name][position] |= costs
+
+    print(f"| | {' | '.join(UNITS)} |\n|---|{'---:|' * len(UNITS)}")
+    for name, sides in results.items():
+        print(f"| {name} | {' | '.join(format_cell([side.get(unit) for side in sides]) for unit in UNITS)} |")
+    ratios = {name: sides[-1][INSTRUCTIONS] / sides[0][INSTRUCTIONS] for name, sides in results.items()}
+    if too_high := [name for name, ratio in ratios.items() if asked.ratio_max and ratio > asked.ratio_max]:
+        sys.exit(f"more than {asked.ratio_max} times the instructions: {', '.join(too_high)}")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
