@@ -80,7 +80,12 @@ pub(in crate::node) fn load_out_of_service_reason(
     data_dir: &Path,
     forming: &Forming,
 ) -> Result<Option<String>, NodeError> {
-    let Ok(reason) = crate::env::read_small_text(data_dir.join(FILE)) else { return Ok(None) };
+    let reason = match crate::env::read_small_text(data_dir.join(FILE)) {
+        Ok(reason) => reason,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        // The file's presence is what counts. Ignoring it would put the mistaken store back in service.
+        Err(error) => format!("this store was taken out of service, and the reason in {FILE} cannot be read: {error}"),
+    };
     if *forming != Forming::Alone {
         return Err(setting_error(format!(
             "{} holds a separate store that was created by mistake\nhint: empty that directory, then run this command \
@@ -157,5 +162,18 @@ impl Guard {
         if let Some(Err(error)) = saved.await {
             tracing::error!(%error, "{FILE} could not be written: this store would serve again after a restart");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreadable_marker_keeps_the_store_out_of_service() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(load_out_of_service_reason(dir.path(), &Forming::Alone).unwrap(), None);
+        std::fs::write(dir.path().join(FILE), b"\xff").unwrap();
+        assert!(load_out_of_service_reason(dir.path(), &Forming::Alone).unwrap().is_some());
     }
 }

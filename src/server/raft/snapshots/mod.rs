@@ -66,6 +66,8 @@ pub(crate) struct Snapshots {
     newest: watch::Sender<Option<LogPosition>>,
     /// Whether the state is suspected of divergence, and so should not be written to a snapshot.
     suspect: AtomicBool,
+    /// Whether the last attempt to write `suspect` to disk failed.
+    is_suspect_unsaved: AtomicBool,
     /// The damaged snapshots that the start did without.
     skipped_at_start: Mutex<BTreeSet<PathBuf>>,
     /// Whether damage is being repaired. A snapshot would fail.
@@ -191,6 +193,7 @@ impl Snapshots {
             due: Notify::new(),
             newest: watch::Sender::new(None),
             suspect: AtomicBool::new(false),
+            is_suspect_unsaved: AtomicBool::new(false),
             skipped_at_start: Mutex::default(),
             is_held_back: AtomicBool::new(false),
             outdated_marks: AtomicU64::new(0),
@@ -354,11 +357,14 @@ impl Snapshots {
 
     /// Records on disk whether this member's state, and any snapshot built from it, is suspected of divergence.
     pub(crate) async fn store_suspect_flag(&self, suspect: bool) {
-        if self.suspect.swap(suspect, Ordering::SeqCst) == suspect {
+        let has_changed = self.suspect.swap(suspect, Ordering::SeqCst) != suspect;
+        let has_failed_before = self.is_suspect_unsaved.swap(false, Ordering::SeqCst);
+        if !has_changed && !has_failed_before {
             return;
         }
         let store = self.store.clone();
         if let Err(fault) = self.run_blocking(move || store.set_suspect(suspect)).await {
+            self.is_suspect_unsaved.store(true, Ordering::SeqCst);
             tracing::warn!(%fault, "failed to record on disk whether this member's state may have diverged");
         }
     }
