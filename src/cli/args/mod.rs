@@ -82,12 +82,12 @@ impl Cli {
         definition = detach_env_vars(definition, |arg| {
             arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty())
         });
-        definition = overview::with_overview(definition);
-        OFFLINE_COMMANDS.into_iter().fold(definition, |definition, name| {
-            definition.mut_subcommand(name, |command| {
-                command
-                    .mut_args(|arg| if arg.get_help_heading() == Some(CLIENT_OPTIONS) { arg.hide(true) } else { arg })
-            })
+        overview::with_overview(definition).mut_subcommands(|command| match command.get_name() {
+            name if OFFLINE_COMMANDS.contains(&name) => command
+                .mut_args(|arg| if arg.get_help_heading() == Some(CLIENT_OPTIONS) { arg.hide(true) } else { arg }),
+            // The client options are what a context saves.
+            "context" => command,
+            _ => overview::with_client_options_named(command),
         })
     }
 }
@@ -328,6 +328,14 @@ mod tests {
         assert!(!help("serve").unwrap().contains("--endpoints"));
         assert!(help("serve").unwrap().contains("--data-dir"));
         assert!(help("get").unwrap().contains("--endpoints"));
+    }
+
+    #[test]
+    fn client_options_are_explained_only_in_the_overview() {
+        let mut root = Cli::build_command();
+        assert!(root.render_long_help().to_string().contains("TENURE_ENDPOINTS"));
+        let put = root.find_subcommand_mut("put").unwrap().render_long_help().to_string();
+        assert!(put.contains("--timeout") && !put.contains("TENURE_ENDPOINTS") && put.lines().count() < 60, "{put}");
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! The output of `tenure --help`: one line for each command, grouped by topic, with a newcomer's commands first.
+//! The output of `tenure --help`: one line for each command, grouped by topic, with a newcomer's commands first. It
+//! also explains the client options, which the help of a command only names.
 //!
 //! Clap cannot group subcommands, so this module writes the list into the help template. The descriptions still come
 //! from the commands' own definitions.
@@ -49,13 +50,11 @@ pub(super) fn with_overview(root: Command) -> Command {
         let commands = names.split(' ').filter_map(|name| root.find_subcommand(name));
         write_section(&mut text, &root, heading, &commands.map(describe_command).collect::<Vec<_>>());
     }
-    for (heading, is_for_clients) in [(CLIENT_OPTIONS, true), ("Options", false)] {
-        let options = root.get_arguments().filter(|arg| arg.is_global_set() == is_for_clients);
-        write_section(&mut text, &root, heading, &options.map(describe_option).collect::<Vec<_>>());
-    }
+    write_section(&mut text, &root, CLIENT_OPTIONS, &[]);
+    text.push_str("{options}\n");
     write_section(&mut text, &root, "Exit codes", &[]);
     text.push_str(&format!("{EXIT_CODES}\n{CLOSING}"));
-    root.help_template(text)
+    root.help_template(text).max_term_width(80)
 }
 
 struct Row {
@@ -72,12 +71,21 @@ fn describe_command(command: &Command) -> Row {
     Row { name: format!("{:<10}", command.get_name()), summary: summary + &alias }
 }
 
-fn describe_option(option: &Arg) -> Row {
-    let short = option.get_short().map_or_else(|| "   ".to_owned(), |letter| format!("-{letter},"));
-    let help = option.get_help().map(ToString::to_string).unwrap_or_default();
-    // Defaults and other details are left to the help of each command.
-    let summary = help.split(" [").next().and_then(|text| text.split(" (see").next()).unwrap_or_default();
-    Row { name: format!("{short} {option}"), summary: summary.to_owned() }
+/// Names the client options in one line of the help of `command` and its subcommands, instead of explaining them.
+pub(super) fn with_client_options_named(command: Command) -> Command {
+    let is_shared = |arg: &Arg| arg.is_global_set() && arg.get_help_heading() == Some(CLIENT_OPTIONS);
+    let names = command.get_arguments().filter(|arg| is_shared(arg)).filter_map(Arg::get_long);
+    let names: Vec<String> = names.map(|name| format!("--{name}")).collect();
+    if names.is_empty() {
+        return command;
+    }
+    let line = format!("{CLIENT_OPTIONS} (see `tenure --help`): {}", names.join(", "));
+    let closing = command.get_after_help().map_or(line.clone(), |own| format!("{line}\n\n{own}"));
+    // `hide` would also take them out of the completions and the manual pages.
+    command
+        .mut_args(|arg| if is_shared(&arg) { arg.hide_short_help(true).hide_long_help(true) } else { arg })
+        .after_help(closing)
+        .mut_subcommands(with_client_options_named)
 }
 
 fn write_section(text: &mut StyledStr, root: &Command, heading: &str, rows: &[Row]) {

@@ -94,7 +94,7 @@ pub(crate) struct Revert {
     /// Only show what would change
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Do not ask for confirmation
+    /// Do not ask for confirmation, which `revert` does only on a terminal
     #[arg(short, long)]
     pub(crate) yes: bool,
     #[command(flatten)]

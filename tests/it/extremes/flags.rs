@@ -1,7 +1,7 @@
 //! Gives extreme values to every argument of every client command.
 
 use super::{Quantity, assert_no_failures, find_panic, find_server_panic, read_table};
-use crate::released::flags::parse_subcommands;
+use crate::released::flags::{parse_subcommands, read_overview, with_client_options};
 use crate::support::binary_path;
 use crate::support::rest_client::start_node;
 use futures_util::{StreamExt, future, stream};
@@ -51,10 +51,11 @@ fn parse_argument(command: &str, entry: &str) -> Option<Argument> {
 /// Walks the tree of commands through their help texts.
 async fn list_arguments() -> Vec<Argument> {
     let (mut arguments, mut level) = (Vec::new(), vec![String::new()]);
+    let overview = read_overview(&binary_path());
     while !level.is_empty() {
         let helps = stream::iter(std::mem::take(&mut level)).map(async |command| {
             let output = Command::new(binary_path()).args(command.split_whitespace()).arg("--help").output().await;
-            (command, String::from_utf8(output.unwrap().stdout).unwrap())
+            (command, with_client_options(String::from_utf8(output.unwrap().stdout).unwrap(), &overview))
         });
         for (command, help) in helps.buffered(CONCURRENT_COMMANDS).collect::<Vec<_>>().await {
             let names = parse_subcommands(&help).filter(|name| !SERVER_COMMANDS.contains(name));

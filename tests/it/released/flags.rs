@@ -6,11 +6,30 @@ use crate::support::binary_path;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
+use std::sync::OnceLock;
 
 /// Maps each command to its flags, written as the help shows them: `-w, --wait <DURATION>`.
 pub(crate) type FlagsByCommand = BTreeMap<String, BTreeSet<String>>;
 
+/// Replaces the line of a command's help that names the client options with their entries in the overview.
+pub(crate) fn with_client_options(help: String, overview: &str) -> String {
+    let Some((own, rest)) = help.split_once("\nClient options (see `tenure --help`): ") else { return help };
+    let named: Vec<&str> = rest.split("\n\n").next().unwrap().split([',', ' ', '\n']).collect();
+    let entries = overview.lines().filter(|line| !line.starts_with("        "));
+    let entries = entries.filter(|line| parse_flag_names(line).any(|name| named.contains(&name)));
+    format!("{own}\n{}\n", Vec::from_iter(entries).join("\n"))
+}
+
+pub(crate) fn read_overview(binary: &Path) -> String {
+    run_help(binary, "")
+}
+
 fn read_help_text(binary: &Path, command: &str) -> String {
+    static OVERVIEW: OnceLock<String> = OnceLock::new();
+    with_client_options(run_help(binary, command), OVERVIEW.get_or_init(|| read_overview(binary)))
+}
+
+fn run_help(binary: &Path, command: &str) -> String {
     let output = Command::new(binary).args(command.split_whitespace()).arg("--help").output().unwrap();
     assert!(output.status.success(), "tenure {command} --help: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
