@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Walks through the runbooks of docs/on-call.md, and through turning on TLS and authentication.
+"""Walks through the runbooks of on-call.md, restoring.md and upgrading.md, and turning on TLS and authentication.
 
 Each runbook gets three fresh members in network namespaces, with the settings of docs/production.md, and a writer
 whose acknowledged writes are checked at the end. Commands go to standard error, results to standard output.
