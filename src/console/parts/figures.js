@@ -12,8 +12,8 @@ import { Icon } from "./icon.js";
 export const Badge = ({ tone, icon, dot, children }) =>
   html`<span class=${`badge ${tone ?? ""}`}>${dot && html`<span class="dot"></span>`}${icon && html`<${Icon} name=${icon} />`}${children}</span>`;
 
-/** A namespace's colour. It also names the colour, for users who cannot tell colours apart. @param {{ color: string }} props */
-export const ColorBadge = ({ color }) => html`<span class="badge color-badge" data-color=${color} title="The color of this namespace">${color}</span>`;
+/** A namespace's name in its colour. @param {{ name: string, color: string }} props */
+export const ColorBadge = ({ name, color }) => html`<span class="badge color-badge" data-color=${color}><span class="truncate">${name}</span></span>`;
 
 /** A headline figure. Put several into an element with the class `stats`. @param {{ label: string, value: Children, icon?: import("./icon.js").IconName, children?: Children }} props */
 export const Stat = ({ label, value, icon, children }) => html`<div class="card stat">

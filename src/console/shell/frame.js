@@ -29,8 +29,7 @@ export function Frame({ page, me, children }) {
       <button type="button" class="button skip" onClick=${() => document.querySelector("main")?.focus()}>Skip to content</button>
       <span class="menu-button"><${Button} kind="quiet" icon=${isMenuOpen ? "x" : "menu"} label="Menu" aria-expanded=${isMenuOpen} onClick=${() => setMenuOpen(!isMenuOpen)} /></span>
       <a class="brand" href="#/" aria-label="Tenure"><img src="icon.svg" alt="" width="26" height="26" /><span>Tenure</span></a>
-      <${NamespaceChooser} current=${me.namespace} />
-      ${me.namespace_color && html`<${ColorBadge} color=${me.namespace_color} />`}
+      <${NamespaceChooser} current=${me.namespace} color=${me.namespace_color} />
       <span class="grow"></span>
       <${ConnectionBadge} />
       <span class="wide-only"><${Button} kind="quiet" icon="keyboard" label="Keyboard shortcuts" onClick=${() => setShowsShortcuts(true)} /></span>
@@ -50,17 +49,17 @@ export function Frame({ page, me, children }) {
   </div>`;
 }
 
-/** @param {{ current: string }} props */
-function NamespaceChooser({ current }) {
+/** @param {{ current: string, color?: string }} props */
+function NamespaceChooser({ current, color }) {
   const { names, reload } = useNamespaceNames();
   const choose = (/** @type {{ currentTarget: HTMLSelectElement }} */ event) => chooseNamespace(event.currentTarget.value);
   return html`<span class="namespace" title="Namespace">
     <${Icon} name="layers" />
     ${names.length > 0
-      ? html`<select aria-label="Current namespace" value=${current} onChange=${choose} onFocus=${reload}>
+      ? html`<select class=${color && "color-badge"} aria-label="Current namespace" value=${current} onChange=${choose} onFocus=${reload}>
           ${[...new Set([...names, current])].map((name) => html`<option key=${name}>${name}</option>`)}
         </select>`
-      : html`<span class="truncate">${current}</span>`}
+      : color ? html`<${ColorBadge} name=${current} color=${color} />` : html`<span class="truncate">${current}</span>`}
   </span>`;
 }
 

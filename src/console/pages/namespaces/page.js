@@ -120,8 +120,7 @@ function NamespaceTable({ rows, current, actions, groupCell }) {
   const columns = [
     { title: "Name", cell: ({ name, color, revision, stopped, unavailable }) => html`
       <div class="row">
-        <strong>${name}</strong>
-        ${color && html`<${ColorBadge} color=${color} />`}
+        ${color ? html`<${ColorBadge} name=${name} color=${color} />` : html`<strong>${name}</strong>`}
         ${name === current && html`<${Badge} tone="accent">current<//>`}
         ${stopped && html`<${Badge} tone="bad" dot>read-only until a backup is restored<//>`}
         ${unavailable && html`<${Badge} tone="bad" dot>unavailable<//>`}

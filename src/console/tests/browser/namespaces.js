@@ -74,7 +74,7 @@ test("a namespace's colour is set in its dialog, and marks the frame for every u
   await field(dialog, "Name").fill("prod");
   await field(dialog, "Color").selectOption("red");
   await button(dialog, "Create").click();
-  await row(page, "prod").getByText("red", { exact: true }).waitFor();
+  await row(page, "prod").locator(".color-badge[data-color=red]").getByText("prod", { exact: true }).waitFor();
   assert.equal(await page.locator(".top[data-color]").count(), 0);
 
   await suite.api("POST", "/v1/users?ns=prod", { name: "pat", password: "patpw" });
@@ -82,13 +82,17 @@ test("a namespace's colour is set in its dialog, and marks the frame for every u
   const backgrounds = new Set();
   for (const color of ["orange", "yellow", "green", "blue", "purple", "red"]) {
     await suite.api("PATCH", "/v1/namespaces/prod", { color });
-    await own.getByRole("banner").getByText(color, { exact: true }).waitFor();
+    await own.getByRole("banner").locator(`.color-badge[data-color=${color}]`).getByText("prod", { exact: true }).waitFor();
     backgrounds.add(await own.getByRole("banner").evaluate((top) => getComputedStyle(top).backgroundColor));
     await checkAccessibility(own);
   }
   assert.equal(backgrounds.size, 6);
+  assert.doesNotMatch(await own.locator("body").innerText(), /\bred\b/i);
+  await field(page, "Current namespace").selectOption("prod");
+  await page.locator("select.color-badge").waitFor();
+  await checkAccessibility(page);
 
-  await row(page, "prod").getByText("red", { exact: true }).waitFor();
+  await row(page, "prod").locator(".color-badge[data-color=red]").getByText("prod", { exact: true }).waitFor();
   await button(page, "Edit prod").click();
   assert.equal(await field(dialog, "Color").inputValue(), "red");
   await field(dialog, "Color").selectOption("");
