@@ -34,6 +34,22 @@ export function readableParts(below) {
   return withoutOverlaps(granted.filter(isBelow), keys.filter(isBelow));
 }
 
+/**
+ * Returns how the name of a new key in a folder should begin: with the folder, or else with the first part of it that
+ * the user may write. It is `undefined` if there is no such part. Rules for binary keys are left out.
+ * @param {string} folder
+ */
+export function findWritablePrefix(folder) {
+  const rules = rulesFor("write");
+  const covers = (/** @type {Rule} */ rule) => rule.all || (rule.prefix !== undefined && folder.startsWith(rule.prefix)) || rangeHoldsFirstKey(rule, folder);
+  if (isRoot() || rules.some(covers)) return folder;
+  const parts = rules.flatMap(({ prefix, key, start }) => prefix ?? key ?? start ?? []);
+  return parts.sort().find((part) => part.startsWith(folder) && (folder !== "" || !part.startsWith("_tenure/")));
+}
+
+/** Whether a rule's range holds the first key with this prefix. @param {Rule} rule @param {string} prefix */
+const rangeHoldsFirstKey = ({ start, end }, prefix) => start !== undefined && start <= prefix && (!end || prefix < end);
+
 /** Whether a rule's range holds every key with this prefix. @param {Rule} rule @param {string} prefix */
 function rangeHolds({ start, end, end_base64 }, prefix) {
   if (start === undefined || end_base64 !== undefined || prefix < start) return false;

@@ -8,6 +8,8 @@ const EVERY_MS = 2000;
 const TIMEOUT_MS = 5000;
 
 let running = new AbortController();
+/** The last namespace that was missing or down. A guest who leaves it must not be sent straight back. */
+let failedNamespace = "";
 
 /** Checks now, and from then on every two seconds while the tab is visible and the user is logged in. */
 export async function checkSession() {
@@ -23,23 +25,39 @@ export async function checkSession() {
 async function askMember(signal) {
   try {
     const response = await call("GET", "/v1/auth/whoami", { signal, timeoutMs: TIMEOUT_MS });
-    identity.set(await response.json());
+    const me = await response.json();
+    if (me.namespace === failedNamespace) failedNamespace = "";
+    const home = namespace.value === "" && findGuestNamespace(me);
+    if (home) redirectToNamespace(home);
+    else identity.set(me);
     return response.headers.get("tenure-leader") ? "live" : "no-leader";
   } catch (error) {
     const problem = problemOf(error);
     if (!problem || problem.code === "no-answer") return "offline";
+    if (namespace.value && (problem.status >= 500 || problem.code === "namespace-not-found")) failedNamespace = namespace.value;
     if (problem.status >= 500) return "no-leader";
     if (problem.code === "namespace-not-found" && namespace.value) {
       toast(`The namespace ${namespace.value} does not exist.`);
-      // A link to a key must not open the key of that name in another namespace.
-      const { page, rest } = currentRoute();
-      if (rest) location.replace(linkTo(page));
-      chooseNamespace("");
+      redirectToNamespace("");
     } else if (problem.status !== 429) {
       identity.set(null);
     }
     return "live";
   }
+}
+
+/** Returns where a user without any rights in `default` has roles. @param {import("../core/session.js").Identity} me */
+function findGuestNamespace({ roles, rules = [], namespace_roles = {} }) {
+  if (roles.includes("root") || rules.length > 0) return undefined;
+  return Object.keys(namespace_roles).find((name) => name !== failedNamespace);
+}
+
+/** @param {string} name */
+function redirectToNamespace(name) {
+  // A link to a key must not open the key of that name in another namespace.
+  const { page, rest } = currentRoute();
+  if (rest) location.replace(linkTo(page));
+  chooseNamespace(name);
 }
 
 export function startMonitor() {

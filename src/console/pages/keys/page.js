@@ -2,7 +2,7 @@
 import { useLayoutEffect, useRef } from "../../vendor/hooks.js";
 import { html } from "../../core/html.js";
 import { folderLink, newKeyLink, parseTarget } from "../../core/key-links.js";
-import { readableParts } from "../../core/rights.js";
+import { findWritablePrefix } from "../../core/rights.js";
 import { identity } from "../../core/session.js";
 import { useStore } from "../../core/store.js";
 import { Button } from "../../parts/controls.js";
@@ -18,6 +18,7 @@ export default function Keys({ rest }) {
   useStore(identity);
   const target = parseTarget(rest);
   const { kind, path } = target;
+  const newPrefix = findWritablePrefix(folderOf(target));
   const panes = useRef(/** @type {HTMLElement | null} */ (null));
   const hasDetail = rest !== "";
   const hadDetail = useRef(hasDetail);
@@ -29,7 +30,7 @@ export default function Keys({ rest }) {
   }, [hasDetail]);
   return html`
     <${PageHeader} title="Keys" about="Browse, search and edit your keys. The page updates automatically.">
-      <${Button} kind="primary" icon="plus" href=${newKeyLink(prefixForNewKey(target))}>New key<//>
+      ${newPrefix !== undefined && html`<${Button} kind="primary" icon="plus" href=${newKeyLink(newPrefix)}>New key<//>`}
     <//>
     <div ref=${panes} class=${hasDetail ? "panes has-detail" : "panes"}>
       <${Browser} target=${target} />
@@ -43,8 +44,7 @@ export default function Keys({ rest }) {
   `;
 }
 
-/** Returns the folder that the user is in, or else the first one that they may read. @param {import("../../core/key-links.js").Target} target */
-function prefixForNewKey({ kind, path }) {
-  const folder = kind !== "key" ? path : path.startsWith("base64:") ? "" : path.slice(0, path.lastIndexOf("/") + 1);
-  return folder || (readableParts("").prefixes.find((prefix) => !prefix.startsWith("_tenure/")) ?? "");
+/** Returns the folder that the user is in. @param {import("../../core/key-links.js").Target} target */
+function folderOf({ kind, path }) {
+  return kind !== "key" ? path : path.startsWith("base64:") ? "" : path.slice(0, path.lastIndexOf("/") + 1);
 }

@@ -174,7 +174,7 @@ test("a namespace's own user learns her rights and which one is missing, and cha
   await page.getByText("You need the role root to see and change users").waitFor();
 });
 
-test("a namespace's root makes a user of the cluster a guest, who can then choose that namespace", async () => {
+test("a namespace's root makes a user of the cluster a guest, who then lands in that namespace", async () => {
   await suite.api("POST", "/v1/users", { name: "gina", password: "ginapw" });
   const page = await suite.open("access/guests", { user: "boss", userNs: "team" });
   await button(page, "New guest").click();
@@ -187,7 +187,9 @@ test("a namespace's root makes a user of the cluster a guest, who can then choos
   await submit(page, "Save");
   await row(page, "gina").getByText("root").waitFor();
 
-  const guest = await suite.open("access/account", { user: "gina" });
+  const guest = await suite.open("access", { user: "gina" });
+  await guest.waitForURL(/\?ns=team#/);
+  await guest.getByLabel("Current namespace").selectOption("default");
   await guest.getByText("root@team").waitFor();
   await guest.getByLabel("Current namespace").selectOption("team");
   await guest.getByRole("tab", { name: "Guests" }).click();

@@ -1,7 +1,7 @@
 // Which keys the console asks for, given a user's rules.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { hasUnlistedParts, readableParts } from "../../core/rights.js";
+import { findWritablePrefix, hasUnlistedParts, readableParts } from "../../core/rights.js";
 import { identity } from "../../core/session.js";
 
 test("a range makes the prefixes readable that lie wholly within it", () => {
@@ -9,4 +9,14 @@ test("a range makes the prefixes readable that lie wholly within it", () => {
   const readable = ["", "a", "b", "c/", "d", "da", "dog", "e", "x"].flatMap((prefix) => readableParts(prefix).prefixes);
   assert.deepEqual(readable, ["b", "c/", "da"]);
   assert.ok(hasUnlistedParts());
+});
+
+test("a new key begins where the user may write", () => {
+  const find = (rules, ...folders) => (identity.set({ user: "ann", roles: [], rules }), folders.map(findWritablePrefix));
+  const write = (target) => [{ actions: ["read"], all: true }, { actions: ["write"], ...target }];
+  assert.deepEqual(find([{ actions: ["read"], all: true }], "", "app/"), [undefined, undefined]);
+  assert.deepEqual(find(write({ all: true }), "", "app/"), ["", "app/"]);
+  assert.deepEqual(find(write({ prefix: "app/" }), "", "app/db/", "web/"), ["app/", "app/db/", undefined]);
+  assert.deepEqual(find(write({ key: "app/a" }), "app/", "web/"), ["app/a", undefined]);
+  assert.deepEqual(find(write({ start: "b", end: "d" }), "", "a/", "c/", "d/"), ["b", undefined, "c/", undefined]);
 });
