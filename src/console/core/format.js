@@ -68,3 +68,13 @@ export const shorten = (text, length = 80) => (text.length > length ? `${text.sl
 
 /** Returns the beginning of a value as one line. @param {string} text */
 export const oneLine = (text) => shorten(text, 200).replace(/\s+/g, " ").trim();
+
+/** Like `oneLine` for two versions of a text. It skips a long common beginning, so that the difference is in view. @param {string} before @param {string} after */
+export function excerptDifference(before, after) {
+  let same = 0;
+  while (same < before.length && before[same] === after[same]) same++;
+  if (same <= 24 || before === after) return [oneLine(before), oneLine(after)];
+  // The cut must not split a surrogate pair.
+  const start = same - (/[\udc00-\udfff]/.test(before[same - 10]) ? 11 : 10);
+  return [before, after].map((text) => `…${oneLine(text.slice(start))}`);
+}

@@ -1,6 +1,6 @@
 // A list of keys that differ. Each one opens to show its lines before and after.
 import { useState } from "../vendor/hooks.js";
-import { oneLine } from "../core/format.js";
+import { excerptDifference } from "../core/format.js";
 import { html } from "../core/html.js";
 import { Diff } from "./diff.js";
 import { Badge } from "./figures.js";
@@ -31,6 +31,17 @@ export function ChangeList({ changes, labels = LABELS }) {
   </div>`;
 }
 
+/** @param {{ before?: string, after?: string, isSecret: boolean }} props */
+function OldAndNew({ before, after, isSecret }) {
+  const [old, now] = excerptDifference(before ?? "", after ?? "");
+  const show = (/** @type {string | undefined} */ text, /** @type {string} */ excerpt) => {
+    if (text === undefined) return html`<i>no key</i>`;
+    if (isSecret) return html`<${Mask} />`;
+    return excerpt ? html`<span class="mono truncate">${excerpt}</span>` : html`<i>${text ? "blank" : "empty"}</i>`;
+  };
+  return html`<span class="dim changes-value">${show(before, old)} <span role="img" aria-label="to">→</span> ${show(after, now)}</span>`;
+}
+
 /** @param {{ change: Change, labels: Labels }} props */
 function ChangeRow({ change: { name, before, after, note, label, secret }, labels }) {
   const [isOpen, setOpen] = useState(false);
@@ -39,7 +50,7 @@ function ChangeRow({ change: { name, before, after, note, label, secret }, label
     <summary>
       <${Icon} name=${isOpen ? "chevron-down" : "chevron-right"} />
       <code>${name}</code>
-      <span class="mono dim truncate grow changes-value">${secret ? html`<${Mask} />` : oneLine(after ?? before ?? "")}</span>
+      <${OldAndNew} before=${before} after=${after} isSecret=${Boolean(secret)} />
       <${Badge} tone=${TONES[kind]}>${label ?? labels[kind]}<//>
     </summary>
     ${isOpen && html`<div class="changes-detail">

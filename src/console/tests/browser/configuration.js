@@ -10,6 +10,7 @@ const suite = setUpConsole({ flags: (_, directory) => ["--audit-log", join(direc
 const put = async (key, value) => (await suite.api("PUT", `/v1/kv/${key}`, value)).revision;
 const see = (scope, text) => scope.getByText(text).first().waitFor();
 const messageField = (scope) => field(scope, "Message (optional)");
+const oldAndNew = (scope, ...keys) => Promise.all(keys.map((key) => scope.locator("summary", { hasText: key }).locator(".changes-value").textContent()));
 const lastMessage = async (prefix, ns = "default") => (await suite.api("GET", `/v1/log?prefix=${prefix}&limit=1&ns=${ns}`)).items[0].message;
 
 async function values(prefix, ns = "default") {
@@ -86,6 +87,7 @@ test("the history groups a revision under its message, and Undo reverses only th
   await checkAccessibility(page);
   await button(panel, `Undo revision ${revision}`).click();
   for (const text of ["Raise <i>it</i>", "1 to recreate", "1 to revert", "1 to delete"]) await see(dialog, text);
+  assert.deepEqual(await oldAndNew(dialog, "undo/pool", "undo/new", "undo/old"), ["25 → 20", "y → no key", "no key → x"]);
   await checkAccessibility(page);
   await messageField(dialog).fill("Too many");
   await button(dialog, "Undo 3 changes").click();
@@ -125,8 +127,12 @@ test("a folder is promoted from another namespace as planned, unless it has chan
   assert.ok(await button(panel, "Promote to prod…").isDisabled());
   await field(panel, "Source namespace").selectOption("staging");
   for (const text of ["3 to create", "2 to overwrite", "2 to delete", "1 unchanged", "1 skipped", "1 left alone", "<b>new</b>"]) await see(panel, text);
-  await field(panel, "Exclude keys").fill("shop/host\nshop/secret/*\n");
+  assert.deepEqual(await oldAndNew(panel, "shop/pool", "shop/added"), ["20 → 25", "no key → <b>new</b>"]);
+  await field(panel, "Exclude keys").fill("host\nshop/secret\n<i>hots</i>\n");
+  for (const text of ["1 to delete", "1 exclusion matches no key", "Check the spelling of <i>hots</i>."]) await see(panel, text);
+  await field(panel, "Exclude keys").fill("shop/h?st\nsecret/\n");
   await see(panel, "1 to delete");
+  await panel.getByText("matches no key").waitFor({ state: "detached" });
   await field(panel, "Delete nothing").check();
   await see(panel, "2 to create");
   assert.equal(await panel.getByText("to delete").count(), 0);

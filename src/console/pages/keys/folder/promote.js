@@ -12,14 +12,14 @@ import { Empty, Loaded, Notice } from "../../../parts/feedback.js";
 import { MessageField, withMessage } from "../message.js";
 import { OutdatedNotice, Preview, askDryRun, renewOnConflict, usePreview } from "./preview.js";
 import { LISTED_MAX, readEntries } from "./trees.js";
-import { toChange } from "./values.js";
+import { expandExclusion, findUnusedExclusions, toChange } from "./values.js";
 
 /**
  * @typedef {{ unchanged_since: number, written: number, deleted: number, left_alone: number, unchanged: number, excluded: number,
- *   items: import("./values.js").Difference[], watched?: { watchers: number }[] }} DryRun
- * @typedef {Omit<DryRun, "items"> & { request: object, created: number, skipped: number, exposed: number,
+ *   items: import("./values.js").Difference[], watched?: { watchers: number }[], unused_exclude?: string[] }} DryRun
+ * @typedef {Omit<DryRun, "items"> & { request: object, created: number, skipped: number, exposed: number, unused: string[],
  *   changes: import("../../../parts/change-list.js").Change[] }} Plan `skipped` counts the source's keys that have a lease.
- *   `exposed` counts the written keys that are secret only in the source.
+ *   `exposed` counts the written keys that are secret only in the source. `unused` lists the exclusions that match no key.
  * @typedef {{ prefix: string, source: string }} Props `source` is the other namespace. The target is the one on the screen.
  * @typedef {import("../../../core/hooks.js").Loaded<Plan | null | undefined>} PlanState
  */
@@ -28,15 +28,16 @@ const LABELS = { added: "Create", changed: "Overwrite", removed: "Delete" };
 
 /**
  * Returns `null` if the source has no keys, because promoting it would empty the folder.
- * @param {Props} from @param {{ exclude: string[], keep_extra: boolean }} choices @param {AbortSignal} signal @returns {Promise<Plan | null>}
+ * @param {Props} from @param {{ exclusions: string[], keepsExtra: boolean }} choices @param {AbortSignal} signal @returns {Promise<Plan | null>}
  */
-async function planPromotion({ prefix, source }, choices, signal) {
+async function planPromotion({ prefix, source }, { exclusions, keepsExtra }, signal) {
   const entries = await readEntries(prefix, source, signal);
   const lasting = entries.filter(({ lease }) => !lease);
   if (lasting.length === 0) return null;
   const request = {
     ...(prefix ? { prefix } : { all: true }),
-    ...choices,
+    exclude: exclusions.flatMap((typed) => expandExclusion(typed, prefix)),
+    keep_extra: keepsExtra,
     items: lasting.map(({ key, key_base64, value, value_base64, content_type }) => ({ key, key_base64, value, value_base64, content_type })),
   };
   /** @type {DryRun} */
@@ -47,7 +48,8 @@ async function planPromotion({ prefix, source }, choices, signal) {
   const exposed = items.filter((item) => item.after && !item.after.secret && sources.get(nameOf(item))?.secret).length;
   const changes = items.slice(0, LISTED_MAX).map((item) =>
     toChange({ ...item, after: item.after && { ...item.after, ...sources.get(nameOf(item)) } }, { before: counts.unchanged_since }));
-  return { ...counts, request, created, skipped: entries.length - lasting.length, exposed, changes };
+  const unused = findUnusedExclusions(exclusions, prefix, counts.unused_exclude ?? []);
+  return { ...counts, request, created, skipped: entries.length - lasting.length, exposed, unused, changes };
 }
 
 /** @param {Props} props */
@@ -57,7 +59,7 @@ export function NamespaceDifferences({ prefix, source }) {
   const [keepsExtra, setKeepsExtra] = useState(false);
   const [isConfirming, setConfirming] = useState(false);
   const isSettled = useDebounced(patterns, 400) === patterns;
-  const choices = { exclude: patterns.split("\n").map((line) => line.trim()).filter(Boolean), keep_extra: keepsExtra };
+  const choices = { exclusions: [...new Set(patterns.split("\n").map((line) => line.trim()).filter(Boolean))], keepsExtra };
   const load = async (/** @type {AbortSignal} */ signal) => (isSettled ? planPromotion({ prefix, source }, choices, signal) : undefined);
   const preview = usePreview(load, [prefix, source, patterns, keepsExtra, isSettled]);
   const onInput = (/** @type {{ currentTarget: HTMLTextAreaElement }} */ event) => setPatterns(event.currentTarget.value);
@@ -66,7 +68,9 @@ export function NamespaceDifferences({ prefix, source }) {
       <label for=${id}>Exclude keys</label>
       <textarea id=${id} class="mono" rows="2" spellcheck=${false} autocapitalize="off" aria-describedby=${`${id}-hint`}
         value=${patterns} onInput=${onInput}></textarea>
-      <span id=${`${id}-hint`} class="dim small">One whole key per line, with * and ? as wildcards, such as <code>${prefix}secret/*</code>.</span>
+      <span id=${`${id}-hint`} class="dim small">
+        One per line: a key, a folder such as <code>db/</code>, or a pattern with * and ?.${prefix && html` You can omit <code>${prefix}</code>.`}
+      </span>
     </div>
     <${Checkbox} checked=${keepsExtra} onChange=${setKeepsExtra}>Delete nothing<//>
     <${PlanView} prefix=${prefix} source=${source} preview=${preview} />
@@ -113,7 +117,7 @@ const PlanView = ({ prefix, source, preview }) => html`<${Loaded} state=${previe
 
 /** @param {{ source: string, plan: Plan }} props */
 function PlanPreview({ source, plan }) {
-  const { created, written, deleted, unchanged, excluded, left_alone, skipped, exposed, changes, watched = [] } = plan;
+  const { created, written, deleted, unchanged, excluded, left_alone, skipped, exposed, unused, changes, watched = [] } = plan;
   const watchers = watched.reduce((sum, { watchers }) => sum + watchers, 0);
   const counts = [
     { number: created, text: "to create", tone: "good" },
@@ -125,6 +129,9 @@ function PlanPreview({ source, plan }) {
     { number: left_alone, text: `left alone in ${shownNamespace()} (lease or TTL)` },
   ];
   return html`
+    ${unused.length > 0 && html`<${Notice} tone="warn" title=${`${plural(unused.length, "exclusion matches", "exclusions match")} no key`}>
+      <p>Check the spelling of ${unused.map((typed, at) => html`${at > 0 && ", "}<code>${typed}</code>`)}.</p>
+    <//>`}
     ${countChanges(plan) === 0
       ? html`<p>There is nothing to promote from ${source}.</p>`
       : html`<p>

@@ -1,4 +1,4 @@
-// Stored values as previews show them.
+// Stored values as previews show them, and the keys that a promotion excludes.
 import { fromBase64, nameOf } from "../../../core/entries.js";
 import { hex, size } from "../../../core/format.js";
 import { unmask } from "../../../core/secrets.js";
@@ -57,3 +57,15 @@ export function toChange(difference, revisions = {}) {
   ];
   return { ...change, note: notes.filter(Boolean).join(" ") || undefined };
 }
+
+/**
+ * Returns the API's patterns for one exclusion. It must agree with `--exclude` (`cli/commands/exclusions.rs`): a name
+ * counts as a key and as a folder, both as it is and below the prefix.
+ * @param {string} typed @param {string} prefix
+ */
+export const expandExclusion = (typed, prefix) =>
+  (typed.startsWith(prefix) ? [typed] : [prefix + typed, typed]).flatMap((name) => [`${name.replace(/\/+$/, "")}/*`, name]);
+
+/** Returns the exclusions whose patterns are all unused. @param {string[]} exclusions @param {string} prefix @param {string[]} unusedPatterns */
+export const findUnusedExclusions = (exclusions, prefix, unusedPatterns) =>
+  exclusions.filter((typed) => expandExclusion(typed, prefix).every((pattern) => unusedPatterns.includes(pattern)));
