@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { checkAccessibility, setUpConsole } from "../support/browser.js";
+import { PHONE, checkAccessibility, setUpConsole } from "../support/browser.js";
 import { binary, eventually } from "../support/cluster.js";
 
 const suite = setUpConsole({ prepare: (cluster) => cluster.enableAuth() });
@@ -74,6 +74,8 @@ test("a user is offered the parts that they may read, and is told which right is
   await put("shared/docs/a", "1");
   const { page, panel, dialog } = await open("", { user: "ann" });
   await page.getByRole("list", { name: "Readable keys and folders" }).getByRole("link", { name: "shared/docs/" }).click();
+  await see(panel, "ago by root");
+  assert.equal(await page.getByRole("link", { name: "New key" }).count(), 0);
   await press(panel, "Delete");
   await press(dialog, "Delete 1 key");
   await see(dialog, "You do not have permission for this");
@@ -96,6 +98,9 @@ test("the history is live, groups by revision, and pages past a huge revision", 
   await see(panel.locator(".diff .added"), "+ 2");
   await checkAccessibility(page);
   const restoreButtons = panel.getByRole("button", { name: /^Restore to revision/ });
+  await page.setViewportSize(PHONE);
+  assert.equal(await restoreButtons.first().innerText(), "Restore");
+  assert.equal(await panel.getByRole("button", { name: /^Undo revision/ }).first().innerText(), "Undo");
   const label = (button) => button.getAttribute("aria-label");
   while ((await label(restoreButtons.last())) !== `Restore to revision ${first}`) {
     const newest = await label(restoreButtons.first());
@@ -246,4 +251,22 @@ test("a download that fails midway saves no file", async () => {
   await press(panel, "Download");
   await press(dialog, "Download");
   await see(dialog, "The history does not go back that far");
+});
+
+// This test comes last, because it compacts the history.
+test("the table says who wrote each key and when, or its revision if the history no longer knows", async () => {
+  await suite.api("POST", "/v1/roles", { name: "who", rules: [{ actions: ["read", "write"], prefix: "who/" }] });
+  await suite.api("POST", "/v1/users", { name: "bea", password: "beapw", roles: ["who"] });
+  const old = await put("who/old", "1");
+  await suite.api("POST", "/v1/compact", { revision: await put("elsewhere", "1") });
+  await put("who/root", "1");
+  await suite.api("PUT", "/v1/kv/who/bea", "1", { headers: { authorization: `Basic ${btoa("bea:beapw")}` } });
+  const { page, panel } = await open("who/", { user: "bea" });
+  const written = (name) => panel.getByRole("row").filter({ has: page.getByRole("link", { name, exact: true }) }).getByRole("cell").last();
+  await see(written("bea"), /ago by bea/);
+  await see(written("root"), /ago by root/);
+  await see(written("old"), `Revision ${old}`);
+  await page.getByRole("link", { name: "New key" }).waitFor();
+  await put("who/bea", "2");
+  await see(written("bea"), /ago by root/);
 });

@@ -1,18 +1,22 @@
 // The first keys of a folder with their values, or what there is to do instead.
+import { useRef } from "../../../vendor/hooks.js";
 import { shellQuote, tenureCommand } from "../../../core/commands.js";
 import { nameOf } from "../../../core/entries.js";
-import { count, oneLine, plural, size } from "../../../core/format.js";
+import { count, oneLine, plural } from "../../../core/format.js";
+import { useLoaded } from "../../../core/hooks.js";
 import { html } from "../../../core/html.js";
 import { folderLink, keyLink, newKeyLink } from "../../../core/key-links.js";
+import { findWritablePrefix } from "../../../core/rights.js";
 import { unmask } from "../../../core/secrets.js";
 import { Button } from "../../../parts/controls.js";
 import { Command, CopyAsCurl } from "../../../parts/copy.js";
 import { Empty } from "../../../parts/feedback.js";
-import { Badge } from "../../../parts/figures.js";
+import { Ago, Badge } from "../../../parts/figures.js";
 import { Icon } from "../../../parts/icon.js";
 import { Table } from "../../../parts/layout.js";
 import { Mask, RevealButton, useReveal } from "../../../parts/secret.js";
-import { byteLength, nameWithin } from "./values.js";
+import { findWrites } from "./trees.js";
+import { nameWithin } from "./values.js";
 
 /** @typedef {import("../../../core/entries.js").Entry} Entry */
 
@@ -36,15 +40,28 @@ const Value = ({ entry }) => html`<span class="folder-value">
   ${entry.lease && html`<${Badge} icon="timer">expires<//>`}
 </span>`;
 
+/** Falls back to the revision if the history does not have the write. @param {{ revision: number, write?: { at?: string, by?: string } }} props */
+const Written = ({ revision, write: { at, by } = {} }) => html`<span class="dim small" title=${`Revision ${revision}`}>
+  ${at ? html`<${Ago} at=${at} />` : `Revision ${revision}`}${by && ` by ${by}`}
+</span>`;
+
+/** Keeps the last result while the next one loads, so that the other rows do not flicker. @param {string} prefix @param {Entry[]} entries */
+function useWrites(prefix, entries) {
+  const known = useRef(/** @type {import("./trees.js").Writes} */ (new Map()));
+  const revisions = entries.map(({ mod_revision }) => mod_revision).join();
+  const { data } = useLoaded((signal) => findWrites(prefix, entries, known.current, signal), [prefix, revisions]);
+  return (known.current = data ?? known.current);
+}
+
 /** @param {{ prefix: string, listing: import("./trees.js").Listing }} props */
 export function Contents({ prefix, listing: { items, count: total } }) {
+  const writes = useWrites(prefix, items);
   if (total === 0) return html`<${NoKeys} prefix=${prefix} />`;
   /** @type {Parameters<typeof Table<Entry>>[0]["columns"]} */
   const columns = [
     { title: "Key", cell: (entry) => html`<a class="mono" href=${keyLink(nameOf(entry))}>${nameWithin(entry, prefix)}</a>` },
     { title: "Value", cell: (entry) => html`<${Value} entry=${entry} />` },
-    { title: "Size", isNumber: true, cell: (entry) => !entry.secret && size(byteLength(entry)) },
-    { title: "Revision", isNumber: true, cell: (entry) => entry.mod_revision },
+    { title: "Written", cell: ({ mod_revision }) => html`<${Written} revision=${mod_revision} write=${writes.get(mod_revision)} />` },
   ];
   return html`
     <div class="folder-table"><${Table} label=${`Keys in ${prefix || "the store"}`} rows=${items} rowKey=${nameOf} columns=${columns} /></div>
@@ -56,12 +73,14 @@ export function Contents({ prefix, listing: { items, count: total } }) {
 }
 
 /** @param {{ prefix: string }} props */
-const NoKeys = ({ prefix }) => html`<${Empty} icon="key-round" title=${prefix ? `No key begins with ${prefix}` : "Store your first key"}>
+const NoKeys = ({ prefix }) => html`<${Empty} icon="key-round" title=${prefix ? `No key begins with ${prefix}` : findWritablePrefix("") === "" ? "Store your first key" : "There are no keys yet"}>
   <p>${prefix
     ? "If it had keys before, you can restore them from the history."
-    : "A slash in a name makes a folder. The key appears here as soon as you write it."}</p>
-  <${Command} text=${tenureCommand(`put ${shellQuote(`${prefix || "app/"}greeting`)} hello`)} />
-  <${Button} kind="primary" icon="plus" href=${newKeyLink(prefix)}>Create a key<//>
+    : "A slash in a name makes a folder. The key appears here as soon as it is written."}</p>
+  ${findWritablePrefix(prefix) === prefix && html`
+    <${Command} text=${tenureCommand(`put ${shellQuote(`${prefix || "app/"}greeting`)} hello`)} />
+    <${Button} kind="primary" icon="plus" href=${newKeyLink(prefix)}>Create a key<//>
+  `}
 <//>`;
 
 /** @param {{ prefixes: string[], keys: string[] }} props */

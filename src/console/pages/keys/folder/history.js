@@ -92,8 +92,8 @@ function Revision({ prefix, group: { revision, changes, isPartial }, onRestore, 
           : [...Map.groupBy(changes, kindOf)].map(([kind, { length }]) => html`<${Badge} tone=${TONES[kind]}>${count(length)} ${kind}<//>`)}
         </span>
       </button>
-      <${Button} kind="quiet" icon="undo-2" label=${`Undo revision ${revision}`} onClick=${() => onUndo(revision)}><span class="wide-only">Undo</span><//>
-      <${Button} kind="quiet" icon="rotate-ccw" label=${`Restore to revision ${revision}`} onClick=${() => onRestore(revision)} />
+      <${Button} kind="quiet" icon="undo-2" label=${`Undo revision ${revision}`} onClick=${() => onUndo(revision)}>Undo<//>
+      <${Button} kind="quiet" icon="rotate-ccw" label=${`Restore to revision ${revision}`} onClick=${() => onRestore(revision)}>Restore<//>
     </div>
     ${isOpen && html`<${RevisionDetail} prefix=${prefix} revision=${revision} onRestore=${onRestore} />`}
   </li>`;

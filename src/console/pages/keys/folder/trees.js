@@ -9,6 +9,7 @@ import { isSameContent, toChange } from "./values.js";
  * @typedef {import("../../../core/entries.js").Named} Named
  * @typedef {import("../../../parts/change-list.js").Change} Change
  * @typedef {{ revision: number, items: Entry[], count: number, more: boolean, next?: string }} Listing
+ * @typedef {Map<number, { at?: string, by?: string }>} Writes By revision. A revision that has left the history has neither field.
  * @typedef {{ source: string, target: string, revision: number }} Trees
  * @typedef {{ source?: Entry, target?: Entry }} Pair The entries that have the same name within their trees.
  * @typedef {{ name: Named, source: Entry, target?: Entry }} Write
@@ -18,6 +19,8 @@ import { isSameContent, toChange } from "./values.js";
 
 /** How many keys a preview lists. */
 export const LISTED_MAX = 1000;
+const LOG_PAGE = 1000;
+const LOG_REQUESTS_MAX = 3;
 const TXN_OPS_MAX = 128;
 /** A little less than the default of `max-request-bytes`. */
 const TXN_BYTES_MAX = 1_500_000;
@@ -60,6 +63,32 @@ export async function readEntries(prefix, ns, signal) {
     items.push(...page.items);
   }
   return items;
+}
+
+/**
+ * Finds out when and by whom entries were last written. One request is enough, unless a busy key fills the log's page.
+ * @param {string} prefix @param {Entry[]} entries In key order.
+ * @param {Writes} known An earlier result, whose revisions are not asked for again.
+ * @param {AbortSignal} signal @returns {Promise<Writes>}
+ */
+export async function findWrites(prefix, entries, known, signal) {
+  const wanted = new Set(entries.map(({ mod_revision }) => mod_revision));
+  const writes = new Map([...known].filter(([revision]) => wanted.has(revision)));
+  for (let round = 0; round < LOG_REQUESTS_MAX; round++) {
+    const missing = entries.filter(({ mod_revision }) => !writes.has(mod_revision));
+    if (missing.length === 0) break;
+    const revisions = missing.map(({ mod_revision }) => mod_revision);
+    const [start, last] = [missing[0].key, missing.at(-1)?.key];
+    const keys = start && last ? { start, end: `${last}\0` } : { prefix };
+    const query = { ...keys, since: Math.min(...revisions) - 1, until: Math.max(...revisions), limit: LOG_PAGE, keys_only: true };
+    /** @type {{ items: { revision: number, at?: string, by?: string }[], more: boolean }} */
+    const { items, more } = await get("/v1/log", query, signal);
+    for (const revision of revisions) {
+      const change = items.find((change) => change.revision === revision);
+      if (change || !more) writes.set(revision, { at: change?.at, by: change?.by });
+    }
+  }
+  return writes;
 }
 
 /** @param {Trees} trees @param {AbortSignal} signal @returns {AsyncGenerator<Pair>} */
