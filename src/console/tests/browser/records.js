@@ -67,7 +67,7 @@ describe("with an audit log and a backup", () => {
 
     await page.getByLabel("Only keys that begin with").fill("vault/");
     await page.getByRole("button", { name: "Show what would change" }).click();
-    await page.getByRole("img", { name: "Secret value" }).click();
+    await page.getByRole("img", { name: "Secret value" }).first().click();
     assert.doesNotMatch(await page.content(), /(old|new)-pin/);
     await page.getByRole("button", { name: "Reveal" }).click();
     await page.getByText("- new-pin+ old-pin").waitFor();
