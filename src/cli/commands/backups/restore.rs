@@ -187,8 +187,9 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         if args.lost_values {
             return session.out.print_line(format!("restored the lost values under '{prefix}': wrote {written}"));
         }
+        let place = session.client.namespace().map(|name| format!(" in {name}")).unwrap_or_default();
         let mut text =
-            format!("restored the prefix '{prefix}' to its state at {time}: wrote {written}, deleted {deleted}");
+            format!("restored the prefix '{prefix}'{place} to its state at {time}: wrote {written}, deleted {deleted}");
         if left_alone > 0 {
             text += &format!("; skipped {} with a lease", format_key_count(left_alone as u64));
         }

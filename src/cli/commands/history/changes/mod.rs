@@ -334,6 +334,14 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
         planned.items.iter().try_for_each(|item| print_key_diff(session, item, false))?;
         session.out.flush()?;
     }
+    if planned.to.at.as_deref().is_some_and(|at| args.to.is_time_before(at)) {
+        print_note(&format!(
+            "warning: the history does not reach back to {}. Its oldest state is {}, which may already have the change \
+             that you want to revert. `tenure restore --prefix` gets older values from a backup",
+            args.to,
+            planned.to.describe_with_time()
+        ));
+    }
     let secrets = args.secrets.find_touched_secrets(session, &trial, &answer).await?;
     // The key may have lost its mark since it had the earlier value.
     warn_about_unmarked_copy(session, secrets.written.into_iter()).await;
