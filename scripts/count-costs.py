@@ -5,7 +5,8 @@ For a put, a get, a compare-and-swap and a watch event, over REST and gRPC, it c
 bytes, system calls and context switches. With two binaries, it also prints the ratios of the second to the first.
 
 One client sends one request at a time, so every batch has the same size. Each workload runs once briefly and once for
-longer. The difference leaves out what connecting costs, and what an idle member does in that time is subtracted.
+longer. The difference leaves out what connecting costs, and what an idle member does in that time is subtracted. That
+is done three times, and the median counts.
 
 Needs Linux, valgrind, strace and optimised binaries. Allocations are counted only in a binary with symbols, and copied
 bytes only in one that is linked dynamically. System calls and context switches depend on timing, and need a quiet machine.
@@ -31,6 +32,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from statistics import median
 
 INSTRUCTIONS, ALLOCATIONS, COPIED, SYSTEM_CALLS, SWITCHES = UNITS = (
     "instructions",
@@ -40,7 +42,8 @@ INSTRUCTIONS, ALLOCATIONS, COPIED, SYSTEM_CALLS, SWITCHES = UNITS = (
     "context switches",
 )
 START_TIMEOUT_S = 120
-IDLE_S = 3
+IDLE_S = 2
+ROUNDS = 3
 # Slow timers keep the heartbeats few, and let no election start although valgrind slows the members down.
 TIMERS = ["--heartbeat", "1s", "--election-timeout", "5s..6s"]
 CALLGRIND = ["valgrind", "--tool=callgrind", "--compress-strings=no"]
@@ -65,15 +68,15 @@ class Workload:
 
 KEYS = "--keys sequential --key-space 100"
 WORKLOADS = [
-    Workload("put REST", f"put -c 1 {KEYS}", "-n 100", "-n 1100"),
-    Workload("put gRPC", f"put --grpc -c 1 --clients 1 {KEYS}", "-n 100", "-n 1100"),
-    Workload("get REST", f"get --no-fill -c 1 {KEYS}", "-n 100", "-n 3100"),
-    Workload("get gRPC", f"get --no-fill --grpc -c 1 --clients 1 {KEYS}", "-n 100", "-n 3100"),
-    Workload("cas REST", "cas -c 1", "-d 300ms", "-d 3s"),
-    Workload("cas gRPC", "cas --grpc -c 1", "-d 300ms", "-d 3s"),
+    Workload("put REST", f"put -c 1 {KEYS}", "-n 100", "-n 900"),
+    Workload("put gRPC", f"put --grpc -c 1 --clients 1 {KEYS}", "-n 100", "-n 900"),
+    Workload("get REST", f"get --no-fill -c 1 {KEYS}", "-n 100", "-n 2100"),
+    Workload("get gRPC", f"get --no-fill --grpc -c 1 --clients 1 {KEYS}", "-n 100", "-n 2100"),
+    Workload("cas REST", "cas -c 1", "-d 300ms", "-d 2s"),
+    Workload("cas gRPC", "cas --grpc -c 1", "-d 300ms", "-d 2s"),
     # An event includes its share of the put, which is a fiftieth.
-    Workload("event REST", "watch --streams 50 --rate 20", "-d 300ms", "-d 4s"),
-    Workload("event gRPC", "watch --grpc --streams 5 --watches-per-stream 10 --rate 20", "-d 300ms", "-d 4s"),
+    Workload("event REST", "watch --streams 50 --rate 20", "-d 300ms", "-d 3s"),
+    Workload("event gRPC", "watch --grpc --streams 5 --watches-per-stream 10 --rate 20", "-d 300ms", "-d 3s"),
 ]
 
 
@@ -219,31 +222,47 @@ def start_cluster(setup: Setup, tool: list[str]) -> Iterator[Cluster]:
                 process.wait()
 
 
+@dataclass(frozen=True)
+class Sample:
+    """What was counted during one run."""
+
+    counts: Counter[str]
+    operations: int
+    seconds: float
+
+
 def measure(cluster: Cluster, workloads: list[Workload], read: Callable[[], Counter[str]]) -> dict[str, Costs]:
     """Returns each workload's costs for one operation. `read` returns the totals so far."""
 
-    def sample(work: Callable[[], int]) -> tuple[Counter[str], int, float]:
+    def sample(work: Callable[[], int]) -> Sample:
         before, begun = read(), time.monotonic()
         operations = work()
         seconds = time.monotonic() - begun
-        return read() - before, operations, seconds
+        return Sample(read() - before, operations, seconds)
 
-    def wait(seconds: float) -> int:
-        time.sleep(seconds)
+    def wait_idle() -> int:
+        time.sleep(IDLE_S)
         return 0
 
     # valgrind translates code when it first runs, and the member sets some things up on first use.
     for workload in workloads:
         cluster.run(workload, workload.short)
-    idle, _, idle_seconds = sample(lambda: wait(IDLE_S))
+    idle = [sample(wait_idle) for _ in range(ROUNDS)]
+
+    def measure_round(workload: Workload) -> Costs:
+        short, long = (sample(partial(cluster.run, workload, length)) for length in (workload.short, workload.long))
+        costs = {}
+        for unit in +long.counts:
+            idle_rate = median(window.counts[unit] / window.seconds for window in idle)
+            extra = long.counts[unit] - short.counts[unit] - idle_rate * (long.seconds - short.seconds)
+            costs[unit] = extra / (long.operations - short.operations)
+        return costs
+
     costs = {}
     for workload in workloads:
-        short, few, short_seconds = sample(partial(cluster.run, workload, workload.short))
-        long, many, long_seconds = sample(partial(cluster.run, workload, workload.long))
-        idle_share = (long_seconds - short_seconds) / idle_seconds
-        costs[workload.name] = {
-            unit: (long[unit] - short[unit] - idle[unit] * idle_share) / (many - few) for unit in +long
-        }
+        # The median leaves out a round in which the member did some rare work of its own.
+        rounds = [measure_round(workload) for _ in range(ROUNDS)]
+        costs[workload.name] = {unit: median(one.get(unit, 0) for one in rounds) for unit in rounds[0]}
     return costs
 
 
