@@ -44,7 +44,9 @@ impl<'a> Fields<'a> {
     pub(crate) fn from_object(node: Node<'a>, place: impl Into<String>) -> Result<Self, Problem> {
         let place = place.into();
         match node.value {
-            Value::Object(members) => Ok(Self { object_path: place, remaining: members, taken: Vec::new() }),
+            Value::Object(members) => {
+                Ok(Self { object_path: place, remaining: members, taken: Vec::with_capacity(16) })
+            }
             other => {
                 let what = if place.is_empty() { "the body" } else { &place };
                 Err(Problem::invalid_body(format!("{what} is {}, not an object", other.type_name())))
@@ -63,7 +65,7 @@ impl<'a> Fields<'a> {
 
     /// Returns a field's path, for error messages.
     pub(crate) fn field_path(&self, name: &str) -> String {
-        if self.object_path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.object_path) }
+        if self.object_path.is_empty() { name.to_owned() } else { [&self.object_path, ".", name].concat() }
     }
 
     pub(crate) fn invalid_field_error(&self, name: &str, expected: &str) -> Problem {
@@ -163,7 +165,6 @@ impl<'a> Fields<'a> {
     }
 
     pub(crate) fn take_duration(&mut self, name: &'static str) -> Result<Option<Duration>, Problem> {
-        let place = self.field_path(name);
         let duration = match self.take(name).map(|node| node.value) {
             None => return Ok(None),
             Some(Value::String(text)) => parse_duration(&text),
@@ -172,7 +173,7 @@ impl<'a> Fields<'a> {
                 .or_else(|| round_to_millis(text.parse::<f64>().ok()? * 1000.0)),
             Some(_) => None,
         };
-        duration.map(Some).ok_or_else(|| invalid_duration_error(&place))
+        duration.map(Some).ok_or_else(|| invalid_duration_error(&self.field_path(name)))
     }
 
     /// Reads bytes given as text under `name` or as base64 under `base64_name`, but not both.
