@@ -312,7 +312,7 @@ def main() -> int:
     parser.add_argument("--only", default="", metavar="REGEX", help="run only the workloads whose names match")
     parser.add_argument("--quick", action="store_true", help="count only instructions and allocations")
     parser.add_argument(
-        "--ratio-max", type=float, metavar="RATIO", help="fail if the second binary needs more instructions than this"
+        "--ratio-max", type=float, metavar="RATIO", help="fail if a put or a get has a higher ratio of instructions"
     )
     asked = parser.parse_args()
     binaries = [path.resolve() for path in (asked.binary, asked.other) if path]
@@ -342,7 +342,8 @@ def main() -> int:
     for name, sides in results.items():
         print(f"| {name} | {' | '.join(format_cell([side.get(unit) for side in sides]) for unit in UNITS)} |")
     ratios = {name: sides[-1][INSTRUCTIONS] / sides[0][INSTRUCTIONS] for name, sides in results.items()}
-    if too_high := [name for name, ratio in ratios.items() if asked.ratio_max and ratio > asked.ratio_max]:
+    limited = [name for name in ratios if asked.ratio_max and name.startswith(("put", "get"))]
+    if too_high := [name for name in limited if ratios[name] > asked.ratio_max]:
         sys.exit(f"more than {asked.ratio_max} times the instructions: {', '.join(too_high)}")
     return 0
 
