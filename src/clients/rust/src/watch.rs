@@ -146,9 +146,9 @@ async fn next_revision(mut follower: Follower) -> Result<Option<(Revision, Follo
             Step::Probed(_) => continue,
         };
         let to_change = |event: WatchEvent| Change {
+            content_type: event.parse_content_type(),
             key: event.key,
             value: event.is_put.then_some(event.value),
-            content_type: event.content_type,
         };
         let changes = events.into_iter().map(to_change).collect();
         return Ok(Some((Revision { number, is_snapshot, changes }, follower)));

@@ -26,11 +26,21 @@ pub struct WatchEvent {
     pub revision: i64,
     pub key: Vec<u8>,
     pub value: Vec<u8>,
-    pub(crate) content_type: Option<String>,
     /// The reason for a delete.
     pub reason: Option<String>,
     pub previous: Option<Entry>,
     pub initial: bool,
+}
+
+impl WatchEvent {
+    /// Reads it from the raw line, because this is a released type and cannot get another field.
+    pub(crate) fn parse_content_type(&self) -> Option<String> {
+        #[derive(Deserialize)]
+        struct Typed {
+            content_type: Option<String>,
+        }
+        serde_json::from_slice::<Typed>(&self.line).ok()?.content_type
+    }
 }
 
 /// The next item of a followed watch.
@@ -55,7 +65,6 @@ struct Line {
     key_base64: Option<String>,
     value: Option<String>,
     value_base64: Option<String>,
-    content_type: Option<String>,
     reason: Option<String>,
     previous: Option<Entry>,
     initial: bool,
@@ -70,7 +79,6 @@ impl Line {
             revision: self.revision,
             key: TextOrBase64 { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.to_bytes(),
             value: TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes(),
-            content_type: self.content_type,
             reason: self.reason,
             previous: self.previous,
             initial: self.initial,
