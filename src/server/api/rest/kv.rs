@@ -22,8 +22,8 @@ use crate::model::{Failure, Fault, KeyRange, KeyValue, LeaseChoice, PutOp, Range
 use crate::service::{Answer, Context, Header, ReadOptions, WaitOp};
 use bytes::Bytes;
 use hyper::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderMap, HeaderName, HeaderValue, IF_MATCH,
-    IF_NONE_MATCH, LOCATION, VARY, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderMap, HeaderName, HeaderValue,
+    IF_MATCH, IF_NONE_MATCH, LOCATION, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Response, StatusCode};
 use std::mem;
@@ -178,11 +178,15 @@ fn raw_value_response(call: &Call, header: Header, kv: &mut KeyValue) -> Outcome
         Ok(_) => HeaderValue::from_static("text/plain; charset=utf-8"),
         Err(_) => HeaderValue::from_static("application/octet-stream"),
     };
-    let content_type = declared.unwrap_or_else(undeclared);
+    let (content_type, is_empty) = (declared.unwrap_or_else(undeclared), kv.value.is_empty());
     let mut response = Response::new(Body::from_bytes(mem::take(&mut kv.value)).with_admission(Some(admission)));
     let headers = response.headers_mut();
     headers.reserve(16);
     headers.insert(CONTENT_TYPE, content_type);
+    // A get bypasses the router, and over HTTP/2 hyper adds the length only to a body that is not empty.
+    if is_empty {
+        headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
+    }
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox; default-src 'none'"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
