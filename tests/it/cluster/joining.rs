@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
+use tenure::env::SystemEntropy;
+use tenure::node::identity::DataDir;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -188,14 +190,28 @@ async fn copy_of_a_running_members_data_dir_fails_to_start() {
     let dir = TempDir::new().unwrap();
     let copied = Command::new("cp").arg("-r").arg(cluster.data_dir(2)).arg(dir.path().join("copy")).status().unwrap();
     assert!(copied.success());
-    let copy = tokio::process::Command::new(binary_path())
-        .args(["serve", "--name", "n3", "--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0", "--data-dir"])
-        .arg(dir.path().join("copy"))
-        .kill_on_drop(true)
-        .output();
-    let copy = tokio::time::timeout(TIMEOUT, copy).await.expect("the copy keeps running").unwrap();
-    let said = String::from_utf8_lossy(&copy.stderr);
-    assert!(said.contains("another process is running with a copy of this data directory"), "{said}");
+    let secret = dir.path().join("secret");
+    std::fs::write(&secret, "a secret that the running member does not have").unwrap();
+    for more in [&[][..], &["--cluster-secret-file", secret.to_str().unwrap()]] {
+        let copy = tokio::process::Command::new(binary_path())
+            .args([
+                "serve",
+                "--name",
+                "n3",
+                "--listen-client",
+                "127.0.0.1:0",
+                "--listen-peer",
+                "127.0.0.1:0",
+                "--data-dir",
+            ])
+            .arg(dir.path().join("copy"))
+            .args(more)
+            .kill_on_drop(true)
+            .output();
+        let copy = tokio::time::timeout(TIMEOUT, copy).await.expect("the copy keeps running").unwrap();
+        let said = String::from_utf8_lossy(&copy.stderr);
+        assert!(said.contains("another process is running with a copy of this data directory"), "{said}");
+    }
     assert_eq!(cluster.client(2).put("k", "v").await, Outcome::Done);
     cluster.stop().await;
 }
@@ -233,4 +249,22 @@ async fn member_rejoins_after_missing_a_hundred_membership_changes() {
     cluster.wait_until_ready(&[0, 2, newcomer]).await;
     cluster.assert_same_state_hash(&[0, 2, newcomer]).await;
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn founder_that_crashed_after_choosing_the_cluster_id_still_forms_the_cluster() {
+    let mut cluster = Cluster::start(0, &[]).await;
+    let members = [(); 2].map(|()| cluster.allocate_member());
+    let arguments = ["--bootstrap-expect", "2", "--join", &cluster.peer_url(0)].map(String::from);
+    {
+        let data = DataDir::open(&cluster.data_dir(0)).unwrap();
+        let identity = data.load_or_create_identity(&SystemEntropy).unwrap();
+        data.save(&identity.into_founder(&SystemEntropy)).unwrap();
+    }
+    for member in members {
+        cluster.set_member_arguments(member, &arguments);
+        cluster.launch(member);
+    }
+    cluster.wait_until_ready(&members).await;
+    assert_eq!(cluster.client(1).put("a", "v").await, Outcome::Done);
 }

@@ -65,12 +65,10 @@ impl FormingClient {
 
         let (told, by) = visit.ask(codec::encode(&asked).map_err(failed)?.into(), REQUEST_TIMEOUT).await?;
         let told: Told = codec::decode("peer's answer", &told).map_err(failed)?;
-        // With a token, the peer was already recognized by its key, so it does not have to prove the secret.
-        let lacks_proof = self
-            .secret
-            .as_ref()
-            .is_some_and(|secret| invitation.is_none() && !secret.verify_proof(told.proof, key, own));
-        if lacks_proof {
+        // A peer that is recognized by its key does not have to prove the secret: a token names the members' keys, and a
+        // copy of this data directory has this member's.
+        let is_recognized = invitation.is_some() || matches!(asked.question, Question::Session) && key == own;
+        if !is_recognized && self.secret.as_ref().is_some_and(|secret| !secret.verify_proof(told.proof, key, own)) {
             return Err(format!("{url}: the member there has no --cluster-secret-file, or a different secret"));
         }
         Ok(PeerResponse { response: told, key: by })

@@ -213,7 +213,8 @@ async fn form_with_expected_count(
     let own = reception.own_card();
     let mut progress = WaitLogger::new(asker);
     loop {
-        if let Some(identity) = reception.identity_if_in_cluster() {
+        // A founder that crashed after saving the cluster's id must find the others again, and initialise Raft.
+        if let Some(identity) = reception.identity_if_in_cluster().filter(|identity| !identity.founder) {
             return Ok(FormedCluster { identity, members: None });
         }
 
@@ -264,24 +265,33 @@ async fn form_with_expected_count(
     }
 }
 
-/// Founds the cluster: picks its id, unless that happened before a crash, and has the other members persist it.
+/// Founds the cluster: picks its id, unless that happened before a crash, and has the other members persist it. If
+/// another founder has adopted this member meanwhile, it stays in that cluster instead.
 async fn found_new_cluster(
     reception: &JoinHandler,
     asker: &FormingClient,
     others: BTreeMap<MemberId, DiscoveredMember>,
 ) -> Result<FormedCluster, NodeError> {
     let mut identity = reception.identity();
-    if identity.cluster_id == 0 {
+    while identity.cluster_id == 0 {
         // If these members have lost their disks, they would form an empty store in place of their old cluster.
         if !others.is_empty() {
             // A lone founder need not wait, because `wrong_cluster::Guard` can stop its store for as long as it is
             // alone and has no users. A store formed with others can be stopped only while it is very new.
             wait_while_expected_elsewhere(reception, asker).await;
         }
-        identity = identity.into_founder(&*asker.entropy);
-        // The id is saved before anybody hears of it. Members that have adopted it would refuse another one after a
-        // crash of the founder.
-        reception.save_identity(identity.clone())?;
+        let as_founder = identity.into_founder(&*asker.entropy);
+        if reception.try_choose_cluster(as_founder.cluster_id) {
+            // The id is saved before anybody hears of it. Members that have adopted it would refuse another one after
+            // a crash of the founder.
+            reception.save_identity(as_founder)?;
+        } else {
+            reception.wait_for_adoption(RETRY_PAUSE).await;
+        }
+        identity = reception.identity();
+    }
+    if !identity.founder {
+        return Ok(FormedCluster { identity, members: None });
     }
 
     let mut progress = WaitLogger::new(asker);

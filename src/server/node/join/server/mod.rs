@@ -4,6 +4,8 @@
 //! is bound only when it founds or joins a cluster.
 
 mod restored;
+#[cfg(test)]
+mod tests;
 
 pub(in crate::node) use restored::{Report, RestoreState, Stage};
 
@@ -167,6 +169,8 @@ struct Inner {
     /// The latest `Expect` message from another cluster.
     expectation: watch::Sender<Option<Expectation>>,
     was_adopted: AtomicBool,
+    /// The new cluster that this member is saving or has saved, as its founder or as an adopted member.
+    chosen_cluster: OnceLock<u64>,
     consensus: OnceLock<Consensus>,
     service: OnceLock<Service>,
 }
@@ -229,6 +233,7 @@ impl JoinHandler {
             restore,
             expectation: watch::Sender::new(None),
             was_adopted: AtomicBool::new(false),
+            chosen_cluster: OnceLock::new(),
             consensus,
             service: OnceLock::new(),
         }))
@@ -271,6 +276,12 @@ impl JoinHandler {
     /// Whether a founder has taken this member into a new cluster since it started.
     pub(in crate::node) fn was_adopted(&self) -> bool {
         self.0.was_adopted.load(Ordering::Relaxed)
+    }
+
+    /// Returns false if this member has already chosen another new cluster. The identity cannot decide that, because it
+    /// changes only once it has been saved.
+    pub(super) fn try_choose_cluster(&self, cluster_id: u64) -> bool {
+        *self.0.chosen_cluster.get_or_init(|| cluster_id) == cluster_id
     }
 
     pub(super) fn discovered_members(&self) -> Vec<Card> {
@@ -441,6 +452,9 @@ impl JoinHandler {
         // would share that id.
         if !self.0.is_adoptable {
             return Err(format!("{} is not waiting for a cluster to be created", self.0.card.name));
+        }
+        if !self.try_choose_cluster(cluster_id) {
+            return Err(format!("{} is already forming another cluster", self.0.card.name));
         }
 
         let identity = Identity { cluster_id, ..own };

@@ -1,0 +1,24 @@
+//! A member never confirms two clusters.
+
+use super::*;
+use crate::env::{SystemClock, SystemEntropy};
+
+#[tokio::test]
+async fn only_one_of_two_simultaneous_founders_adopts_a_member() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = Arc::new(DataDir::open(dir.path()).unwrap());
+    let own = data.load_or_create_identity(&SystemEntropy).unwrap();
+    let at = NameAndUrls { name: "n3".into(), peer_url: String::new(), client_url: String::new() };
+    let key = Arc::new(MemberKey::from_pem(&MemberKey::generate_pem().unwrap()).unwrap());
+    let credentials =
+        Credentials { key, secret: None, uses_peer_ca: false, clock: Arc::new(SystemClock::new()), session: 1 };
+    let restore = RestoreState::new(None, false);
+    let handler = JoinHandler::new(data, own.clone(), at, credentials, true, restore, TaskSet::new());
+
+    let adopt = |cluster_id| handler.handle_adopt(cluster_id, own.node_id, own.incarnation, "founder", Met::default());
+    let (first, second) = tokio::join!(biased; adopt(1), adopt(2));
+    assert_eq!(first, Ok(()));
+    assert_eq!(second, Err("n3 is already forming another cluster".to_owned()));
+    assert_eq!(handler.identity().cluster_id, 1);
+    assert_eq!(adopt(1).await, Ok(()), "the first founder may ask again");
+}
