@@ -118,8 +118,14 @@ impl Integrity {
     /// Rebuilds this member's state whenever it is outvoted.
     pub(super) async fn run_repair_loop(self: Arc<Self>) {
         let mut standing = self.replica.link.agreement.watch_status();
+        let mut was_outvoted = false;
         loop {
             let now = *standing.borrow_and_update();
+            // A later verdict can confirm the state before it is rebuilt, and the attempt has left apply paused.
+            if was_outvoted && now == DivergenceStatus::Sound {
+                self.replica.link.applier.resume();
+            }
+            was_outvoted = now == DivergenceStatus::Outvoted;
             match now {
                 DivergenceStatus::Outvoted => {
                     if let Err(why) = self.rebuild_from_peer().await {

@@ -4,7 +4,7 @@ use super::cluster::Cluster;
 use super::*;
 use crate::model::{Outcome as Known, Why, codec};
 use crate::raft::link::agreement::DivergenceStatus;
-use crate::raft::protocol::message::{Head, Purpose};
+use crate::raft::protocol::message::{Head, Purpose, Verdict};
 use crate::raft::protocol::transport::Lane;
 use crate::storage::mutant::Mutant;
 use futures_util::StreamExt;
@@ -128,6 +128,20 @@ async fn members_with_equal_state_are_not_flagged_as_diverged() {
     assert!(
         cluster.nodes.values().all(|node| node.consensus.integrity().divergence_status() == DivergenceStatus::Sound)
     );
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_applies_again_if_it_is_confirmed_before_it_is_rebuilt() {
+    let cluster = start_with_corrupting_member(0).await;
+    let third = &cluster.nodes[&3];
+    third.put("before", "v").await.unwrap();
+    // The verdict names no member to rebuild from, and the leader's next comparison overrules it.
+    third.consensus.link().agreement.apply_verdict(&Verdict::Outvoted { sound: Vec::new() });
+    let is_sound = async || third.consensus.integrity().divergence_status() == DivergenceStatus::Sound;
+    eventually("it is confirmed", LONG, is_sound).await;
+    cluster.nodes[&1].put("after", "v").await.unwrap();
+    eventually("it applies the write", LONG, async || third.get("after").is_some()).await;
     cluster.stop().await;
 }
 
