@@ -2,17 +2,23 @@
 
 use super::{Credentials, MemberClient, b64, start_node};
 use crate::support::grpc::{self, EtcdClient};
+use crate::support::members::Cluster;
 use crate::support::{Node, eventually};
 use serde_json::json;
 use std::time::Duration;
 use tenure_cli::client::etcd::pb::etcdserverpb as pb;
 use tonic::Code;
 
-async fn start_node_with_jwt(ttl: &str) -> (Node, MemberClient, tempfile::TempDir) {
+/// Returns a value for `--auth-token`, and the directory of its new key.
+fn create_jwt_option(ttl: &str) -> (String, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let key = dir.path().join("key.pem");
     std::fs::write(&key, tenure::net::tls::MemberKey::generate_pem().unwrap()).unwrap();
-    let option = format!("jwt,sign-method=EdDSA,priv-key={},ttl={ttl}", key.display());
+    (format!("jwt,sign-method=EdDSA,priv-key={},ttl={ttl}", key.display()), dir)
+}
+
+async fn start_node_with_jwt(ttl: &str) -> (Node, MemberClient, tempfile::TempDir) {
+    let (option, dir) = create_jwt_option(ttl);
     let (node, door) = start_node(&["--auth-token", &option]).await;
     (node, door, dir)
 }
@@ -59,4 +65,35 @@ async fn watch_stream_ends_when_its_signed_token_expires() {
         door.send_for_status(&who, "GET", "/v1/watch?prefix=k&wait=1ms", "").await == 401
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn member_that_is_behind_does_not_reject_the_token_of_a_new_namespace() {
+    let (option, _dir) = create_jwt_option("10m");
+    let cluster = Cluster::start_with_proxies(3, &["--auth-token", &option]).await;
+    let leader = cluster.wait_for_leader().await;
+    let follower = (leader + 1) % 3;
+    let [ahead, behind] =
+        [leader, follower].map(|at| MemberClient::new(format!("http://{}", cluster.client_address(at))));
+    let has_namespaces = async || cluster.status(leader).await["feature_level"].as_u64() >= Some(6);
+    eventually("the new cluster has turned on its features", super::TIMEOUT, has_namespaces).await;
+    let root = ahead.enable_auth().await;
+    assert_eq!(behind.send_for_status(&root, "GET", "/v1/kv/a", "").await, 404);
+
+    cluster.net().isolate(follower, 3);
+    assert_eq!(ahead.send_for_status(&root, "POST", "/v1/namespaces", r#"{"name":"team"}"#).await, 201);
+    assert_eq!(
+        ahead.send_for_status(&root, "POST", "/v1/users?ns=team", r#"{"name":"ann","password":"pw"}"#).await,
+        201
+    );
+    let login = r#"{"user":"ann","password":"pw"}"#;
+    let login = ahead.send_request(&Credentials::Anonymous, "POST", "/v1/auth/login?ns=team", login).await;
+    let login: serde_json::Value = login.json().await.unwrap();
+    let ann = Credentials::Token(login["token"].as_str().unwrap().to_owned());
+    // A client tries another member after a 503, but gives up its token after a 401.
+    assert_eq!(behind.send_for_status(&ann, "GET", "/v1/auth/whoami", "").await, 503);
+    cluster.net().heal();
+    let is_accepted = async || behind.send_for_status(&ann, "GET", "/v1/auth/whoami", "").await == 200;
+    eventually("it has caught up", super::TIMEOUT, is_accepted).await;
 }

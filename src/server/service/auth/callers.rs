@@ -136,14 +136,7 @@ impl Login<'_> {
         let system = Context::system(AUTHENTICATE_TIMEOUT);
         let found = match of {
             TokenNamespace::Named(name) => self.service.namespace_table().find(name, &system).await?,
-            TokenNamespace::Numbered(id) => match self.service.namespace_table().find_by_id(id) {
-                Ok(service) => Some(service),
-                // If the namespace exists, it has moved.
-                Err(_) if self.core.table_view().name_of_namespace(id).is_some() => {
-                    return Err(Failure::not_proposed(Why::NotReady));
-                }
-                Err(_) => None,
-            },
+            TokenNamespace::Numbered(id) => self.service.namespace_table().find_numbered(id, &system).await?,
         };
         found.ok_or_else(|| AuthRefusal::InvalidToken.into())
     }

@@ -104,6 +104,23 @@ impl NamespaceTable<'_> {
         }
     }
 
+    /// Like `find`, but takes the namespace's id.
+    pub(super) async fn find_numbered(self, id: NamespaceId, context: &Context) -> Result<Option<Service>, Failure> {
+        if let Ok(service) = self.find_by_id(id) {
+            return Ok(Some(service));
+        }
+        let find_name = || self.core.table_view().name_of_namespace(id);
+        if find_name().is_none() {
+            // The namespace may have just been created through another member.
+            Box::pin(self.core.cluster().read_barrier(context.timeout)).await?;
+        }
+        match self.find_by_id(id) {
+            // If the namespace exists, it is in another group.
+            Err(_) if find_name().is_some() => Err(Failure::not_proposed(Why::NotReady)),
+            found => Ok(found.ok()),
+        }
+    }
+
     /// Looks in the namespace's own group before waiting for group 0, so that it works while group 0 has no leader.
     async fn find_after_barriers(self, name: &str, context: &Context) -> Result<Option<Service>, Failure> {
         if let Some(service) = self.find_after_group_barrier(name, context).await? {
