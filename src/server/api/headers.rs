@@ -1,7 +1,7 @@
-//! Finds the request headers that HTTP's library has no constant for. It must not know what a header means.
+//! Looks up request headers that hyper has no constant for. It must not know what a header means.
 //!
-//! Each request is asked for about eight of them, and usually has none. `HeaderMap::get` validates and hashes the name
-//! each time, which costs more than comparing it with the few headers that a request has.
+//! The server looks for about eight such headers in each request, and usually finds none. Scanning a request's few
+//! headers is cheaper than `HeaderMap::get`, which validates and hashes the name on every call.
 
 use hyper::header::{HeaderMap, HeaderValue};
 

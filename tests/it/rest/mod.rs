@@ -12,6 +12,7 @@ mod slow_readers;
 
 use crate::support::{Node, TempDataDir};
 use futures_util::future::join_all;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use reqwest::{Client, Response, StatusCode};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -414,6 +415,17 @@ async fn list_operations_in_a_transaction_share_one_page_size_limit() {
     let answer: Value =
         api.build_request("POST", "/v1/txn").json(&keys_only).send().await.unwrap().json().await.unwrap();
     assert_eq!(answer["results"][0]["list"]["more"], false);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn empty_value_has_a_content_length_over_http2() {
+    let node = Node::start().await;
+    assert_eq!(node.put_raw("/v1/kv/empty", b"").status, 201);
+    let stream = TokioIo::new(tokio::net::TcpStream::connect(node.address()).await.unwrap());
+    let (mut sender, connection) = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await.unwrap();
+    tokio::spawn(connection);
+    let request = hyper::Request::get(format!("{}/v1/kv/empty", node.url())).body(String::new()).unwrap();
+    assert_eq!(sender.send_request(request).await.unwrap().headers()["content-length"], "0");
 }
 
 #[tokio::test(flavor = "multi_thread")]
