@@ -61,7 +61,7 @@ pub(crate) fn hint_for_problem(problem: &Problem) -> Option<String> {
         "empty-key" => "a key cannot be empty; `tenure ls` lists the existing keys",
         "bad-ttl" => "a TTL must be between 1s and 365d",
         "key-exists" if has_option("on-conflict") => "use --on-conflict to choose what happens to existing keys",
-        "unauthenticated" => "log in with `tenure login`, or pass --user (TENURE_USER) or --token (TENURE_TOKEN)",
+        "unauthenticated" => "log in with `tenure login NAME`, or pass --user (TENURE_USER) or --token (TENURE_TOKEN)",
         "fenced" => {
             "you no longer hold it, so stop the work that it protected; a fencing token is valid only in the cluster \
              that issued it"

@@ -27,9 +27,8 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
     let outcome = recover_member(&args.data_dir, &args.into, &plan).map_err(explain_failure)?;
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, args.into.to_string_lossy());
     let text = format!(
-        "recovered {} to the directory '{into}'; the member had reached revision {} (term {}, log index {})",
+        "recovered {} to the directory '{into}'; the member had reached term {} and log index {}",
         format_key_count(*keys),
-        source.moment.revision,
         source.last.term,
         source.last.index
     );
@@ -52,7 +51,7 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
         "warning: do not restart the old members with their old data. Delete their data directories once the new cluster is running",
     );
     print_note(&format!(
-        "next, run `tenure serve --name {} --data-dir {}`, and then add other members with --join",
+        "next, run `tenure serve --name {} --data-dir {}` with your other settings, and then add members with --join",
         quote(args.name.as_bytes()),
         quote(args.into.as_os_str().as_encoded_bytes())
     ));
