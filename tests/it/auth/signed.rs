@@ -4,7 +4,7 @@ use super::{Credentials, MemberClient, b64, start_node};
 use crate::support::grpc::{self, EtcdClient};
 use crate::support::members::Cluster;
 use crate::support::{Node, eventually};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::Duration;
 use tenure_cli::client::etcd::pb::etcdserverpb as pb;
 use tonic::Code;
@@ -87,10 +87,12 @@ async fn member_that_is_behind_does_not_reject_the_token_of_a_new_namespace() {
         ahead.send_for_status(&root, "POST", "/v1/users?ns=team", r#"{"name":"ann","password":"pw"}"#).await,
         201
     );
-    let login = r#"{"user":"ann","password":"pw"}"#;
-    let login = ahead.send_request(&Credentials::Anonymous, "POST", "/v1/auth/login?ns=team", login).await;
-    let login: serde_json::Value = login.json().await.unwrap();
-    let ann = Credentials::Token(login["token"].as_str().unwrap().to_owned());
+    // Only etcd's API issues signed tokens.
+    let login = ahead.http.post(format!("{}/v3/auth/authenticate", ahead.url)).header("tenure-namespace", "team");
+    let login: Value = login.body(r#"{"name":"ann","password":"pw"}"#).send().await.unwrap().json().await.unwrap();
+    let token = login["token"].as_str().unwrap();
+    assert_eq!(token.split('.').count(), 3, "{token}");
+    let ann = Credentials::Token(token.to_owned());
     // A client tries another member after a 503, but gives up its token after a 401.
     assert_eq!(behind.send_for_status(&ann, "GET", "/v1/auth/whoami", "").await, 503);
     cluster.net().heal();
