@@ -156,7 +156,7 @@ fn torn_log_tail_is_truncated_and_the_member_catches_up() {
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn member_survives_one_damaged_snapshot_but_not_all() {
+fn member_survives_damage_to_one_or_all_of_its_snapshots() {
     let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
     let slot = pick_follower(&mut fleet);
@@ -173,9 +173,12 @@ fn member_survives_one_damaged_snapshot_but_not_all() {
     fleet.assert_same_state_hash(&[0, 1, 2]);
     fleet.kill(slot);
     list_files_with_suffix(&snapshots, ".snap").iter().for_each(|path| flip_bit_in_middle(path));
-    let said = fleet.launch_expecting_failure(slot);
-    assert!(said.contains("damaged") || said.contains("snapshot"), "it does not say why:\n{said}");
-    replace_member_and_check_keys(&mut fleet, slot, "before", count);
+    fleet.launch(slot);
+    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+    fleet.assert_same_state_hash(&[0, 1, 2]);
+    for number in 0..count {
+        assert!(fleet.get(slot, &format!("before/{number}")).is_some(), "VIOLATION: before/{number} is lost");
+    }
 }
 
 /// Overwrites every file under `dir` with garbage, and returns how many there were.
