@@ -126,7 +126,7 @@ fn read_key_history(client: &mut Client, key: &Key, after: i64) -> Vec<(i64, Opt
         if answer.status == 404 {
             return versions;
         }
-        assert_eq!(answer.status, 200, "{}", String::from_utf8_lossy(&answer.body));
+        assert_readable(answer.status, &answer.body);
         let page = answer.json();
         for item in page["items"].as_array().expect("items") {
             let revision = item["revision"].as_i64().expect("a revision");
@@ -143,6 +143,13 @@ fn read_key_history(client: &mut Client, key: &Key, after: i64) -> Vec<(i64, Opt
     }
 }
 
+/// A member starts even if it has lost values, and reports that only when they are read.
+fn assert_readable(status: u16, body: &[u8]) {
+    let body = String::from_utf8_lossy(body);
+    assert!(!body.contains(r#""code":"value-lost""#), "VIOLATION: an acknowledged value is lost: {body}");
+    assert_eq!(status, 200, "{body}");
+}
+
 /// Every key that these operations named.
 fn collect_keys(ops: &[Op]) -> BTreeSet<Key> {
     ops.iter().flat_map(|op| op.action.keys()).cloned().collect()
@@ -153,7 +160,7 @@ fn read_state(client: &mut Client) -> State {
     let mut cursor = String::new();
     loop {
         let answer = client.get(&format!("/v1/kv?prefix=&limit=1000{cursor}")).expect("the member answers");
-        assert_eq!(answer.status, 200, "{}", String::from_utf8_lossy(&answer.body));
+        assert_readable(answer.status, &answer.body);
         let page = answer.json();
         state.revision = page["revision"].as_i64().expect("a revision");
         for item in page["items"].as_array().expect("items") {
