@@ -332,6 +332,8 @@ async fn namespace_token_grants_access_only_to_its_namespace() {
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespace_is_backed_up_and_restored_independently() {
     let cluster = Cluster::start(3, &[]).await;
+    // The leader's settings are part of each namespace's hash, so they must not arrive during the restore.
+    cluster.wait_for_feature_level().await;
     let store = RestClient::new(member_url(&cluster, 0));
     for name in ["left", "right", "copy"] {
         store

@@ -272,6 +272,16 @@ impl Cluster {
         leader.unwrap().trim_start_matches('n').parse::<usize>().unwrap() - 1
     }
 
+    /// Waits until the leader of a new cluster has raised the feature level, and with it proposed its settings.
+    pub async fn wait_for_feature_level(&self) {
+        let leader = self.wait_for_leader().await;
+        eventually("the feature level is raised", PROCESS_TIMEOUT, async || {
+            let status = self.status(leader).await;
+            status["feature_level"] == status["feature_level_max"]
+        })
+        .await;
+    }
+
     /// Waits until these members have the same applied index, and asserts that their hashes match.
     pub async fn assert_same_state_hash(&self, members: &[usize]) {
         let mut hashes = Vec::new();

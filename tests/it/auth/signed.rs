@@ -76,8 +76,7 @@ async fn member_that_is_behind_does_not_reject_the_token_of_a_new_namespace() {
     let follower = (leader + 1) % 3;
     let [ahead, behind] =
         [leader, follower].map(|at| MemberClient::new(format!("http://{}", cluster.client_address(at))));
-    let has_namespaces = async || cluster.status(leader).await["feature_level"].as_u64() >= Some(6);
-    eventually("the new cluster has turned on its features", super::TIMEOUT, has_namespaces).await;
+    cluster.wait_for_feature_level().await;
     let root = ahead.enable_auth().await;
     assert_eq!(behind.send_for_status(&root, "GET", "/v1/kv/a", "").await, 404);
 
