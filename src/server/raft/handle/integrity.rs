@@ -121,7 +121,7 @@ impl Integrity {
         let mut was_outvoted = false;
         loop {
             let now = *standing.borrow_and_update();
-            // A later verdict can confirm the state before it is rebuilt, and the attempt has left apply paused.
+            // A rebuild pauses apply. If a later comparison finds the state correct, no snapshot comes to resume it.
             if was_outvoted && now == DivergenceStatus::Sound {
                 self.replica.link.applier.resume();
             }
@@ -159,7 +159,12 @@ impl Integrity {
 
         // The state can only be replaced at exactly the snapshot's entry, so apply must not run past that.
         let at_least = link.applier.pause();
-        self.request_snapshot_from(link.agreement.findings().majority_members, at_least).await
+        let mut sources = link.agreement.findings().majority_members;
+        // A paused member has no hash for later entries, so it gets no verdict that names newer members.
+        if sources.iter().all(|id| self.roster.get(*id).is_none()) {
+            sources = self.roster.voters().into_iter().collect();
+        }
+        self.request_snapshot_from(sources, at_least).await
     }
 
     /// Whether this member would take a peer's snapshot in place of its state.

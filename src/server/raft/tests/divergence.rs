@@ -7,8 +7,7 @@ use crate::raft::link::agreement::DivergenceStatus;
 use crate::raft::protocol::message::{Head, Purpose, Verdict};
 use crate::raft::protocol::transport::Lane;
 use crate::storage::mutant::Mutant;
-use futures_util::StreamExt;
-use futures_util::stream;
+use futures_util::{FutureExt, StreamExt, stream};
 use openraft::async_runtime::watch::WatchReceiver;
 
 /// Starts a cluster in which only member `odd` corrupts values that begin with "flip".
@@ -131,18 +130,43 @@ async fn members_with_equal_state_are_not_flagged_as_diverged() {
     cluster.stop().await;
 }
 
+/// Partitions member 3, so that it cannot be rebuilt, and outvotes it until it pauses apply.
+async fn start_with_outvoted_member(majority: &[MemberId]) -> Cluster {
+    let cluster = start_with_corrupting_member(0).await;
+    cluster.net.partitioned.lock().insert(3);
+    let link = cluster.nodes[&3].consensus.link();
+    // The verdict is repeated, because one from the leader may still be on its way.
+    eventually("it pauses apply", LONG, async || {
+        link.agreement.apply_verdict(&Verdict::Outvoted { sound: majority.to_vec() });
+        link.applier.wait_until_allowed(u64::MAX).now_or_never().is_none()
+    })
+    .await;
+    cluster
+}
+
+/// Writes a key that member 3 misses, ends the partition, and waits until the member serves the key.
+async fn assert_third_member_catches_up(cluster: Cluster) {
+    cluster.nodes[&1].put("after", "v").await.unwrap();
+    cluster.net.partitioned.lock().clear();
+    let third = &cluster.nodes[&3];
+    eventually("it serves the write", LONG, async || {
+        third.consensus.integrity().divergence_status() == DivergenceStatus::Sound && third.get("after").is_some()
+    })
+    .await;
+    cluster.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_applies_again_if_it_is_confirmed_before_it_is_rebuilt() {
-    let cluster = start_with_corrupting_member(0).await;
-    let third = &cluster.nodes[&3];
-    third.put("before", "v").await.unwrap();
-    // The verdict names no member to rebuild from, and the leader's next comparison overrules it.
-    third.consensus.link().agreement.apply_verdict(&Verdict::Outvoted { sound: Vec::new() });
-    let is_sound = async || third.consensus.integrity().divergence_status() == DivergenceStatus::Sound;
-    eventually("it is confirmed", LONG, is_sound).await;
-    cluster.nodes[&1].put("after", "v").await.unwrap();
-    eventually("it applies the write", LONG, async || third.get("after").is_some()).await;
-    cluster.stop().await;
+    let cluster = start_with_outvoted_member(&[1, 2]).await;
+    cluster.nodes[&3].consensus.link().agreement.apply_verdict(&Verdict::Agreed { at: 0 });
+    assert_third_member_catches_up(cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_is_rebuilt_if_those_that_outvoted_it_have_left() {
+    let cluster = start_with_outvoted_member(&[8, 9]).await;
+    assert_third_member_catches_up(cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
