@@ -64,6 +64,12 @@ pub fn list_losses(source: &Source) -> (&[(Arc<str>, Bytes)], u64) {
     (&source.lost_keys, source.skipped_writes)
 }
 
+/// Returns the namespaces of a restored state that have named tokens.
+#[must_use]
+pub fn list_namespaces_with_tokens(source: &Source) -> &[Arc<str>] {
+    &source.namespaces_with_tokens
+}
+
 /// Returns the command that gives a new cluster the autopilot settings of a restored state, unless it had the defaults.
 #[must_use]
 pub fn format_autopilot_command(source: &Source) -> Option<String> {

@@ -2,6 +2,7 @@
 
 use crate::support::members::Cluster;
 use crate::support::rest_client::Outcome;
+use crate::support::run::run_tenure;
 use crate::support::{Node, TempDataDir, eventually, http_client};
 use reqwest::StatusCode;
 use serde_json::Value;
@@ -145,4 +146,23 @@ async fn a_lost_quorum_is_recovered_from_one_member() {
     // The source data directory is untouched.
     cluster.launch(left);
     eventually("the old member starts", TIMEOUT, async || cluster.log(left).lines().count() > 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_into_a_directory_names_the_namespaces_whose_tokens_return() {
+    let node = Node::start_with(&TempDataDir::new(), &[]).await;
+    let run = |arguments: &[&str]| run_tenure(&node.url(), arguments).assert_exit_code(0);
+    let scratch = tempfile::tempdir().unwrap();
+    let save_and_restore = |name: &str| {
+        let dir = scratch.path().join(name).display().to_string();
+        let file = format!("{dir}.snap");
+        run(&["snapshot", "save", &file]);
+        run(&["snapshot", "restore", &file, "--data-dir", &dir]).stderr
+    };
+    run(&["ns", "add", "team"]);
+    let without_tokens = save_and_restore("before");
+    assert!(!without_tokens.contains("token"), "{without_tokens}");
+    run(&["--ns", "team", "token", "add", "ci", "--role", "reader"]);
+    let with_tokens = save_and_restore("after");
+    assert!(with_tokens.contains("`tenure token ls` in these namespaces: team\n"), "{with_tokens}");
 }

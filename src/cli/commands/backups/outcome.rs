@@ -5,7 +5,7 @@ use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
-use crate::internal::{format_autopilot_command, list_losses};
+use crate::internal::{format_autopilot_command, list_losses, list_namespaces_with_tokens};
 use crate::node::restore::{LeftOut, Outcome, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
@@ -22,6 +22,7 @@ pub(super) fn print_restore_outcome(
     let (time, missing) = (format_timestamp(outcome.source.moment.at_ms), &outcome.source.missing_namespaces);
     warn_about_missing_namespaces(missing);
     warn_about_lost_values(&outcome.source);
+    warn_about_tokens(&outcome.source);
     if let Some(command) = format_autopilot_command(&outcome.source) {
         print_warning(&format!(
             "autopilot is off in the new cluster, and has its default options. Once all members have joined, turn it \
@@ -89,6 +90,17 @@ pub(super) fn warn_about_lost_values(source: &Source) {
     if skipped_writes > 0 {
         let writes = format_count(skipped_writes, "write that depends", "writes that depend");
         print_warning(&format!("left out {writes} on a lost value"));
+    }
+}
+
+fn warn_about_tokens(source: &Source) {
+    let namespaces = list_namespaces_with_tokens(source);
+    if !namespaces.is_empty() {
+        print_warning(&format!(
+            "the named tokens in this data are valid, even if you have revoked them since. Check `tenure token ls` in \
+             these namespaces: {}",
+            namespaces.join(", ")
+        ));
     }
 }
 

@@ -80,6 +80,12 @@ impl Readers {
         self.list_repairs().into_iter().flat_map(list).collect()
     }
 
+    /// Returns the names of the namespaces that have named tokens.
+    pub(crate) fn list_namespaces_with_tokens(&self) -> Vec<Arc<str>> {
+        let all = self.all();
+        all.iter().filter(|(_, reader)| reader.view().has_named_tokens()).map(|(id, _)| self.find_name(*id)).collect()
+    }
+
     fn find_name(&self, id: NamespaceId) -> Arc<str> {
         self.default.view().name_of_namespace(id).unwrap_or_else(|| DEFAULT_NAME.into())
     }

@@ -191,6 +191,10 @@ impl View {
         self.root.auth.find_named_token(hash, 0).map(|key| NamedTokenInfo::new(hash.id(), key))
     }
 
+    pub(crate) fn has_named_tokens(&self) -> bool {
+        self.root.auth.named_tokens().next().is_some()
+    }
+
     pub(crate) fn find_login_token_hash(&self, id: NamedTokenId) -> Option<TokenHash> {
         self.root.auth.find_login_token_hash(id)
     }

@@ -72,6 +72,7 @@ pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, 
     let source = Source {
         missing_namespaces: state.list_missing_namespaces(),
         lost_keys: state.readers().list_lost_keys(),
+        namespaces_with_tokens: state.readers().list_namespaces_with_tokens(),
         ..source
     };
     target.write_state(state, source, plan)

@@ -100,6 +100,7 @@ pub struct Source {
     pub(crate) lost_keys: Vec<(Arc<str>, Bytes)>,
     /// How many writes `recover` has left out, because they depend on a lost value.
     pub(crate) skipped_writes: u64,
+    pub(crate) namespaces_with_tokens: Vec<Arc<str>>,
     /// A new cluster does not take these over, because they may not suit its members.
     pub(crate) autopilot: AutopilotSettings,
 }
@@ -119,6 +120,7 @@ impl Source {
             missing_namespaces,
             lost_keys,
             skipped_writes: 0,
+            namespaces_with_tokens: state.readers().list_namespaces_with_tokens(),
             autopilot: view.group_table().autopilot.as_ref().map(|table| table.settings).unwrap_or_default(),
         }
     }
