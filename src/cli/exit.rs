@@ -176,6 +176,13 @@ pub(crate) fn find_tls_problem(error: &client::Error) -> Option<TlsProblem> {
     }
 }
 
+/// Whether nothing answered at the endpoint. A failed TLS handshake or a redirect means that something runs there.
+pub(crate) fn is_member_down(error: &client::Error) -> bool {
+    matches!(error, client::Error::Unreachable { .. })
+        && find_tls_problem(error).is_none()
+        && !client::is_redirect(error)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -82,6 +82,8 @@ async fn point_in_time_restore_matches_the_history() {
     let early =
         run_tenure("", &["restore", "--from", &from, "--at", "2020-01-01", "--data-dir", &unused]).assert_exit_code(1);
     assert!(early.stderr.contains("the backups begin at"), "{}", early.stderr);
+    let unnamed = run_tenure(&node.url(), &["backup", "status"]);
+    assert!(unnamed.stderr.contains("name their location with --from"), "{}", unnamed.stderr);
     let mistyped = backups.path().join("mode");
     let nowhere = run_tenure("", &["backup", "status", "--from", &mistyped.display().to_string()]).assert_exit_code(1);
     assert!(nowhere.stderr.contains("no such directory") && !mistyped.exists(), "{}", nowhere.stderr);

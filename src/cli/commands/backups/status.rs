@@ -5,7 +5,7 @@ use crate::args::OwnBackups;
 use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
-use crate::exit::CliError;
+use crate::exit::{CliError, is_member_down};
 use crate::internal::{ImageStatus, Period, Restorable, TimelineStatus, describe_location};
 use crate::node::backups::Place;
 use crate::output::units::{format_duration_ms, format_size};
@@ -30,9 +30,19 @@ pub(super) fn choose_location<'a>(args: &'a OwnBackups, status: &'a Value) -> Re
     })
 }
 
+fn suggest_naming_location(error: CliError) -> CliError {
+    match &error {
+        CliError::Client(cause) if is_member_down(cause) => {
+            error.with_hint("to list the backups without a running member, name their location with --from".to_owned())
+        }
+        _ => error,
+    }
+}
+
 pub(crate) async fn show_own_backup_status(session: &mut Session, args: &OwnBackups) -> Result<(), CliError> {
     session.reject_curl("listing the backups")?;
-    let status: Value = session.send(&Request::new(Method::Get, "/v1/backups")).await?.json()?;
+    let answer = session.send(&Request::new(Method::Get, "/v1/backups")).await.map_err(suggest_naming_location)?;
+    let status: Value = answer.json()?;
     let from = choose_location(args, &status)?;
     show_backup_status(from, args.backup_key_file.as_deref(), session.mode, &mut session.out).await
 }

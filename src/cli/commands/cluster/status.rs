@@ -2,12 +2,11 @@
 
 use super::own_member::{OwnMember, list_failed_checks};
 use crate::args::{Compact, Hash, Status};
-use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration, is_redirect};
+use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
 use crate::commands::access::auth::WHOAMI;
 use crate::commands::access::tokens::fetch_or_null;
 use crate::commands::listing::array_items;
-use crate::exit::find_tls_problem;
-use crate::exit::{self, CliError};
+use crate::exit::{self, CliError, is_member_down};
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
@@ -66,9 +65,7 @@ async fn send_to_each_endpoint(session: &Session, request: &Request) -> Vec<Repl
 fn fail_on_first_error(answers: Vec<Reply>) -> Result<(), CliError> {
     let (has_several, has_answer) = (answers.len() > 1, answers.iter().any(|reply| reply.answer.is_ok()));
     let Some(error) = answers.into_iter().find_map(|reply| reply.answer.err()) else { return Ok(()) };
-    let is_down =
-        matches!(error, Error::Unreachable { .. }) && find_tls_problem(&error).is_none() && !is_redirect(&error);
-    if !(has_several && is_down) {
+    if !(has_several && is_member_down(&error)) {
         return Err(error.into());
     }
     // The usual hint suggests `tenure serve`, which would start an empty store at a member's address.
