@@ -29,6 +29,12 @@ fn put_numbered_keys(fleet: &Fleet, slot: usize, tag: &str, count: usize) {
     }
 }
 
+fn assert_numbered_keys_exist(fleet: &Fleet, slot: usize, tag: &str, count: usize) {
+    for number in 0..count {
+        assert!(fleet.get(slot, &format!("{tag}/{number}")).is_some(), "VIOLATION: {tag}/{number} is lost");
+    }
+}
+
 fn pick_follower(fleet: &mut Fleet) -> usize {
     (fleet.wait_for_leader().0 + 1) % 3
 }
@@ -44,9 +50,7 @@ fn replace_member_and_check_keys(fleet: &mut Fleet, slot: usize, tag: &str, coun
     fleet.replace_member(slot).unwrap();
     assert_ne!(member(fleet, slot), before, "a member's id was used again");
     fleet.assert_same_state_hash(&[0, 1, 2]);
-    for number in 0..count {
-        assert!(fleet.get(slot, &format!("{tag}/{number}")).is_some(), "VIOLATION: {tag}/{number} is lost");
-    }
+    assert_numbered_keys_exist(fleet, slot, tag, count);
 }
 
 #[test]
@@ -90,11 +94,8 @@ fn wiped_voter_and_stale_voter_elect_no_leader() {
     // Once the old leader is back, all the data is there.
     fleet.kill(lost);
     fleet.launch(leader);
-    for (tag, count) in [("all", 5), ("two", 20)] {
-        for number in 0..count {
-            assert!(fleet.get(leader, &format!("{tag}/{number}")).is_some(), "VIOLATION: {tag}/{number} is lost");
-        }
-    }
+    assert_numbered_keys_exist(&fleet, leader, "all", 5);
+    assert_numbered_keys_exist(&fleet, leader, "two", 20);
     fleet.assert_same_state_hash(&[leader, stale]);
 }
 
@@ -176,9 +177,7 @@ fn member_survives_damage_to_one_or_all_of_its_snapshots() {
     fleet.launch(slot);
     fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
     fleet.assert_same_state_hash(&[0, 1, 2]);
-    for number in 0..count {
-        assert!(fleet.get(slot, &format!("before/{number}")).is_some(), "VIOLATION: before/{number} is lost");
-    }
+    assert_numbered_keys_exist(&fleet, slot, "before", count);
 }
 
 /// Overwrites every file under `dir` with garbage, and returns how many there were.
@@ -213,9 +212,7 @@ fn lost_or_damaged_state_dir_is_rebuilt() {
     fleet.launch(slot);
     fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
     fleet.assert_same_state_hash(&[0, 1, 2]);
-    for number in 0..150 {
-        assert!(fleet.get(slot, &format!("before/{number}")).is_some());
-    }
+    assert_numbered_keys_exist(&fleet, slot, "before", 150);
 }
 
 #[test]

@@ -143,7 +143,7 @@ fn read_key_history(client: &mut Client, key: &Key, after: i64) -> Vec<(i64, Opt
     }
 }
 
-/// A member starts even if it has lost values, and reports that only when they are read.
+/// A member starts even if it has lost values, and answers a read of one with `value-lost`.
 fn assert_readable(status: u16, body: &[u8]) {
     let body = String::from_utf8_lossy(body);
     assert!(!body.contains(r#""code":"value-lost""#), "VIOLATION: an acknowledged value is lost: {body}");

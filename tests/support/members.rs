@@ -272,7 +272,7 @@ impl Cluster {
         leader.unwrap().trim_start_matches('n').parse::<usize>().unwrap() - 1
     }
 
-    /// Waits until the leader of a new cluster has raised the feature level, and with it proposed its settings.
+    /// Waits until the leader of a new cluster has raised the feature level. It proposes its settings just afterwards.
     pub async fn wait_for_feature_level(&self) {
         let leader = self.wait_for_leader().await;
         eventually("the feature level is raised", PROCESS_TIMEOUT, async || {

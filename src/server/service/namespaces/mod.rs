@@ -104,7 +104,7 @@ impl NamespaceTable<'_> {
         }
     }
 
-    /// Like `find`, but takes the namespace's id.
+    /// Like `find`, but takes the namespace's id. Unlike `find_by_id`, it catches up before it reports a miss.
     pub(super) async fn find_numbered(self, id: NamespaceId, context: &Context) -> Result<Option<Service>, Failure> {
         if let Ok(service) = self.find_by_id(id) {
             return Ok(Some(service));

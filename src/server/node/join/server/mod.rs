@@ -278,8 +278,8 @@ impl JoinHandler {
         self.0.was_adopted.load(Ordering::Relaxed)
     }
 
-    /// Returns false if this member has already chosen another new cluster. The identity cannot decide that, because it
-    /// changes only once it has been saved.
+    /// Reserves this member for a new cluster, or returns false if it is reserved for another one. Checking the identity
+    /// is not enough: a second founder could ask while the first cluster's id is still being saved.
     pub(super) fn try_choose_cluster(&self, cluster_id: u64) -> bool {
         *self.0.chosen_cluster.get_or_init(|| cluster_id) == cluster_id
     }

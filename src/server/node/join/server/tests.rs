@@ -1,4 +1,4 @@
-//! A member never confirms two clusters.
+//! A new member joins only one cluster, even if two founders ask it at the same time.
 
 use super::*;
 use crate::env::{SystemClock, SystemEntropy};
