@@ -579,6 +579,7 @@ fn status_health_and_hash_report_on_each_endpoint() {
 fn reading_a_compacted_revision_exits_with_9() {
     let server = support::start_server();
     let shell = Shell::new(&server.url());
+    shell.put("older", "1");
     let first = shell.put("k", "1").to_string();
     shell.put("k", "2");
     let newest = shell.put("k", "3");
@@ -588,6 +589,8 @@ fn reading_a_compacted_revision_exits_with_9() {
         .assert_stdout(&format!("compacted history up to revision {newest}; older revisions can no longer be read\n"));
     shell.run(&["get", "k", "--rev", &first]).assert_exit_code(9);
     shell.run(&["get", "k"]).assert_success().assert_stdout("3");
+    let note = shell.run(&["log", "older"]).assert_success().stderr;
+    assert!(note.contains(&format!("changes up to revision {newest} have been compacted")), "{note}");
     assert!(shell.run(&["compact", "--keep-revisions", "0", "-o", "json"]).assert_success().stdout_json()["compacted_revision"].is_i64());
 }
 

@@ -91,6 +91,9 @@ struct Page {
     to: Option<Point>,
     items: Vec<Value>,
     next: Option<String>,
+    /// Set only in a page of the log.
+    #[serde(default)]
+    compacted_before: i64,
 }
 
 #[derive(Debug, Deserialize)]
@@ -197,6 +200,9 @@ pub(crate) async fn show_change_log(session: &mut Session, args: &Log) -> Result
     loop {
         let page: Page = session.send(&request).await.map_err(explain_unknown_log_bounds)?.json()?;
         items.extend(page.items);
+        if mode == Mode::Human && items.is_empty() && page.next.is_none() && page.compacted_before > 0 {
+            print_note(&format!("changes up to revision {} have been compacted", page.compacted_before));
+        }
         let left = args.limit.saturating_sub(u64::try_from(items.len()).unwrap_or(u64::MAX));
         if left == 0 && page.next.is_some() && args.since.is_some() {
             print_note(&format!(
