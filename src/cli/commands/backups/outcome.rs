@@ -97,8 +97,8 @@ fn warn_about_tokens(source: &Source) {
     let namespaces = list_namespaces_with_tokens(source);
     if !namespaces.is_empty() {
         print_warning(&format!(
-            "the named tokens in this data are valid, even if you have revoked them since. Check `tenure token ls` in \
-             these namespaces: {}",
+            "named tokens that you revoked after the restored moment are valid again. Check `tenure token ls` in these \
+             namespaces: {}",
             namespaces.join(", ")
         ));
     }
