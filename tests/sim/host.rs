@@ -19,7 +19,7 @@ use tenure::machine::{self, Changes, Readers};
 use tenure::model::Fault;
 use tenure::model::namespace::{DEFAULT_ID, NamespaceId};
 use tenure::net::tls::MemberKey;
-use tenure::raft::{Consensus, Groups, Incarnation, Member, MemberId, NewStore, Options, Parts, Publisher};
+use tenure::raft::{Consensus, Groups, Incarnation, Member, MemberId, NewStore, Options, Parts, Publisher, State};
 use tenure::service::compactor::AutoCompact;
 use tenure::service::groups::Supervisor;
 use tenure::service::{self, Lessor, Service, Watchers, lessor};
@@ -115,8 +115,13 @@ pub(crate) struct Process {
 impl Process {
     /// Returns whether the process has reapplied the log that it had at startup.
     pub(crate) fn has_recovered(&self) -> bool {
+        self.read_state(&self.consensus).recovered
+    }
+
+    /// Returns the state of one of this process's replicas. Outside its runtime, ages would be read on the real clock.
+    pub(crate) fn read_state(&self, replica: &Consensus) -> State {
         let _entered = self.runtime.as_ref().map(|runtime| runtime.enter());
-        self.consensus.state().recovered
+        replica.state()
     }
 
     pub(crate) fn describe(&self) -> String {

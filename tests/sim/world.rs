@@ -5,6 +5,7 @@
 //! respond and converge in bounded time.
 
 use super::client::{Client, put_op, single_op_txn};
+use super::groups::find_replica;
 use super::host::{DiskCopy, Environment, Host, Process, Trace, build_paused_runtime};
 use super::invariants;
 use super::ledger::WriteOutcome;
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tenure::model::LeaseChoice;
+use tenure::model::group::GroupId;
 use tenure::raft::MemberId;
 use tenure::storage::simdisk::{SimDisk, Survivors};
 use tokio::runtime::Runtime;
@@ -180,6 +182,13 @@ impl World {
         let leading =
             processes.filter_map(|(id, process)| Some(((*process.consensus.leader().watch_term().borrow())?, id)));
         leading.max().map(|(_, id)| id)
+    }
+
+    /// Whether this member leads the group and is in contact with a quorum.
+    pub(crate) fn is_confirmed_leader(&self, id: MemberId, group: GroupId) -> bool {
+        let process = self.hosts.get(&id).and_then(|host| host.process.as_ref());
+        let replica = self.net().member_handles(id).and_then(|member| find_replica(&member, group));
+        process.zip(replica).is_some_and(|(process, replica)| process.read_state(&replica).is_confirmed_leader())
     }
 
     pub(crate) fn kill(&mut self, id: MemberId, survivors: Option<Survivors>, until_us: u64) {

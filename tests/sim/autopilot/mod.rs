@@ -6,7 +6,6 @@ mod checks;
 mod clients;
 mod links;
 
-use super::groups::find_replica;
 use super::host::{LIFE_STEP, slot_of};
 use super::rng::Rng;
 use super::swarm::RunParameters;
@@ -139,10 +138,7 @@ impl Run {
     fn check_liveness(&mut self) {
         let groups: Vec<_> = self.checks.list_voters().collect();
         let Some(&(group, voters)) = self.rng.pick(&groups) else { return };
-        let leads = |id: &MemberId| {
-            let replica = self.world.net().member_handles(*id).and_then(|home| find_replica(&home, group));
-            replica.is_some_and(|replica| replica.state().is_confirmed_leader())
-        };
+        let leads = |id: &MemberId| self.world.is_confirmed_leader(*id, group);
         let victim = voters.iter().copied().find(leads).unwrap_or(voters[0]);
         let peers: Vec<MemberId> = voters.iter().copied().filter(|id| *id != victim).collect();
         let until_us = self.world.now_us() + STALL_MAX_US + short_or_long(1, 12) * 1_000_000;

@@ -13,16 +13,15 @@ const NEWCOMER: MemberId = 4;
 
 pub(crate) fn run_seed(seed: u64) -> Report {
     let mut world = start_world(seed);
-    let read_replica = |world: &World, id| find_replica(&world.net().member_handles(id)?, FAULTY_GROUP);
-    let leads =
-        |world: &World, id| read_replica(world, id).is_some_and(|replica| replica.state().is_confirmed_leader());
-    world.run_until("the group has a leader", PHASE_TIMEOUT_US, |world| (1..=3).any(|id| leads(world, id)));
-    let leader = (1..=3).find(|id| leads(&world, *id)).unwrap();
+    let find_leader = |world: &World| (1..=3).find(|id| world.is_confirmed_leader(*id, FAULTY_GROUP));
+    world.run_until("the group has a leader", PHASE_TIMEOUT_US, |world| find_leader(world).is_some());
+    let Some(leader) = find_leader(&world) else { return world.finish(seed, 0) };
     let lost = [leader % 3 + 1, NEWCOMER];
     let operator = new_client(&mut world, "operator");
     world.spawn_client(Box::pin(operator.move_group([leader, lost[0], NEWCOMER])));
     world.run_until("the change is joint", PHASE_TIMEOUT_US, |world| {
-        read_replica(world, leader).is_some_and(|replica| list_voter_sets(&replica).len() == 2)
+        let replica = world.net().member_handles(leader).and_then(|member| find_replica(&member, FAULTY_GROUP));
+        replica.is_some_and(|replica| list_voter_sets(&replica).len() == 2)
     });
     lost.into_iter().for_each(|id| world.retire_host(id));
     let operator = new_client(&mut world, "operator");
