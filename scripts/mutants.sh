@@ -100,7 +100,8 @@ simulated BackupHidesStalledGroup restorable backups_restore
 simulated BackupUploadsPlainText 'plain text' backups_restore
 simulated BackupMissesLeaderWithoutLocation alarm backups_restore
 simulated BackupForgetsMove 'restorable|alarm|healing' backups_restore
-simulated RepairTrustsDamagedBlock 'wrong byte|a member does not start' damage_is_repaired
+# A wrong byte can also fail a transaction's comparison on one member, whose state then differs.
+simulated RepairTrustsDamagedBlock 'wrong byte|a member does not start|state machine safety' damage_is_repaired
 simulated RepairGivesUpEarly 'lost value' damage_is_repaired
 simulated LocalReads "$stale"
 simulated LeaseReadsOnWallClock "$stale"
