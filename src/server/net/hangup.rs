@@ -4,7 +4,7 @@
 use std::sync::{Arc, OnceLock};
 use tokio_util::sync::CancellationToken;
 
-/// A response extension. It has no effect on a response that is relayed, whose connection other clients share.
+/// A response extension. A relayed response shares its connection with other clients, so there it ends only the stream.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Hangup(Arc<OnceLock<CancellationToken>>);
 
@@ -13,7 +13,7 @@ impl Hangup {
         self.0.get().into_iter().for_each(CancellationToken::cancel);
     }
 
-    pub(super) fn attach_to(&self, disconnect: &CancellationToken) {
+    pub(crate) fn attach_to(&self, disconnect: &CancellationToken) {
         self.0.get_or_init(|| disconnect.clone());
     }
 }

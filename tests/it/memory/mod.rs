@@ -108,6 +108,13 @@ impl Member {
             read_used_bytes(pid) < before + KEPT_BYTES_MAX.min((peak.max(before) - before) / 2 + 16 * MIB)
         })
         .await;
+        // The allocator returns the rest within a second or two. It must not count towards the next line's peak.
+        eventually("the memory stops falling", TIMEOUT, async || {
+            let earlier = read_used_bytes(pid);
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            read_used_bytes(pid) + MIB > earlier
+        })
+        .await;
     }
 
     /// Like `survive`, for clients of which some must be refused.
@@ -316,4 +323,21 @@ async fn members_survive_eight_groups_and_relayed_watchers() {
     select(1, "b")
         .survive("relayed watchers, on the holder", 100_000, relay.survive("relayed watchers", 100_000, load))
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+async fn stalled_relayed_watchers_give_up_their_buffers() {
+    let mut cluster = Cluster::start(1, &LIMIT).await;
+    cluster.set_common_arguments(&LIMIT);
+    cluster.join_new_member().await;
+    let api = Api::new(&cluster.client_address(0));
+    let group = crate::groups::add_group(&api, &["n2"]).await;
+    crate::groups::create_namespace(&api, "a", Some(group)).await;
+    let relay = Member { address: cluster.client_address(0), pid: cluster.pid(0), namespace: Some("a") };
+    // Enough to fill the share, and too few for many to time out while they wait for it.
+    let stalled = stall_over_http_1(&relay.address, 20, &format_request("GET /v1/watch?prefix=app/&ns=a", "")).await;
+    let stalled = write_to_stalled_watchers(&relay, stalled).await;
+    // By now the kernel's buffers are full.
+    write_to_stalled_watchers(&relay, stalled).await;
 }

@@ -7,12 +7,13 @@
 
 use super::envelope::{self, Headers, RequestHead, ResponseHead};
 use super::holds::{HoldTtl, keep_if_relay_is_lost};
+use super::stalled::end_on_hangup;
 use crate::api::State;
 use crate::api::access::resolve_namespace::ResolvedNamespace;
 use crate::api::etcd::ByGateway;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::net::relay::{RelayBody, RelayReply};
-use crate::net::{AckTimeout, Client, ClientProbe, Encrypted};
+use crate::net::{AckTimeout, Client, ClientProbe, Encrypted, Hangup};
 use crate::service::PlantedBug;
 use axum::BoxError;
 use axum::body::Body;
@@ -91,6 +92,10 @@ fn seal_response(state: &State, response: Response, should_try_another: bool) ->
     let probe = parts.extensions.get::<ClientProbe>().cloned();
     let body = match &probe {
         Some(probe) => keep_if_relay_is_lost(body, probe.clone(), state.tasks.clone()),
+        None => body,
+    };
+    let body = match parts.extensions.get::<Hangup>() {
+        Some(hangup) => end_on_hangup(body, hangup, &state.tasks),
         None => body,
     };
     Ok(RelayReply { body: envelope::seal(head, body)?, probe })

@@ -13,6 +13,7 @@ mod reroute;
 mod resume;
 mod route;
 mod sender;
+mod stalled;
 
 pub(super) use continuation::{Continuation, ImportProgress, Progress, WatchProgress};
 pub(super) use holder::{Relayed, serve_relayed};
