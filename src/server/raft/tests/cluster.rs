@@ -475,10 +475,13 @@ async fn leader_applies_while_disk_hangs(mutant: Option<Mutant>) -> bool {
     first.put("before", "v").await.unwrap();
     cluster.wal_driver.set_hung(true);
     let answered = first.consensus.submit(&build_put_proposal("hung", "v"), Duration::from_millis(1500)).await;
+    // Unless the entry is committed, a leader that has not applied it proves nothing.
+    eventually("both followers have applied the entry", LONG, async || {
+        [2, 3].iter().all(|id| cluster.nodes[id].get("hung").is_some())
+    })
+    .await;
     let applied = first.get("hung").is_some();
     assert_eq!(answered.is_ok(), applied);
-    let elsewhere = cluster.nodes[&2].consensus.state().last_log;
-    assert!(elsewhere >= first.consensus.state().last_log, "the entry did not reach the others: nothing was shown");
     cluster.wal_driver.set_hung(false);
     eventually("it is applied in the end", LONG, async || first.get("hung").is_some()).await;
     cluster.stop().await;
