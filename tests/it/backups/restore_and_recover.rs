@@ -100,12 +100,6 @@ async fn restore_requires_a_quorum_and_an_absent_learner_catches_up_later() {
     cluster.stop().await;
 }
 
-fn run_cli(arguments: &[&str]) -> (i32, String, String) {
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_tenure")).args(arguments).output().unwrap();
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code().unwrap_or(-1), text(&output.stdout), text(&output.stderr))
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn a_lost_quorum_is_recovered_from_one_member() {
@@ -125,14 +119,14 @@ async fn a_lost_quorum_is_recovered_from_one_member() {
     let old = cluster.data_dir(left).display().to_string();
     let data = TempDataDir::new();
     let new = data.path().display().to_string();
-    let (code, _, hint) = run_cli(&["recover", "--data-dir", &old, "--into", &new]);
-    assert!(code == 2 && hint.contains("--force-new-cluster"), "{code} {hint}");
+    let run_offline = |arguments: &[&str]| run_tenure(&cluster.client_address(left), arguments);
+    let hint = run_offline(&["recover", "--data-dir", &old, "--into", &new]).assert_exit_code(2).stderr;
+    assert!(hint.contains("--force-new-cluster"), "{hint}");
     let recover = ["recover", "--data-dir", &old, "--into", &new, "--name", "n9", "--force-new-cluster"];
-    let (code, said, warned) = run_cli(&recover);
-    assert_eq!(code, 0, "{said}{warned}");
+    let warned = run_offline(&recover).assert_exit_code(0).stderr;
     assert!(warned.contains("this member are lost") && warned.contains("do not restart"), "{warned}");
-    let (code, _, again) = run_cli(&recover);
-    assert!(code == 1 && again.contains("not empty"), "{code} {again}");
+    let again = run_offline(&recover).assert_exit_code(1).stderr;
+    assert!(again.contains("not empty"), "{again}");
     let node = Node::start_with(&data, &["--name", "n9"]).await;
     let http = http_client();
     let get = async |target: &str| http.get(format!("{}{target}", node.url())).send().await.unwrap();

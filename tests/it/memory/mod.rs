@@ -108,7 +108,7 @@ impl Member {
             read_used_bytes(pid) < before + KEPT_BYTES_MAX.min((peak.max(before) - before) / 2 + 16 * MIB)
         })
         .await;
-        // The allocator returns the rest within a second or two. It must not count towards the next line's peak.
+        // The allocator returns freed memory a second or two late, and it would count towards the next load's peak.
         eventually("the memory stops falling", TIMEOUT, async || {
             let earlier = read_used_bytes(pid);
             tokio::time::sleep(Duration::from_secs(2)).await;
@@ -301,18 +301,24 @@ async fn member_survives_many_plans_and_schemas() {
     member.survive("schemas", 100, join_all(applies.iter().map(check))).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: scripts/test-long.sh runs it"]
-async fn members_survive_eight_groups_and_relayed_watchers() {
-    const NAMESPACES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+/// Starts two members. The second holds each namespace in a group of its own, so the first relays their requests.
+async fn start_relay_and_holder(namespaces: &[&str]) -> Cluster {
     let mut cluster = Cluster::start(1, &LIMIT).await;
     cluster.set_common_arguments(&LIMIT);
     cluster.join_new_member().await;
     let api = Api::new(&cluster.client_address(0));
-    for name in NAMESPACES {
+    for name in namespaces {
         let group = crate::groups::add_group(&api, &["n2"]).await;
         crate::groups::create_namespace(&api, name, Some(group)).await;
     }
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+async fn members_survive_eight_groups_and_relayed_watchers() {
+    const NAMESPACES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    let cluster = start_relay_and_holder(&NAMESPACES).await;
     let select = |at, name| Member { address: cluster.client_address(at), pid: cluster.pid(at), namespace: Some(name) };
     let fill = async { NAMESPACES.into_iter().for_each(|name| select(1, name).put_values("big/", 400, 100_000)) };
     // What a group has of its own is caches, which stay full.
@@ -328,16 +334,11 @@ async fn members_survive_eight_groups_and_relayed_watchers() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn stalled_relayed_watchers_give_up_their_buffers() {
-    let mut cluster = Cluster::start(1, &LIMIT).await;
-    cluster.set_common_arguments(&LIMIT);
-    cluster.join_new_member().await;
-    let api = Api::new(&cluster.client_address(0));
-    let group = crate::groups::add_group(&api, &["n2"]).await;
-    crate::groups::create_namespace(&api, "a", Some(group)).await;
+    let cluster = start_relay_and_holder(&["a"]).await;
     let relay = Member { address: cluster.client_address(0), pid: cluster.pid(0), namespace: Some("a") };
-    // Enough to fill the share, and too few for many to time out while they wait for it.
+    // Twenty watchers use up the memory for unread events. With hundreds, most would time out while waiting for it.
     let stalled = stall_over_http_1(&relay.address, 20, &format_request("GET /v1/watch?prefix=app/&ns=a", "")).await;
     let stalled = write_to_stalled_watchers(&relay, stalled).await;
-    // By now the kernel's buffers are full.
+    // The first writes have filled the sockets of the stalled watchers, so each now holds a buffer on the member.
     write_to_stalled_watchers(&relay, stalled).await;
 }
