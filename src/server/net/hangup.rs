@@ -4,7 +4,8 @@
 use std::sync::{Arc, OnceLock};
 use tokio_util::sync::CancellationToken;
 
-/// A response extension. A relayed response shares its connection with other clients, so there it ends only the stream.
+/// A response extension that closes the response's connection. Relayed responses share one connection, so for them it
+/// ends only the response's stream.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Hangup(Arc<OnceLock<CancellationToken>>);
 

@@ -160,7 +160,7 @@ impl Integrity {
         // The state can only be replaced at exactly the snapshot's entry, so apply must not run past that.
         let at_least = link.applier.pause();
         let mut sources = link.agreement.findings().majority_members;
-        // A paused member has no hash for later entries, so it gets no verdict that names newer members.
+        // While apply is paused, no new comparison updates this list. If all its members have left, ask the voters.
         if sources.iter().all(|id| self.roster.get(*id).is_none()) {
             sources = self.roster.voters().into_iter().collect();
         }

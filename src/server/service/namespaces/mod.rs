@@ -104,7 +104,7 @@ impl NamespaceTable<'_> {
         }
     }
 
-    /// Like `find`, but takes the namespace's id. Unlike `find_by_id`, it catches up before it reports a miss.
+    /// Finds a namespace by its id. If this member does not know the id, it catches up with the leader and looks again.
     pub(super) async fn find_numbered(self, id: NamespaceId, context: &Context) -> Result<Option<Service>, Failure> {
         if let Ok(service) = self.find_by_id(id) {
             return Ok(Some(service));
