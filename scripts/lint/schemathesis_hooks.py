@@ -1,4 +1,4 @@
-"""Schemathesis hooks that serialize NDJSON bodies and keep waits short."""
+"""Schemathesis hooks that serialize NDJSON bodies, keep waits short and keep the node from calling other hosts."""
 
 import json
 
@@ -19,3 +19,11 @@ def map_body(_context, body):
     if isinstance(body, dict) and isinstance(body.get("wait"), (str, int)):
         return {**body, "wait": "10ms"}
     return body
+
+
+@schemathesis.hook
+def before_call(_context, case, _kwargs):
+    """Replaces a member's peer URL with a closed local port, because the node connects to it."""
+    for fields in (case.query, case.body):
+        if isinstance(fields, dict) and "://" in str(fields.get("peer_url")):
+            fields["peer_url"] = "http://127.0.0.1:1"
