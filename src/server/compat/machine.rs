@@ -19,6 +19,16 @@ pub struct Outcome {
     pub replayed: bool,
 }
 
+impl Outcome {
+    pub(crate) fn from_log(log::Outcome { result, replayed, .. }: log::Outcome) -> Result<Self, Fault> {
+        Ok(Self { result: try_convert(&result)?, replayed })
+    }
+}
+
+fn convert_outcomes(outcomes: Vec<log::Outcome>) -> Result<Vec<Outcome>, Fault> {
+    outcomes.into_iter().map(Outcome::from_log).collect()
+}
+
 /// The result of applying a batch.
 #[derive(Debug)]
 pub struct Applied {
@@ -34,7 +44,7 @@ pub struct Applied {
 
 impl Applied {
     fn from_result(AppliedBatch { outcomes, events, leases, revision }: AppliedBatch) -> Result<Self, Fault> {
-        Ok(Self { outcomes: try_convert(&outcomes)?, events, leases, revision })
+        Ok(Self { outcomes: convert_outcomes(outcomes)?, events, leases, revision })
     }
 }
 
@@ -52,7 +62,7 @@ pub struct AppliedEntry {
 
 impl AppliedEntry {
     fn from_result(EntryResult { outcomes, changes, retired, .. }: EntryResult) -> Result<Self, Fault> {
-        Ok(Self { outcomes: try_convert(&outcomes)?, changes, retired })
+        Ok(Self { outcomes: convert_outcomes(outcomes)?, changes, retired })
     }
 }
 
@@ -161,7 +171,7 @@ impl DetachedEntry {
     /// As `Machines::apply_entry`.
     pub fn apply(mut self) -> Result<DetachedResult, Fault> {
         let FinishedEntry { machine, outcomes, told } = self.run()?;
-        Ok(DetachedResult { machine, outcomes: try_convert(&outcomes)?, told })
+        Ok(DetachedResult { machine, outcomes: convert_outcomes(outcomes)?, told })
     }
 }
 
@@ -200,7 +210,7 @@ impl View {
     /// A fault of the block store.
     pub fn dry_run(&self, proposal: &Proposal, wall_ms: u64) -> Result<DryRunResult, Fault> {
         let DryRunOutcome { outcome, events, .. } = self.simulate(&proposal.to_log()?, wall_ms)?;
-        Ok(DryRunResult { outcome: try_convert(&outcome)?, events })
+        Ok(DryRunResult { outcome: Outcome::from_log(outcome)?, events })
     }
 
     /// # Errors

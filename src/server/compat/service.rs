@@ -58,7 +58,7 @@ impl Consensus {
     /// # Errors
     /// `NotProposed` only if Raft has not appended it and never will.
     pub async fn propose(&self, proposal: &Proposal, timeout: Duration) -> Result<Outcome, Failure> {
-        Ok(try_convert(&self.submit(&proposal.to_log()?, timeout).await?)?)
+        Ok(Outcome::from_log(self.submit(&proposal.to_log()?, timeout).await?)?)
     }
 }
 

@@ -143,7 +143,7 @@ impl Machine {
         root.numbers.txn_limit = self.root.numbers.txn_limit;
         root.numbers.feature_level = root.numbers.feature_level.max(feature_level);
         self.install(backup);
-        let outcome = Outcome { result: Ok(Reply::Restored { revision }), replayed: false };
+        let outcome = Outcome::new(Ok(Reply::Restored { revision }));
         Ok(AppliedBatch { outcomes: vec![outcome], events: Vec::new(), leases, revision })
     }
 

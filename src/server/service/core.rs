@@ -236,7 +236,7 @@ impl Core {
         if self.is_default() {
             return raft_term;
         }
-        self.view().placement_version().saturating_mul(TERMS_PER_PLACEMENT).saturating_add(raft_term)
+        to_term_in_placement(self.view().placement_version(), raft_term)
     }
 
     /// Waits until this member has applied everything that a linearizable read must see.
@@ -373,7 +373,10 @@ impl Core {
         let outcome = outcome?;
         let reply = outcome.result?;
         let revision = revision(&reply);
-        Ok(Answer { header: self.header_at(revision), body: reply, replayed: outcome.replayed })
+        let mut header = self.header_at(revision);
+        // A member that is behind may not know that the namespace has left its group and come back.
+        header.term = header.term.max(to_term_in_placement(outcome.placement_version, header.term));
+        Ok(Answer { header, body: reply, replayed: outcome.replayed })
     }
 
     async fn simulate_proposal(
@@ -429,6 +432,11 @@ impl Core {
     pub(super) fn is_leader(&self) -> bool {
         self.parts().consensus.state().is_leader
     }
+}
+
+/// Returns the term that clients see. `term` is the group's, or what they saw in an earlier placement in that group.
+fn to_term_in_placement(placement_version: u64, term: u64) -> u64 {
+    placement_version.saturating_mul(TERMS_PER_PLACEMENT).saturating_add(term % TERMS_PER_PLACEMENT)
 }
 
 fn reply_revision(reply: &Reply) -> Option<Revision> {

@@ -1,11 +1,13 @@
 //! A namespace moves between group 0 and two other groups, while its clients stay connected to one member.
 
-use super::{HOLDER, LineStream, RELAY, RelayPair, add_group, create_namespace, get_with_retries};
+use super::{HOLDER, LineStream, RELAY, RelayPair, add_group, create_namespace, get_with_retries, read_header};
 use crate::coordination::guards::log_in;
 use crate::support::eventually;
 use crate::support::grpc::{EtcdClient, prefix_range_request};
+use crate::support::members::Cluster;
 use crate::support::rest_client::{Api, TIMEOUT, pick};
 use serde_json::json;
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// `team` starts in group 1 on the holder, and group 2 is on the relay. So a client of either member is served locally
@@ -157,6 +159,38 @@ async fn term_rises_with_each_move() {
         move_team(&pair.relay, group).await;
         assert!(read_term().await > before);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn write_has_the_new_term_on_a_member_that_missed_a_move_away_and_back() {
+    let cluster = Cluster::start(3, &[]).await;
+    cluster.wait_for_feature_level().await;
+    let leader = cluster.wait_for_leader().await;
+    let (api, follower) = (cluster.client(leader), (leader + 1) % 3);
+    let group = add_group(&api, &[&format!("n{}", leader + 1)]).await;
+    create_namespace(&api, "team", Some(0)).await;
+    let put_and_read_term = async |api: Api| {
+        let response = api.open("PUT /v1/kv/k?ns=team&timeout=30s", "v").await;
+        response.status().is_success().then(|| read_header(&response, "tenure-term").parse::<u64>().unwrap())
+    };
+    let mut answered = 0;
+    // In each round, the write races the follower's catching up.
+    for _ in 0..3 {
+        get_with_retries(&cluster.client(follower), "/v1/kv?ns=team").await;
+        cluster.pause(follower);
+        move_team(&api, group).await;
+        move_team(&api, 0).await;
+        let before = put_and_read_term(api.clone()).await.unwrap();
+        let resume = async {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            cluster.resume(follower);
+        };
+        let (after, ()) = tokio::join!(put_and_read_term(cluster.client(follower)), resume);
+        assert!(after.is_none_or(|after| after >= before), "VIOLATION: the term fell from {before} to {after:?}");
+        answered += usize::from(after.is_some());
+    }
+    assert!(answered > 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

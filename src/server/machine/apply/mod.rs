@@ -107,17 +107,16 @@ impl Machine {
         self.is_cluster_auth_enabled = scope.is_some_and(|scope| scope.cluster.auth.is_enabled());
         let now_ms = self.root.numbers.now_ms;
         self.root.idempotency.remove_expired(now_ms, &mut self.root.sum);
-        let fresh = |result| Outcome { result, replayed: false };
         let command = match command {
             Ok(command) => command,
-            Err(rejection) => return Ok(fresh(Err(rejection))),
+            Err(rejection) => return Ok(Outcome::new(Err(rejection))),
         };
         if let Some(asked) = &idempotency {
             match self.root.idempotency.find_outcome(asked, now_ms)? {
-                Lookup::Outcome(result) => return Ok(Outcome { result, replayed: true }),
-                Lookup::OtherRequest => return Ok(fresh(Err(Rejection::IdempotencyKeyReused))),
+                Lookup::Outcome(result) => return Ok(Outcome { replayed: true, ..Outcome::new(result) }),
+                Lookup::OtherRequest => return Ok(Outcome::new(Err(Rejection::IdempotencyKeyReused))),
                 Lookup::Nothing if self.root.idempotency.is_full(self.root.numbers) => {
-                    return Ok(fresh(Err(Rejection::IdempotencyTableFull)));
+                    return Ok(Outcome::new(Err(Rejection::IdempotencyTableFull)));
                 }
                 Lookup::Nothing => {}
             }
@@ -132,7 +131,7 @@ impl Machine {
         let check = self.schema_check.take();
         if result.as_ref().is_err_and(|rejection| rejection.kind() == Some(RejectionKind::SchemaUnchecked)) {
             // The member tries again with the same idempotency key, so this outcome must not be stored.
-            return Ok(fresh(result));
+            return Ok(Outcome::new(result));
         }
         if let Some(check) = check {
             self.root.writer_queue.remove(check.writer);
@@ -145,7 +144,7 @@ impl Machine {
             let root = &mut self.root;
             root.idempotency.store_outcome(asked, &result, root.numbers.revision, now_ms, &mut root.sum)?;
         }
-        Ok(fresh(result))
+        Ok(Outcome::new(result))
     }
 
     fn validate_and_execute(

@@ -146,7 +146,7 @@ impl Machines {
             self.update_store(DEFAULT_ID, |default| default.publish());
         }
         let revision = applied.changes.first().and_then(|first| first.replaced_at).unwrap_or_default();
-        applied.outcomes.push(Outcome { result: Ok(Reply::Restored { revision }), replayed: false });
+        applied.outcomes.push(Outcome::new(Ok(Reply::Restored { revision })));
         Ok(applied)
     }
 

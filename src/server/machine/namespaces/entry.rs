@@ -9,6 +9,7 @@
 use super::{Machines, TermStart};
 use crate::machine::state::cluster::NamespaceScope;
 use crate::machine::state::root::Root;
+use crate::machine::state::scalars::FEATURE_LEVEL_0_5;
 use crate::machine::writer::{LeaseChange, Machine, require_increasing_index};
 use crate::model::group::{GroupCommand, GroupTable};
 use crate::model::log::{Batch, Command, NamespaceCommand, Outcome, Proposal, Reply};
@@ -98,7 +99,7 @@ impl Entry<'_> {
 }
 
 pub(super) fn rejected_outcome(rejection: Rejection) -> Outcome {
-    Outcome { result: Err(rejection), replayed: false }
+    Outcome::new(Err(rejection))
 }
 
 /// Whether a command can change what `ClusterState` holds, apart from log time and position.
@@ -262,7 +263,7 @@ impl Machines {
         {
             applied = Err(Fault::corrupt("the lease index", "a planted bug"));
         }
-        let outcome = match applied {
+        let mut outcome = match applied {
             Ok(outcome) => outcome,
             Err(fault) => {
                 return self
@@ -270,10 +271,13 @@ impl Machines {
                     .map(|()| rejected_outcome(Rejection::NamespaceStopped));
             }
         };
+        if namespace != DEFAULT_ID && self.cluster.feature_level >= FEATURE_LEVEL_0_5 {
+            outcome.placement_version = store.machine.root.numbers.placement_version;
+        }
         if modifies_cluster_state(&proposal.command) {
             let before = Arc::clone(self.cluster.namespaces.groups());
             self.reload_cluster_state();
-            if let Outcome { result: Ok(reply), replayed: false } = &outcome {
+            if let Outcome { result: Ok(reply), replayed: false, .. } = &outcome {
                 self.propagate_cluster_change(&proposal.command, reply, entry)?;
                 self.align_stores_with_move(&before, entry);
             }

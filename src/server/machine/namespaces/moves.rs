@@ -16,7 +16,7 @@ use crate::model::{Fault, LogPosition, NamespaceId, Rejection};
 use crate::storage::mutant::PlantedBug;
 
 fn adopted_outcome(copy: &Machine) -> Outcome {
-    Outcome { result: Ok(Reply::Restored { revision: copy.root.numbers.revision }), replayed: false }
+    Outcome::new(Ok(Reply::Restored { revision: copy.root.numbers.revision }))
 }
 
 impl Machines {

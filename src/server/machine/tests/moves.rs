@@ -6,7 +6,7 @@ use crate::machine::{LeaseChange, Machines, Options, View};
 use crate::model::group::moves::MoveId;
 use crate::model::group::{GroupCommand, GroupId};
 use crate::model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Proposal, Reply, Restore, RestoreKind};
-use crate::model::{Idempotency, NamespaceId, Rejection};
+use crate::model::{Idempotency, NamespaceId, Rejection, codec};
 use bytes::Bytes;
 
 const ALL_ROUTES: [(GroupId, GroupId); 3] = [(0, 1), (1, 0), (1, 2)];
@@ -163,6 +163,25 @@ fn placement_version_rises_with_each_move_and_takeover_from_level_5_on() {
         let restarted = cluster.log(0).take_backup();
         versions.push(restarted.readers().get(cluster.namespace).unwrap().view().placement_version());
         assert!(if level == 4 { versions == [0; 5] } else { versions.is_sorted_by(|a, b| a < b) }, "{versions:?}");
+    }
+}
+
+#[test]
+fn outcome_names_its_placement_from_level_6_on() {
+    for level in [5, 6] {
+        let mut cluster = Cluster::at_level(level, 0);
+        let id = cluster.copy(0, 1);
+        cluster.decide_and_follow(GroupCommand::FinishMove { id });
+        let placement_version = cluster.view(1).unwrap().placement_version();
+        let proposals = vec![put_in_namespace(cluster.namespace, &["k"])];
+        let (log, batch) = (cluster.log(1), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals });
+        let at = log.next_position();
+        let outcome = log.machines.apply_batch(at, &batch).unwrap().outcomes.remove(0);
+
+        assert!(outcome.result.is_ok() && placement_version > 0);
+        assert_eq!(outcome.placement_version, if level == 6 { placement_version } else { 0 });
+        assert_eq!(codec::encode(&outcome).unwrap()[0] == 6, level == 6, "0.4.0 must be able to read it below level 6");
+        assert!(crate::machine::Outcome::from_log(outcome).unwrap().result.is_ok());
     }
 }
 

@@ -1,5 +1,6 @@
 //! The results of applying commands. Replies are deterministic and may be stored for idempotent replay.
 
+use crate::model::codec::Since;
 use crate::model::{KeyValue, LeaseId, RangeReply, Rejection, Revision};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,15 @@ pub(crate) struct Outcome {
     pub(crate) result: Result<Reply, Rejection>,
     /// Whether this is the stored outcome of an earlier request with the same idempotency key.
     pub(crate) replayed: bool,
+    /// The `placement_version` of the store that applied the command, or 0 if the outcome does not name it.
+    #[serde(with = "Since::<6>")]
+    pub(crate) placement_version: u64,
+}
+
+impl Outcome {
+    pub(crate) fn new(result: Result<Reply, Rejection>) -> Self {
+        Self { result, replayed: false, placement_version: 0 }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -57,7 +57,7 @@ impl Core {
             self.ensure_exists()?;
             self.wait_for_turn(writer, &find_scopes(), with_time_left()?.timeout).await;
             let trial = match self.simulate_and_validate(&with_time_left()?, proposal).await {
-                Err(Failure::Rejected(rejection)) => return Ok(Outcome { result: Err(rejection), replayed: false }),
+                Err(Failure::Rejected(rejection)) => return Ok(Outcome::new(Err(rejection))),
                 trial => trial?,
             };
             // A command that the dry run rejects is proposed too, so that apply records its outcome as for any other.

@@ -141,7 +141,7 @@ fn build_quota_proposal(bytes: u64) -> Proposal {
 
 fn build_outcomes(batch: &Batch) -> Outcomes {
     let outcome = |proposal: &Proposal| match proposal.command {
-        Command::SetQuota { bytes } => Applied { result: Ok(Reply::Quota { bytes }), replayed: false },
+        Command::SetQuota { bytes } => Applied::new(Ok(Reply::Quota { bytes })),
         _ => panic!("{proposal:?}"),
     };
     Outcomes(batch.proposals.iter().map(outcome).collect())
@@ -265,7 +265,7 @@ async fn follower_forwards_a_batch_as_one_message() {
     let first = bench.spawn_proposal(1, LONG);
     let (batch, answer) = bench.log.next_forward().await;
     assert_eq!(batch[0].remaining_ms, 60_000);
-    answer.send(Ok(vec![Ok(Applied { result: Ok(Reply::Quota { bytes: 1 }), replayed: true })])).unwrap();
+    answer.send(Ok(vec![Ok(Applied { replayed: true, ..Applied::new(Ok(Reply::Quota { bytes: 1 })) })])).unwrap();
     assert_eq!(unwrap_quota_bytes(&first.await.unwrap()), 1);
     let one = bench.spawn_proposal(1, LONG);
     let held = bench.log.next_forward().await;
