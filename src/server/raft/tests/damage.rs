@@ -316,6 +316,8 @@ async fn members_repair_each_other_and_wait_for_the_one_that_may_have_the_last_c
     for node in cluster.nodes.values() {
         node.consensus.repairs().wait_for_round().await;
         node.wait_until_readable(2).await;
+        // Member 3 has missed the delete. If it applied that after its snapshot, the key counts would differ.
+        eventually("the value is gone", LONG, async || node.read(1, 0).is_ok_and(|value| value.is_none())).await;
         node.assert_snapshot_is_whole().await;
         node.assert_values(2..41);
     }
