@@ -1,8 +1,12 @@
 """Schemathesis hooks that serialize NDJSON bodies, keep waits short and keep the node from calling other hosts."""
 
 import json
+import re
 
 import schemathesis
+
+# Matches every peer URL that the node accepts. It refuses the others without connecting to them.
+PEER_URL = re.compile(r"https?://[\w.:\[\]-]+:\d+")
 
 
 @schemathesis.serializer("application/x-ndjson")
@@ -23,7 +27,7 @@ def map_body(_context, body):
 
 @schemathesis.hook
 def before_call(_context, case, _kwargs):
-    """Replaces a member's peer URL with a closed local port, because the node connects to it."""
+    """Replaces a well-formed peer URL with a closed local port, because the node connects to it."""
     for fields in (case.query, case.body):
-        if isinstance(fields, dict) and "://" in str(fields.get("peer_url")):
+        if isinstance(fields, dict) and PEER_URL.search(str(fields.get("peer_url"))):
             fields["peer_url"] = "http://127.0.0.1:1"
