@@ -48,9 +48,7 @@ pub(crate) struct RelayPair {
 
 impl RelayPair {
     pub(crate) async fn start(arguments: &[&str], relay_arguments: &[&str]) -> Self {
-        let mut cluster = Cluster::start(1, &[arguments, relay_arguments].concat()).await;
-        cluster.set_common_arguments(arguments);
-        cluster.join_new_member().await;
+        let cluster = start_two_members(arguments, relay_arguments).await;
         let [relay, holder] = [RELAY, HOLDER].map(|member| Api::new(&cluster.client_address(member)));
         assert_eq!(add_group(&relay, &[HOLDER_NAME]).await, 1);
         create_namespace(&relay, "team", Some(1)).await;
@@ -66,6 +64,14 @@ impl RelayPair {
     async fn read_holder_id(&self) -> u64 {
         u64::from_str_radix(self.holder.get("/v1/status").await["id"].as_str().unwrap(), 16).unwrap()
     }
+}
+
+/// Starts `n1` and lets `n2` join it. Both get `arguments`, and only `n1` gets `first_arguments`.
+pub(crate) async fn start_two_members(arguments: &[&str], first_arguments: &[&str]) -> Cluster {
+    let mut cluster = Cluster::start(1, &[arguments, first_arguments].concat()).await;
+    cluster.set_common_arguments(arguments);
+    cluster.join_new_member().await;
+    cluster
 }
 
 /// Repeats a request while it fails for a reason that passes, such as an election. An earlier attempt may have been

@@ -175,7 +175,7 @@ async fn write_has_the_new_term_on_a_member_that_missed_a_move_away_and_back() {
         response.status().is_success().then(|| read_header(&response, "tenure-term").parse::<u64>().unwrap())
     };
     let mut answered = 0;
-    // In each round, the write races the follower's catching up.
+    // The follower may catch up before it answers the write, which would hide the fault. So try three times.
     for _ in 0..3 {
         get_with_retries(&cluster.client(follower), "/v1/kv?ns=team").await;
         cluster.pause(follower);

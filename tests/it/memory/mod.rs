@@ -303,9 +303,7 @@ async fn member_survives_many_plans_and_schemas() {
 
 /// Starts two members. The second holds each namespace in a group of its own, so the first relays their requests.
 async fn start_relay_and_holder(namespaces: &[&str]) -> Cluster {
-    let mut cluster = Cluster::start(1, &LIMIT).await;
-    cluster.set_common_arguments(&LIMIT);
-    cluster.join_new_member().await;
+    let cluster = crate::groups::start_two_members(&LIMIT, &[]).await;
     let api = Api::new(&cluster.client_address(0));
     for name in namespaces {
         let group = crate::groups::add_group(&api, &["n2"]).await;

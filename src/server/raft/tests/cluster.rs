@@ -475,7 +475,7 @@ async fn leader_applies_while_disk_hangs(mutant: Option<Mutant>) -> bool {
     first.put("before", "v").await.unwrap();
     cluster.wal_driver.set_hung(true);
     let answered = first.consensus.submit(&build_put_proposal("hung", "v"), Duration::from_millis(1500)).await;
-    // Unless the entry is committed, a leader that has not applied it proves nothing.
+    // Wait for the commit, so that only the hung disk can keep the leader from applying the entry.
     eventually("both followers have applied the entry", LONG, async || {
         [2, 3].iter().all(|id| cluster.nodes[id].get("hung").is_some())
     })
