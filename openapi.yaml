@@ -8386,7 +8386,7 @@ components:
       description: The name of the leader, if one is known.
       schema: { type: string, minLength: 1 }
     Tenure-Term:
-      description: The Raft term. In a cluster with groups, a namespace adds a multiple of a billion, so that a move never lowers it.
+      description: The Raft term. In a cluster with groups, a namespace adds a multiple of a billion, so that a move never lowers the term of writes and linearizable reads.
       required: true
       schema: { type: integer, format: int64, minimum: 0 }
     X-Request-Id:

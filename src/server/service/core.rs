@@ -214,6 +214,10 @@ impl Core {
     }
 
     pub(super) fn header_at(&self, revision: Revision) -> Header {
+        self.header_in_placement(revision, self.placement_version())
+    }
+
+    fn header_in_placement(&self, revision: Revision, placement_version: u64) -> Header {
         let (term, leader) = self.parts().consensus.leader().term_and_leader();
         let leader_name = if leader == Some(self.raft_id()) {
             Some(Arc::clone(&self.member().name))
@@ -225,18 +229,18 @@ impl Core {
             member_id: self.member().id,
             member_name: Arc::clone(&self.member().name),
             leader_name,
-            term: self.to_client_term(term),
+            term: to_term_in_placement(placement_version, term),
             revision,
             staleness_ms: None,
         }
     }
 
-    /// Some clients take a member whose term has fallen for a stale one, and another group's term may be lower.
     pub(super) fn to_client_term(&self, raft_term: u64) -> u64 {
-        if self.is_default() {
-            return raft_term;
-        }
-        to_term_in_placement(self.view().placement_version(), raft_term)
+        to_term_in_placement(self.placement_version(), raft_term)
+    }
+
+    fn placement_version(&self) -> u64 {
+        if self.is_default() { 0 } else { self.view().placement_version() }
     }
 
     /// Waits until this member has applied everything that a linearizable read must see.
@@ -373,9 +377,8 @@ impl Core {
         let outcome = outcome?;
         let reply = outcome.result?;
         let revision = revision(&reply);
-        let mut header = self.header_at(revision);
         // A member that is behind may not know that the namespace has left its group and come back.
-        header.term = header.term.max(to_term_in_placement(outcome.placement_version, header.term));
+        let header = self.header_in_placement(revision, self.placement_version().max(outcome.placement_version));
         Ok(Answer { header, body: reply, replayed: outcome.replayed })
     }
 
@@ -434,9 +437,10 @@ impl Core {
     }
 }
 
-/// Returns the term that clients see. `term` is the group's, or what they saw in an earlier placement in that group.
-fn to_term_in_placement(placement_version: u64, term: u64) -> u64 {
-    placement_version.saturating_mul(TERMS_PER_PLACEMENT).saturating_add(term % TERMS_PER_PLACEMENT)
+/// Returns the term that clients see, which rises with each move. The new group's own term may be lower than the old
+/// one's, and some clients treat a member whose term has fallen as stale.
+fn to_term_in_placement(placement_version: u64, raft_term: u64) -> u64 {
+    placement_version.saturating_mul(TERMS_PER_PLACEMENT).saturating_add(raft_term)
 }
 
 fn reply_revision(reply: &Reply) -> Option<Revision> {

@@ -10,7 +10,8 @@ pub(crate) struct Outcome {
     pub(crate) result: Result<Reply, Rejection>,
     /// Whether this is the stored outcome of an earlier request with the same idempotency key.
     pub(crate) replayed: bool,
-    /// The `placement_version` of the store that applied the command, or 0 if the outcome does not name it.
+    /// The `placement_version` of the store that applied the command. It is 0 in `default`, below level 6, for
+    /// restores, and if the command was rejected before it reached a store.
     #[serde(with = "Since::<6>")]
     pub(crate) placement_version: u64,
 }
