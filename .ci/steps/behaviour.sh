@@ -1,0 +1,15 @@
+# shellcheck shell=bash
+# Commands, REST calls, templates and clients give what the releases gave.
+
+prepare() {
+    require_python
+    require_node_in_ci
+    require_program script bsdutils
+    build_binary
+    scripts/compare-behaviour.py --build current
+}
+
+check() {
+    (cd scripts && python3 -B -m unittest --quiet behaviour.tests)
+    scripts/compare-behaviour.py
+}

@@ -1,0 +1,17 @@
+# shellcheck shell=bash
+# The last release's command line and clients work with this server. For changes to the REST API.
+
+prepare() {
+    require_python
+    require_node_in_ci
+    require_program script bsdutils
+    build_binary
+    # Without zstd, packed binaries are ignored and built again.
+    install_program zstd zstd || true
+    [ -n "${TENURE_RELEASED:-}" ] || scripts/released-binaries.sh >/dev/null
+    scripts/compare-behaviour.py --build "$(basename "$(printf '%s\n' tests/released/*/ | sort -V | tail -n 1)")"
+}
+
+check() {
+    scripts/compare-behaviour.py --old-clients
+}

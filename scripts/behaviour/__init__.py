@@ -1,0 +1,1 @@
+"""The parts of compare-behaviour.py. tests/behaviour/README.md defines the file formats."""
