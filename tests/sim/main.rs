@@ -135,6 +135,7 @@ fn damage_is_repaired_and_never_served() {
     let seeds = select_seed_range(tenure_test_support::settings::short_or_long(1, 40));
     let reports = run_seeds("damage", seeds, damage::run_seed);
     let damages: u64 = reports.iter().map(|report| report.faults).sum();
+    assert!(damages > 0, "nothing was damaged");
     assert!(reports.len() < 10 || damages >= 5 * reports.len() as u64, "too little was damaged");
 }
 

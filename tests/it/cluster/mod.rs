@@ -198,6 +198,7 @@ async fn leaderless_member_stops_promptly_despite_pending_requests() {
         let client = client.clone();
         tokio::spawn(async move { client.request(method, target, "").await })
     };
+    let asked = Instant::now();
     let write = ask("PUT", "/v1/kv/waits?timeout=1m");
     let read = ask("GET", "/v1/kv/waits?timeout=1m&consistency=linearizable");
     eventually("the write waits", TIMEOUT, async || {
@@ -207,6 +208,7 @@ async fn leaderless_member_stops_promptly_despite_pending_requests() {
     .await;
     let began = Instant::now();
     cluster.terminate(left).await;
+    assert!(asked.elapsed() < Duration::from_secs(60), "the member stopped only when the requests timed out");
     check_duration("the stop", began.elapsed(), Duration::from_secs(5));
     for (request, applied) in [(write, Value::from("no")), (read, Value::Null)] {
         let answer = request.await.unwrap();

@@ -79,6 +79,7 @@ async fn promoting_an_unreachable_learner_fails_fast() {
         assert_eq!((status, &problem["code"]), (StatusCode::CONFLICT, &"learner-behind".into()), "{problem}");
         assert!(problem["lag_entries"].is_u64(), "{problem}");
         assert!(problem["detail"].as_str().unwrap().contains("is unreachable"), "{problem}");
+        assert!(began.elapsed() < Duration::from_secs(60), "the refusal came only when `wait` ran out");
         check_duration("the refusal", began.elapsed(), Duration::from_secs(20));
     }
     cluster.restart(learner).await;

@@ -62,9 +62,22 @@ impl Client {
     }
 }
 
-/// `TENURE_EXPIRIES` raises the number of keys, up to the 10,000 that fit on one page.
 #[tokio::test(flavor = "multi_thread")]
-async fn many_keys_expire_never_early_and_with_little_delay() {
+async fn many_keys_expire_and_none_early() {
+    expire_many_keys().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "timed: `.ci/run timed` runs it"]
+async fn many_keys_expire_with_little_delay() {
+    // This includes a flush. The lessor's own tests have the exact bound.
+    check_duration("the median delay of an expiry", expire_many_keys().await, Duration::from_secs(1));
+}
+
+/// Checks that each key expires once, and not early. Returns the median delay.
+///
+/// `TENURE_EXPIRIES` raises the number of keys, up to the 10,000 that fit on one page.
+async fn expire_many_keys() -> Duration {
     let keys: usize = size_for_run("TENURE_EXPIRIES", 200, 1000);
     // Long enough for all puts to finish first. Otherwise expiries would queue behind them.
     const TTL: Duration = Duration::from_secs(5);
@@ -95,14 +108,13 @@ async fn many_keys_expire_never_early_and_with_little_delay() {
         }
     }
     late.sort();
-    // This includes a flush on a disk that other tests share. The lessor's own tests have the exact bound.
-    check_duration("the median delay of an expiry", late[keys / 2], Duration::from_secs(1));
     let count = f64::from(u32::try_from(keys).unwrap());
     for name in ["tenure_lease_expiry_lateness_seconds_count", "tenure_leases_expired_total"] {
         eventually(name, TIMEOUT, async || client.read_metric(name).await == count).await;
     }
     let (_, history) = client.send_request("GET", "/v1/history/brief/00007").await;
     assert_eq!(history["items"][0]["reason"], json!("expired"), "{history}");
+    late[keys / 2]
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -59,9 +59,20 @@ async fn lock_is_mutually_exclusive_among_fifty_clients() {
     assert_eq!(left["count"], json!(0), "a claim was left behind");
 }
 
-/// Waiters are served first come, first served, and are woken by the release rather than by a timer.
 #[tokio::test(flavor = "multi_thread")]
-async fn waiters_get_the_lock_in_fifo_order_without_delay() {
+async fn waiters_get_the_lock_in_fifo_order() {
+    pass_lock_through_queue().await;
+}
+
+/// Waiters are woken by the release rather than by a timer.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "timed: `.ci/run timed` runs it"]
+async fn waiters_get_the_lock_without_delay() {
+    check_duration("each hand-over", pass_lock_through_queue().await, Duration::from_millis(500));
+}
+
+/// Checks that waiters are served first come, first served. Returns the average time of a hand-over.
+async fn pass_lock_through_queue() -> Duration {
     let node = Arc::new(Node::start().await);
     let client = http_client();
     let (_, first) = post_for_json(&client, format!("{}/v1/locks/q?ttl=60s", node.url())).await;
@@ -90,8 +101,7 @@ async fn waiters_get_the_lock_in_fifo_order_without_delay() {
         assert!(token > last.0 && held >= last.1, "out of order");
         last = (token, held);
     }
-    let each = last.1.duration_since(released) / 8;
-    check_duration("each hand-over", each, Duration::from_millis(500));
+    last.1.duration_since(released) / 8
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -230,9 +240,19 @@ async fn wrapper_forwards_signals_and_kills_its_command_on_lock_loss() {
     assert_eq!(wait_for_exit_code(child).await, 125);
 }
 
-/// If the server is gone, the command is stopped before the TTL expires.
 #[tokio::test(flavor = "multi_thread")]
+async fn wrapper_stops_its_command_if_renewal_fails() {
+    kill_server_under_wrapper().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "timed: `.ci/run timed` runs it"]
 async fn wrapper_stops_its_command_before_the_ttl_if_renewal_fails() {
+    check_duration("stopping the command", kill_server_under_wrapper().await, Duration::from_secs(3));
+}
+
+/// Checks that a wrapper with a TTL of 3 s stops its command once the server is gone. Returns how long that took.
+async fn kill_server_under_wrapper() -> Duration {
     let mut node = Node::start().await;
     let child = build_wrapper_command(
         &node,
@@ -245,7 +265,7 @@ async fn wrapper_stops_its_command_before_the_ttl_if_renewal_fails() {
     node.kill();
     let cut = Instant::now();
     assert_eq!(wait_for_exit_code(child).await, 125);
-    check_duration("stopping the command", cut.elapsed(), Duration::from_secs(3));
+    cut.elapsed()
 }
 
 /// A holder is paused for longer than its TTL, then resumes and writes. None of its fenced writes may land after the

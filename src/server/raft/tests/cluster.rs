@@ -627,13 +627,13 @@ async fn hung_follower_does_not_delay_leader_reads() {
     first.put("k", "v").await.unwrap();
     let clock = SystemClock::new();
     let begun = clock.monotonic();
-    // Always block the member that responded last time.
+    // Always block the member that responded last time. A call never times out on this transport, so a read succeeds
+    // only if the leader asks the other member while the first call is pending.
     for hung in [2, 3].repeat(10) {
         cluster.net.hold_messages(Direction::Response { from: hung, to: 1 });
         first.consensus.read_barrier(LONG).await.unwrap();
         cluster.net.release_messages(Direction::Response { from: hung, to: 1 });
     }
-    // Each read would take half a second if the other member were only asked after the first had timed out.
     let took = clock.monotonic().saturating_sub(begun);
     check_duration("reading twenty times", took, Duration::from_secs(5));
     cluster.stop().await;
