@@ -2,6 +2,7 @@
 # Fuzzes the hand-written parsers, one after the other. Needs `cargo install --locked cargo-fuzz`.
 #
 #   scripts/fuzz.sh [SECONDS [TARGET...]]    600 seconds each by default; targets: json, query, env, properties
+#   scripts/fuzz.sh --check                  only checks that the targets compile, which needs no cargo-fuzz
 #
 # The corpus and any failing input are kept in target/fuzz. The manifest is written there too, because
 # `cargo install --git` refuses a repository in which two packages have programs.
@@ -25,10 +26,13 @@ metadata.cargo-fuzz = true
 
 [workspace]
 
+[features]
+default = ["libfuzzer-sys/link_libfuzzer"]
+
 [dependencies]
-clap = { version = "4", features = ["derive"] }
+clap = { version = "4", default-features = false, features = ["derive", "std"] }
 form_urlencoded = "1"
-libfuzzer-sys = "0.4"
+libfuzzer-sys = { version = "0.4", default-features = false }
 serde_json = { version = "1", features = ["raw_value"] }
 thiserror = "2"
 TOML
@@ -36,8 +40,15 @@ TOML
         printf '\n[[bin]]\nname = "%s"\npath = "%s"\n' "$target" "$root/tests/fuzz/$target.rs"
     done
 } >"$package/Cargo.toml"
+# The parsers get the same versions of their dependencies as in the program.
+cp "$root/Cargo.lock" "$package"
 
 cd "$root"
+if [ "${1:-}" = --check ]; then
+    # Nothing is linked, so libFuzzer's C++ sources need not be compiled.
+    exec cargo check --quiet --keep-going --no-default-features --manifest-path "$package/Cargo.toml" \
+        --target-dir "$package/target"
+fi
 for target in "${targets[@]}"; do
     # The parsers have no unsafe code, and without a sanitizer stable Rust is enough.
     cargo fuzz run --fuzz-dir "$package" --sanitizer none --debug-assertions --codegen-units 16 "$target" -- \

@@ -112,10 +112,12 @@ class Writer:
             key = f"load/{next(load.numbers)}"
             statuses = (self.request(next(hosts), "PUT", f"/v1/kv/{key}{query}", key, namespace) for _ in self.hosts)
             # Retry if the member is unavailable, or if the write was in flight when authentication came on.
-            if next((status for status in statuses if status not in (0, 401, 503)), 0) in (200, 201):
+            status = next((status for status in statuses if status not in (0, 401, 503)), 0)
+            if status in (200, 201):
                 load.acknowledged[key] = time.time()
             else:
                 load.failed += 1
+                print(f"writing {key} in {namespace} failed: {status or 'no member took it'}", file=sys.stderr)
 
     def start(self) -> None:
         self.stopping.clear()

@@ -28,7 +28,7 @@ failed=
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(getconf _NPROCESSORS_ONLN)}
 
 run() {
-    TENURE_LONG=1 cargo test --locked --no-fail-fast "$@" || failed="$failed $suite"
+    TENURE_LONG=1 scripts/run-tests.sh --no-fail-fast "$@" || failed="$failed $suite"
 }
 
 # The tests skipped by name are not ignored for being slow. They measure, record, need Go or a planted bug, or are
@@ -43,7 +43,7 @@ for suite in "$@"; do
             # Only the modules that read their size from `settings` have a long form.
             mapfile -t modules < <(grep -rlE 'settings::.*(size|short_or_long)' tests/it |
                 sed -E 's|^tests/it/||; s|(/mod)?\.rs$|/|; s|/|::|g')
-            run --test it -- "${modules[@]}"
+            run --test it -- "${modules[@]:?no modules were found}"
             ;;
         faults) run --test faults -- --include-ignored --skip decoders_in_this_process ;;
         chaos) run --test chaos -- --include-ignored --skip upgrade:: --skip go_client:: ;;

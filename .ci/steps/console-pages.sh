@@ -8,5 +8,6 @@ prepare() {
 }
 
 check() {
+    require_test_files 'src/console/tests/browser/*.js'
     npm --prefix "$TOOLS/console-pages/src/console" run --silent browse
 }

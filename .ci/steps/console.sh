@@ -6,5 +6,6 @@ prepare() {
 }
 
 check() {
+    require_test_files 'src/console/tests/unit/*.test.js'
     npm --prefix "$TOOLS/console/src/console" run --silent check
 }

@@ -5,6 +5,7 @@ source .ci/steps/etcd.sh
 
 prepare() {
     require_program etcdctl etcd-client
+    require_node_in_ci
     build_binary
     # Without protoc, scripts/etcd-clients.sh later builds a replacement for it, and then the Rust library.
     if install_program protoc protobuf-compiler; then

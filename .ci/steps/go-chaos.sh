@@ -14,5 +14,5 @@ check() {
     gofmt -d tests/chaos/go | diff /dev/null -
     go -C tests/chaos/go vet "${GO_FLAGS[@]}" .
     export TENURE_LONG=1 TENURE_GO_CLIENT=$TOOLS/go-client
-    cargo test --locked --test chaos -- --ignored --nocapture go_client::
+    scripts/run-tests.sh --test chaos -- --ignored --nocapture go_client::
 }

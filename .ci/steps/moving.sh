@@ -3,6 +3,7 @@
 
 prepare() {
     require_python
+    require_node_in_ci
     build_binary
     allow_skipped_parts scripts/clients/python.sh --build
     allow_skipped_parts scripts/clients/typescript.sh --build

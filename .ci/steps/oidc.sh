@@ -2,7 +2,7 @@
 # Logins through a real identity provider. For changes to authentication.
 
 prepare() {
-    require_program npm
+    require_node
     build_binary
 }
 

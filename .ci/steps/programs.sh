@@ -3,6 +3,7 @@
 
 prepare() {
     install_python_linters
+    require_node_in_ci
     build_binary
     scripts/clients/python.sh --build
     allow_skipped_parts scripts/clients/typescript.sh --build

@@ -17,5 +17,5 @@ check() {
     local libraries
     libraries=$PROXIES_DIR/usr/lib/$(uname -m)-linux-gnu
     LD_LIBRARY_PATH=$libraries scripts/with-node.sh scripts/proxies.sh &&
-        LD_LIBRARY_PATH=$libraries cargo test --locked --test it -- --ignored behind_nginx
+        LD_LIBRARY_PATH=$libraries scripts/run-tests.sh --test it -- --ignored behind_nginx
 }

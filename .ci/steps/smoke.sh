@@ -2,6 +2,7 @@
 # The commands in the manual and in openapi.yaml, including those of released versions.
 
 prepare() {
+    require_program jq jq
     build_binary
 }
 

@@ -10,7 +10,8 @@ check() {
     require_fault_tests
     # The test runner cannot select tests by the reason for which they are ignored.
     mapfile -t names < <(grep -rh -A 1 '^#\[ignore = "heavy' tests/it tests/faults | sed -nE 's/^(async )?fn (\w+).*/\2/p')
-    cargo test --locked --no-fail-fast --test it --test faults -- --ignored "${names[@]}" || code=1
-    cargo test --locked --test chaos || code=1
+    scripts/run-tests.sh --no-fail-fast --test it --test faults -- --ignored \
+        "${names[@]:?no tests were found}" || code=1
+    scripts/run-tests.sh --test chaos || code=1
     return "$code"
 }

@@ -3,6 +3,7 @@
 
 prepare() {
     require_program python3 python3
+    require_node
     install_program chromium chromium || echo 'SKIPPED the client in a browser: chromium is not installed'
     build_binary
     scripts/clients/typescript.sh --build

@@ -6,6 +6,8 @@
 #   typescript.sh --moving      run only the scenarios, in a namespace that is relayed and keeps moving
 #   typescript.sh --reference   write REFERENCE.md from the doc comments
 set -euo pipefail
+# Newer versions of `node --test` pass if a pattern matches no file.
+shopt -s failglob
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
 source=$root/src/clients/typescript

@@ -36,7 +36,7 @@ pub(crate) fn check_lines(text: &str, parse: impl Fn(&str) -> Result<Converted, 
     let unix = text.replace("\r\n", "\n").replace('\r', "\n");
     let lines = 1..=unix.lines().count();
     match parse(text) {
-        Ok(Converted { pairs, notes }) => {
+        Ok(Converted { pairs, notes, .. }) => {
             assert!(pairs.iter().all(|pair| lines.contains(&pair.line)));
             assert!(notes.values().flatten().all(|line| lines.contains(line)));
         }

@@ -1,0 +1,10 @@
+# shellcheck shell=bash
+# The fuzz targets compile. For changes to the parsers of JSON, queries, .env files and properties.
+
+prepare() {
+    install_c_compiler
+}
+
+check() {
+    scripts/fuzz.sh --check
+}

@@ -1,0 +1,18 @@
+# shellcheck shell=bash
+# The runbooks work on a cluster under load, with and without groups. For changes to them or to their commands.
+
+prepare() {
+    is_root || skip_step 'the whole step' 'creating network namespaces takes root'
+    require_program python3 python3
+    require_program ip iproute2
+    require_program unshare util-linux
+    # Without zstd, a packed binary is ignored and built again.
+    install_program zstd zstd || true
+    scripts/released-binaries.sh --last-optimised >"$RUN_DIR/former-release"
+    build_binary
+}
+
+check() {
+    scripts/runbooks.py "$TENURE_BIN" --former "$(cat "$RUN_DIR/former-release")"
+    scripts/runbooks.py "$TENURE_BIN" --groups
+}
