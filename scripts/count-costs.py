@@ -6,7 +6,7 @@ bytes, system calls and context switches. With two binaries, it also prints the 
 
 One client sends one request at a time, so every batch has the same size. Each workload runs once briefly and once for
 longer. The difference leaves out what connecting costs, and what an idle member does in that time is subtracted. That
-is done three times, and the median counts.
+is done three times, and then until two rounds agree on the instructions within 1 %. For other units, the median counts.
 
 Needs Linux, valgrind, strace and optimised binaries. Allocations are counted only in a binary with symbols, and copied
 bytes only in one that is linked dynamically. System calls and context switches depend on timing, and need a quiet machine.
@@ -27,10 +27,11 @@ import tempfile
 import time
 import urllib.request
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
+from itertools import pairwise
 from pathlib import Path
 from statistics import median
 
@@ -42,8 +43,11 @@ INSTRUCTIONS, ALLOCATIONS, COPIED, SYSTEM_CALLS, SWITCHES = UNITS = (
     "context switches",
 )
 START_TIMEOUT_S = 120
-IDLE_S = 2
+IDLE_S = 3
 ROUNDS = 3
+ROUNDS_MAX = 12
+AGREEING_RATIO = 1.01
+DISTURBED_RATIO = 1.1
 # Slow timers keep the heartbeats few, and let no election start although valgrind slows the members down.
 TIMERS = ["--heartbeat", "1s", "--election-timeout", "5s..6s"]
 CALLGRIND = ["valgrind", "--tool=callgrind", "--compress-strings=no"]
@@ -72,11 +76,12 @@ WORKLOADS = [
     Workload("put gRPC", f"put --grpc -c 1 --clients 1 {KEYS}", "-n 100", "-n 900"),
     Workload("get REST", f"get --no-fill -c 1 {KEYS}", "-n 100", "-n 2100"),
     Workload("get gRPC", f"get --no-fill --grpc -c 1 --clients 1 {KEYS}", "-n 100", "-n 2100"),
-    Workload("cas REST", "cas -c 1", "-d 300ms", "-d 2s"),
-    Workload("cas gRPC", "cas --grpc -c 1", "-d 300ms", "-d 2s"),
-    # An event includes its share of the put, which is a fiftieth.
-    Workload("event REST", "watch --streams 50 --rate 20", "-d 300ms", "-d 3s"),
-    Workload("event gRPC", "watch --grpc --streams 5 --watches-per-stream 10 --rate 20", "-d 300ms", "-d 3s"),
+    Workload("cas REST", "cas -c 1", "-d 1s", "-d 7s"),
+    Workload("cas gRPC", "cas --grpc -c 1", "-d 1s", "-d 7s"),
+    # An event includes its share of the put, which is a fiftieth. At a higher rate, a member under valgrind falls
+    # behind and sends several events at once, which is cheaper.
+    Workload("event REST", "watch --streams 50 --rate 10", "-d 300ms", "-d 6s"),
+    Workload("event gRPC", "watch --grpc --streams 5 --watches-per-stream 10 --rate 10", "-d 300ms", "-d 6s"),
 ]
 
 
@@ -162,7 +167,8 @@ class Cluster:
         )
         report = json.loads(done.stdout) if done.returncode == 0 else {}
         count = report.get("delivered", report.get("operations"))
-        if not count or report.get("errors"):
+        # A short run may end while valgrind still translates its first request.
+        if count is None or (count == 0 and length == workload.long) or report.get("errors"):
             sys.exit(f"{workload.name} failed: {done.stdout.decode()}{done.stderr.decode()}")
         return int(count)
 
@@ -234,11 +240,16 @@ class Sample:
 def measure(cluster: Cluster, workloads: list[Workload], read: Callable[[], Counter[str]]) -> dict[str, Costs]:
     """Returns each workload's costs for one operation. `read` returns the totals so far."""
 
-    def sample(work: Callable[[], int]) -> Sample:
+    def take_samples(works: Sequence[Callable[[], int]]) -> list[Sample]:
+        samples = []
         before, begun = read(), time.monotonic()
-        operations = work()
-        seconds = time.monotonic() - begun
-        return Sample(read() - before, operations, seconds)
+        for work in works:
+            operations = work()
+            # The member goes on while it is read, so that time belongs to the sample.
+            after, ended = read(), time.monotonic()
+            samples.append(Sample(after - before, operations, ended - begun))
+            before, begun = after, ended
+        return samples
 
     def wait_idle() -> int:
         time.sleep(IDLE_S)
@@ -247,23 +258,42 @@ def measure(cluster: Cluster, workloads: list[Workload], read: Callable[[], Coun
     # valgrind translates code when it first runs, and the member sets some things up on first use.
     for workload in workloads:
         cluster.run(workload, workload.short)
-    idle = [sample(wait_idle) for _ in range(ROUNDS)]
+    idle = take_samples([wait_idle] * ROUNDS)
 
-    def measure_round(workload: Workload) -> Costs:
-        short, long = (sample(partial(cluster.run, workload, length)) for length in (workload.short, workload.long))
-        costs = {}
-        for unit in +long.counts:
-            idle_rate = median(window.counts[unit] / window.seconds for window in idle)
-            extra = long.counts[unit] - short.counts[unit] - idle_rate * (long.seconds - short.seconds)
-            costs[unit] = extra / (long.operations - short.operations)
-        return costs
+    def compute_cost(unit: str, short: Sample, long: Sample) -> float:
+        idle_rate = median(window.counts[unit] / window.seconds for window in idle)
+        extra = long.counts[unit] - short.counts[unit] - idle_rate * (long.seconds - short.seconds)
+        return extra / (long.operations - short.operations)
 
-    costs = {}
-    for workload in workloads:
-        # The median leaves out a round in which the member did some rare work of its own.
-        rounds = [measure_round(workload) for _ in range(ROUNDS)]
-        costs[workload.name] = {unit: median(one.get(unit, 0) for one in rounds) for unit in rounds[0]}
-    return costs
+    def measure_workload(workload: Workload) -> Costs:
+        runs = [partial(cluster.run, workload, length) for length in (workload.short, workload.long)]
+        samples = take_samples(runs * ROUNDS)
+        while True:
+            shorts, longs = samples[::2], samples[1::2]
+            # Each long run is compared with the cheapest short one, which gives the largest difference.
+            rounds = {
+                unit: [max(compute_cost(unit, short, long) for short in shorts) for long in longs]
+                for unit in +longs[0].counts
+            }
+            costs = {unit: median(values) for unit, values in rounds.items()}
+            if INSTRUCTIONS not in rounds:
+                return costs
+            if confirmed := find_confirmed_cost(rounds[INSTRUCTIONS]):
+                return costs | {INSTRUCTIONS: confirmed}
+            if len(longs) == ROUNDS_MAX:
+                sys.exit(f"{workload.name}: no two of {ROUNDS_MAX} rounds agree. Try again on a quiet machine.")
+            samples += take_samples(runs)
+
+    return {workload.name: measure_workload(workload) for workload in workloads}
+
+
+def find_confirmed_cost(rounds: list[float]) -> float | None:
+    """Returns the lowest cost on which two rounds agree, unless another round is far cheaper.
+
+    A member's periodic work, such as hashing, can cost more than a whole run and hit most rounds, so a median fails.
+    """
+    undisturbed = sorted(cost for cost in rounds if cost <= min(rounds) * DISTURBED_RATIO)
+    return next(((low + high) / 2 for low, high in pairwise(undisturbed) if high <= low * AGREEING_RATIO), None)
 
 
 def count_instructions(setup: Setup, workloads: list[Workload]) -> dict[str, Costs]:
@@ -312,7 +342,7 @@ def main() -> int:
     parser.add_argument("--only", default="", metavar="REGEX", help="run only the workloads whose names match")
     parser.add_argument("--quick", action="store_true", help="count only instructions and allocations")
     parser.add_argument(
-        "--ratio-max", type=float, metavar="RATIO", help="fail if a put or a get has a higher ratio of instructions"
+        "--ratio-max", type=float, metavar="RATIO", help="fail if the second binary needs more instructions than this"
     )
     asked = parser.parse_args()
     binaries = [path.resolve() for path in (asked.binary, asked.other) if path]
@@ -342,8 +372,7 @@ def main() -> int:
     for name, sides in results.items():
         print(f"| {name} | {' | '.join(format_cell([side.get(unit) for side in sides]) for unit in UNITS)} |")
     ratios = {name: sides[-1][INSTRUCTIONS] / sides[0][INSTRUCTIONS] for name, sides in results.items()}
-    limited = [name for name in ratios if asked.ratio_max and name.startswith(("put", "get"))]
-    if too_high := [name for name in limited if ratios[name] > asked.ratio_max]:
+    if too_high := [name for name, ratio in ratios.items() if asked.ratio_max and ratio > asked.ratio_max]:
         sys.exit(f"more than {asked.ratio_max} times the instructions: {', '.join(too_high)}")
     return 0
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A put and a get take at most 3 % more instructions than in the last release. For changes to the path of a request.
+# No request takes over 3 % more instructions than in the last release. For changes to the path of a request.
 
 prepare() {
     install_c_compiler
