@@ -101,6 +101,20 @@ fn render_puts_the_last_good_file_back() {
     assert_eq!(std::fs::read_to_string(shell.file_path("seen")).unwrap(), "20\n4O\n20\n40\n");
 }
 
+#[test]
+fn render_falls_back_to_what_an_earlier_process_replaced() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "t.j2", "{{ key('shop/db/pool') }}\n");
+    write_file(&shell, "out", "good\n");
+    let script = r"
+        $TENURE render t.j2 --to out --once -- false
+        $TENURE render t.j2 --to out --rolling shop --settle 1ms -- grep -q good out >log 2>&1 &
+        pids=$!
+        fleet state=fell-back 1";
+    shell.run_script(&format!("{WAIT_FOR}{FLEET}{script}")).assert_success();
+    assert_eq!(std::fs::read_to_string(shell.file_path("out")).unwrap(), "good\n");
+}
+
 /// Answers with `POOL`. It crashes unless that is a number, and never becomes healthy with 0.
 const SERVER: &str = r#"
 import http.server, os, sys, time

@@ -3,6 +3,7 @@
 //! Invariant: on any error the last good file stays, and the error is reported once.
 
 mod jinja;
+mod pending;
 mod replace;
 mod source;
 mod target;
@@ -16,7 +17,7 @@ use crate::signals::{Signals, signal_exit_code};
 use source::{Renderer, Template};
 use std::path::Path;
 use std::time::Duration;
-use target::Target;
+use target::{Target, listen_for_stop};
 use tenure_dial::internal::Backoff;
 
 const RELOAD_DELAY_MAX: Duration = Duration::from_secs(60);
@@ -51,12 +52,18 @@ async fn deliver(session: &mut Session, template: &Template<'_>, args: &Delivery
     }
     let target = Target::new(file, args, template.label);
     if args.once {
-        target.write(renderer.render().await?.as_bytes()).await?;
-        return target.reload_if_due().await.inspect(|()| target.forget_former());
+        let text = renderer.render().await?;
+        let update = async {
+            target.write(text.as_bytes()).await?;
+            target.reload_if_due().await.inspect(|()| target.forget_former())
+        };
+        return Reloaded { target: &target, signals: listen_for_stop()? }.supervise(update).await?;
     }
-    let mut program = Reloaded { target: &target, signals: Signals::listen_for_stop()? };
+    let mut program = Reloaded { target: &target, signals: listen_for_stop()? };
     let mut updater = Updater { renderer, template, target: &target, problem: None };
-    let Some(fleet) = fleet else { return Err(program.supervise(Box::pin(updater.keep_updated())).await?) };
+    let Some(fleet) = fleet else {
+        return Err(program.supervise(Box::pin(updater.keep_updated())).await?);
+    };
     let current = program.supervise(Box::pin(updater.find_first_version())).await?;
     Err(fleet.follow(&mut updater, &mut program, Beginning::Running(current)).await)
 }
@@ -172,8 +179,10 @@ impl Program<Vec<u8>> for Reloaded<'_> {
 
     async fn supervise<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Setback> {
         tokio::select! {
-            done = work => Ok(done),
+            // Ctrl-C also ends a command on the terminal, which must not count as a failed reload.
+            biased;
             stop = self.signals.next() => Err(Setback::Stopped(CliError::SilentExit(signal_exit_code(stop)))),
+            done = work => Ok(done),
         }
     }
 

@@ -1,19 +1,24 @@
 //! Puts a rendered text into its file, and tells a program about it.
 //!
-//! Invariant: from before the file is changed until the program has taken the change, a hidden file beside it holds the
+//! Invariant: from before the file is changed until the program has taken the change, `PendingReload` holds the
 //! former contents. So a reload that is due, and what to fall back to, outlast this process.
 
-use super::replace::{NewFile, find_hidden_sibling};
+use super::pending::PendingReload;
+use super::replace::NewFile;
 use crate::args::Delivery;
-use crate::commands::transfer::export::AtomicFile;
 use crate::exit::CliError;
-use crate::guard::GuardedCommand;
+use crate::guard::{GuardedCommand, NO_DEADLINE};
 use crate::output::units::format_duration_ms;
 use crate::session::print_note;
-use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use crate::signals::Signals;
+use rustix::process::{Pid, Signal, getpgrp, kill_process, test_kill_process};
+use rustix::stdio::dup2_stdin;
+use rustix::termios::tcgetpgrp;
 use std::cell::Cell;
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::fs::File;
+use std::os::fd::AsFd as _;
+use std::path::Path;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -26,15 +31,14 @@ pub(super) struct Target<'a> {
     pub(super) path: &'a Path,
     args: &'a Delivery,
     label: &'static str,
-    /// Where the former contents are kept. It is empty if there were none.
-    former: PathBuf,
+    pending: PendingReload<'a>,
     is_reload_due: Cell<bool>,
 }
 
 impl<'a> Target<'a> {
     pub(super) fn new(path: &'a Path, args: &'a Delivery, label: &'static str) -> Self {
-        let former = find_hidden_sibling(path, "", ".before-reload");
-        Self { path, args, label, is_reload_due: Cell::new(former.exists()), former }
+        let pending = PendingReload::new(path);
+        Self { path, args, label, is_reload_due: Cell::new(pending.is_due()), pending }
     }
 
     fn has_contents(&self, contents: &[u8]) -> bool {
@@ -46,9 +50,10 @@ impl<'a> Target<'a> {
     }
 
     pub(super) fn read_last_good(&self) -> Option<Vec<u8>> {
-        [&self.former, self.path]
+        [self.pending.read_former(), std::fs::read(self.path).ok()]
             .into_iter()
-            .find_map(|path| std::fs::read(path).ok().filter(|bytes| !bytes.is_empty()))
+            .flatten()
+            .find(|bytes| !bytes.is_empty())
     }
 
     /// Writes the file if it differs and passes `--check`.
@@ -63,33 +68,26 @@ impl<'a> Target<'a> {
             self.run_command(&["sh".into(), "-c".into(), script.into(), "sh".into(), candidate.into()], "the check")
                 .await?;
         }
-        // A file that is mounted by itself may be in a directory that cannot be written.
-        if let Err(error) = self.remember_former() {
+        let has_reader =
+            self.args.signal.is_some() || !self.args.command.is_empty() || self.args.rollout.rolling.is_some();
+        if has_reader && let Err(error) = self.pending.save_former() {
             print_note(&format!(
-                "{}: warning: a failed reload will be forgotten on exit: {}",
+                "{}: warning: a failed reload may be forgotten on exit: {}",
                 self.label,
                 error.message()
             ));
         }
         new_file.commit(self.label)?;
+        if has_reader {
+            self.pending.mark_file();
+        }
         self.is_reload_due.set(true);
         Ok(())
     }
 
-    fn remember_former(&self) -> Result<(), CliError> {
-        let has_reader =
-            self.args.signal.is_some() || !self.args.command.is_empty() || self.args.rollout.rolling.is_some();
-        if !has_reader || self.former.exists() {
-            return Ok(());
-        }
-        let mut file = AtomicFile::create(&self.former)?;
-        file.write_bytes(&std::fs::read(self.path).unwrap_or_default())?;
-        file.commit()
-    }
-
-    /// Call it once the program has taken the file. If this fails, the next start merely reloads once more.
+    /// Call it once the program has taken the file.
     pub(super) fn forget_former(&self) {
-        std::fs::remove_file(&self.former).ok();
+        self.pending.clear();
     }
 
     /// Sends the signal to the process whose id is in `--pid-file`, or else runs the command, if there is one.
@@ -112,7 +110,9 @@ impl<'a> Target<'a> {
     }
 
     fn signal_process(&self, send: impl FnOnce(Pid) -> rustix::io::Result<()>) -> Result<(), CliError> {
-        let Some(path) = &self.args.pid_file else { return Ok(()) };
+        let Some(path) = &self.args.pid_file else {
+            return Ok(());
+        };
         let shown = path.display().to_string();
         let text = crate::env::read_small_text(path).map_err(|error| CliError::io(&shown, &error))?;
         let pid = text.trim().parse().ok().filter(|pid| *pid > 0).and_then(Pid::from_raw);
@@ -121,8 +121,7 @@ impl<'a> Target<'a> {
     }
 
     async fn run_command(&self, words: &[OsString], shown: &str) -> Result<(), CliError> {
-        let stdin = std::fs::File::open("/dev/null").map_err(|error| CliError::io("/dev/null", &error))?;
-        let mut command = GuardedCommand::start_in_new_group(words, std::iter::empty(), stdin.into(), GRACE).await?;
+        let mut command = start_command(words).await?;
         let limit = self.args.command_timeout;
         let shown_limit = format_duration_ms(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX));
         let mut ended = timeout(limit.min(SLOW_COMMAND), command.wait_for_exit()).await;
@@ -141,4 +140,27 @@ impl<'a> Target<'a> {
         let status = end?.into_exit_status()?;
         if status.success() { Ok(()) } else { Err(CliError::other(format!("{shown} failed: {status}"))) }
     }
+}
+
+/// Only the terminal's foreground process group may read it, as sudo does for a password. So the command joins our
+/// group if that is the one. In either group, its guard stops its whole process tree.
+async fn start_command(words: &[OsString]) -> Result<GuardedCommand, CliError> {
+    let null = File::open("/dev/null").map_err(|error| CliError::io("/dev/null", &error))?;
+    if !File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal) == Ok(getpgrp())) {
+        return GuardedCommand::start_in_new_group(words, std::iter::empty(), null.into(), GRACE).await;
+    }
+    let start = || {
+        // The command inherits our standard input, and must not use it up.
+        let stdin = std::io::stdin().as_fd().try_clone_to_owned()?;
+        dup2_stdin(&null)?;
+        let started = GuardedCommand::start(words, &[], GRACE, NO_DEADLINE);
+        dup2_stdin(stdin)?;
+        started
+    };
+    start().map_err(|error| CliError::io("start the command", &error))
+}
+
+/// Starting a command in our process group installs handlers for signals such as SIGHUP, which must still end us.
+pub(super) fn listen_for_stop() -> Result<Signals, CliError> {
+    if File::open("/dev/tty").is_ok() { Signals::listen_respecting_nohup() } else { Signals::listen_for_stop() }
 }
