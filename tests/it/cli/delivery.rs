@@ -2,6 +2,7 @@
 
 use super::configuration::{run, start_shop, write_file};
 use std::os::unix::fs::{MetadataExt as _, symlink};
+use tenure_test_support::skip::{is_skipped_unless_linux, is_skipped_without};
 
 pub(super) const WAIT_FOR: &str = r#"
     wait_for() { for _ in $(seq 600); do grep -qs -e "$1" "$2" && return; sleep 0.05; done; echo "no $1" >&2; cat "$2" >&2; exit 1; }
@@ -41,6 +42,64 @@ fn reload_that_fails_or_hangs_stays_due() {
     assert!(once("--command-timeout 100ms -- sh -c 'sleep 1000; true'", 1).contains("was stopped after"));
     assert_eq!(once("-- echo reloaded", 0), "reloaded\n");
     assert_eq!(once("-- echo reloaded", 0), "");
+}
+
+#[test]
+fn former_contents_are_private_and_not_beside_the_file() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "t.j2", r#"{{ key("shop/db/pool") }}"#);
+    let script = r#"
+        set -ex; mkdir rules
+        once() { $TENURE render t.j2 --to rules/out --once -- "$@"; }
+        for HOME in "$PWD" "$PWD/absent"; do
+            echo old >rules/out
+            once false && exit 1
+            [ "$(find . -name '*before-reload*' -perm 600 -exec cat {} +)" = old ]
+            [ "$(once ls -A rules)" = out ]
+            # Release 0.5.0 leaves this file after a failed reload.
+            echo old >rules/.out.before-reload
+            [ "$(once ls -A rules)" = out ]
+            [ -z "$(once ls)$(find . -name '*before-reload*')" ]
+        done"#;
+    shell.run_script(script).assert_success();
+    if rustix::fs::setxattr(shell.file_path("t.j2"), "user.team", b"shop", rustix::fs::XattrFlags::empty()).is_ok() {
+        run(&shell, "render t.j2 --to new --once -- false", 1);
+        std::fs::remove_dir_all(shell.file_path(".local")).unwrap();
+        assert_eq!(run(&shell, "render t.j2 --to new --once -- echo reloaded", 0), "reloaded\n");
+    }
+}
+
+#[test]
+fn reload_command_reads_the_terminal_and_is_still_stopped_as_a_whole() {
+    let what = "a reload command on a terminal";
+    if is_skipped_unless_linux(what, "util-linux's script") || is_skipped_without("script", what) {
+        return;
+    }
+    let (_node, shell) = start_shop();
+    write_file(&shell, "t.j2", r#"{{ key("shop/db/pool") }}"#);
+    let script = r#"
+        echo unread | $TENURE render t.j2 --to a --once --command-timeout 20s -- sh -c 'cat; head -1 /dev/tty' >seen
+        $TENURE render t.j2 --to b --once --command-timeout 500ms -- sh -c 'sleep 1000 & echo $! >pid; wait'
+        kill "$(cat pid)" || echo stopped >>seen
+        sh -c 'exec $TENURE render t.j2 --to c -- sh -c "kill -s USR1 $$"' || echo ended >>seen"#;
+    write_file(&shell, "on-terminal", script);
+    shell.run_script("echo password | SHELL=/bin/sh script -qc 'sh on-terminal' /dev/null").assert_success();
+    assert_eq!(std::fs::read_to_string(shell.file_path("seen")).unwrap(), "password\nstopped\nended\n");
+}
+
+#[test]
+fn loop_over_all_services_follows_new_ones() {
+    let (_node, shell) = start_shop();
+    shell.put("services/web/1", "h:81");
+    shell.put("services/worker/1", "{}");
+    write_file(&shell, "t.j2", "{% for name, all in services.items() %}{{ name }}={{ all[0].port }};{% endfor %}");
+    let script = r"
+        $TENURE render t.j2 --to out --debounce 1ms >log 2>&1 &
+        trap 'kill $!' EXIT
+        wait_for '^web=81;$' out
+        $TENURE put services/api/1 h:82; wait_for '^api=82;web=81;$' out";
+    shell.run_script(&format!("{WAIT_FOR}{script}")).assert_success();
+    assert_eq!(run(&shell, "discover web --template t.j2", 0), "web=81;");
 }
 
 #[test]

@@ -39,8 +39,8 @@ struct Reading {
     /// Each key or prefix, after the parameter that selects it.
     targets: BTreeSet<(&'static str, String)>,
     secret_values: Vec<String>,
-    /// Why entries of a service are no instances.
-    skipped: BTreeSet<String>,
+    /// Warnings, and why entries of a service are no instances. Each is printed when it is new.
+    notes: BTreeSet<String>,
     /// `None` if a read failed.
     revision: Option<i64>,
 }
@@ -61,10 +61,10 @@ impl<'a> Renderer<'a> {
 
     /// The template is read on every call, so it can be edited at any time.
     pub(super) async fn render(&mut self) -> Result<String, CliError> {
-        let reported = std::mem::take(&mut self.reading).skipped;
+        let reported = std::mem::take(&mut self.reading).notes;
         let rendered = self.read_until_rendered().await;
-        for problem in self.reading.skipped.difference(&reported) {
-            print_note(&format!("{}: skipping {problem}", self.template.label));
+        for note in self.reading.notes.difference(&reported) {
+            print_note(&format!("{}: {note}", self.template.label));
         }
         rendered.map_err(|error| hide_values(error, &self.reading.secret_values))
     }
@@ -86,7 +86,11 @@ impl<'a> Renderer<'a> {
                 self.read(lookup).await?;
             }
             needed = match jinja::render(&name, &source, &self.reading.data, services) {
-                Rendering::Done(text) => return text,
+                Rendering::Done { text, warning } => {
+                    self.reading.notes.extend(warning.map(|warning| format!("warning: {warning}")));
+                    return Ok(text);
+                }
+                Rendering::Failed(error) => return Err(error),
                 Rendering::Needs(needed) => needed,
             };
         }
@@ -97,6 +101,7 @@ impl<'a> Renderer<'a> {
             Lookup::Key(key) => ("key", key.clone()),
             Lookup::Tree(prefix) | Lookup::Config(prefix) => ("prefix", prefix.clone()),
             Lookup::Service(service) => ("prefix", format!("{SERVICES_PREFIX}{service}/")),
+            Lookup::ServiceNames => ("prefix", SERVICES_PREFIX.to_owned()),
         };
         let request = Request::new(Method::Get, "/v1/kv").with_optional_param("revision", self.reading.revision.take());
         let request = match &lookup {
@@ -115,7 +120,11 @@ impl<'a> Renderer<'a> {
         let secrets = page.items.iter().filter(|entry| page.secret_keys.contains(&entry.key_bytes()));
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
         let value = match (&lookup, page.items.first()) {
-            (Lookup::Service(service), _) => Some(self.list_instances(service, &page.items)?),
+            (Lookup::Service(service), _) => {
+                let instances = self.parse_instances(&page.items);
+                Some(self.require_enough(service, &instances)?)
+            }
+            (Lookup::ServiceNames, _) => Some(self.add_all_services(&page.items)?),
             (_, None) => None,
             (Lookup::Key(_), Some(entry)) => Some(require_text(entry)?.into()),
             (Lookup::Tree(prefix), _) => {
@@ -128,15 +137,36 @@ impl<'a> Renderer<'a> {
         Ok(())
     }
 
+    /// Returns the names of the services, and keeps their instances so that they need no read of their own.
+    fn add_all_services(&mut self, entries: &[Entry]) -> Result<serde_json::Value, CliError> {
+        let mut names = BTreeSet::new();
+        for instances in self.parse_instances(entries).chunk_by(|one, next| one.name == next.name) {
+            let name = &instances[0].name;
+            let list = self.require_enough(name, instances)?;
+            self.reading.data.insert(Lookup::Service(name.clone()), Some(list));
+            names.insert(name.clone());
+        }
+        if names.is_empty() {
+            self.require_enough(SERVICES_PREFIX, &[])?;
+        }
+        Ok(names.into_iter().collect())
+    }
+
     /// Returns the instances that have an address.
-    fn list_instances(&mut self, service: &str, entries: &[Entry]) -> Result<serde_json::Value, CliError> {
+    fn parse_instances(&mut self, entries: &[Entry]) -> Vec<Instance> {
         let mut instances = Vec::new();
         for entry in entries {
             match Instance::from_entry(&entry.key_bytes(), &entry.value_bytes()) {
                 Ok(instance) => instances.extend(instance.address.is_some().then_some(instance)),
-                Err(why) => drop(self.reading.skipped.insert(format!("{}: {why}", escape_bytes(&entry.key_bytes())))),
+                Err(why) => {
+                    self.reading.notes.insert(format!("skipping {}: {why}", escape_bytes(&entry.key_bytes())));
+                }
             }
         }
+        instances
+    }
+
+    fn require_enough(&self, service: &str, instances: &[Instance]) -> Result<serde_json::Value, CliError> {
         if instances.len() < self.args.at_least {
             let count = format_count(instances.len() as u64, "instance", "instances");
             return Err(CliError::other(format!("{service} has {count}, but needs at least {}", self.args.at_least)));

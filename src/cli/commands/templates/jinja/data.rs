@@ -2,7 +2,9 @@
 //!
 //! This module must not know how lookups are answered.
 
+use super::Pass;
 use super::mask::Mask;
+use super::missing::{Optional, list_members};
 use minijinja::value::{Enumerator, Object, Rest, Serde, Value};
 use minijinja::{Error, ErrorKind};
 use parking_lot::Mutex;
@@ -16,6 +18,8 @@ pub(in crate::commands::templates) enum Lookup {
     Tree(String),
     Config(String),
     Service(String),
+    /// The names of all services that have an instance.
+    ServiceNames,
 }
 
 /// The results of lookups. `None` means that no key was found.
@@ -37,13 +41,14 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(data: &KeyData, services: &[String], mask: Option<&Mask>) -> Arc<Self> {
+    pub(super) fn new(data: &KeyData, services: &[String], pass: Pass, mask: Option<&Mask>) -> Arc<Self> {
         let misses = Misses::default();
         let convert = |lookup: &Lookup, json: &serde_json::Value| {
             let json = mask.map_or_else(|| json.clone(), |mask| mask.apply_to_json(json));
             match lookup {
                 Lookup::Tree(prefix) | Lookup::Config(prefix) => Folder::convert(json, prefix, &misses),
-                Lookup::Key(_) | Lookup::Service(_) => Value::from(Serde(json)),
+                Lookup::Service(_) if pass == Pass::Check => convert_instances(json, 0),
+                Lookup::Key(_) | Lookup::Service(_) | Lookup::ServiceNames => Value::from(Serde(json)),
             }
         };
         let found = data.iter().map(|(lookup, json)| (lookup.clone(), json.as_ref().map(|json| convert(lookup, json))));
@@ -57,14 +62,14 @@ impl Reader {
             // An `Option` would take `none` for no default.
             Value::from_function(move |name: String, default: Rest<Value>| {
                 let name = reader.mask.as_ref().map_or_else(|| name.clone(), |mask| mask.unmask(&name));
-                let problem = match (reader.look_up(to_lookup(name.clone())), &default[..], to_lookup(name)) {
+                let problem = match (reader.look_up(to_lookup(name.clone())), &default[..], to_lookup(name.clone())) {
                     (_, [_, _, ..], _) => return Err(ErrorKind::TooManyArguments.into()),
                     (Some(value), ..) => return Ok(value),
                     (None, [default], _) if !default.is_undefined() => return Ok(default.clone()),
                     (None, _, Lookup::Tree(prefix) | Lookup::Config(prefix)) => {
                         format!("no key begins with {prefix:?}")
                     }
-                    (None, _, Lookup::Key(key) | Lookup::Service(key)) => format!("the key {key:?} does not exist"),
+                    (None, ..) => format!("the key {name:?} does not exist"),
                 };
                 let advice = "; if it is optional, give a default as the second argument";
                 Err(Error::new(ErrorKind::InvalidOperation, problem + advice))
@@ -107,6 +112,19 @@ impl Reader {
     }
 }
 
+/// Makes instances and their metadata optional. An instance's other fields are fixed, so a missing one is mistyped.
+fn convert_instances(json: serde_json::Value, depth: usize) -> Value {
+    let convert = |inner| convert_instances(inner, depth + 1);
+    let converted = match json {
+        serde_json::Value::Array(items) => items.into_iter().map(convert).collect(),
+        serde_json::Value::Object(members) => {
+            Value::from_pairs(members.into_iter().map(|(name, inner)| (name, convert(inner))))
+        }
+        json => return Value::from(Serde(json)),
+    };
+    Optional::wrap(converted, (depth == 1).then_some("node"))
+}
+
 #[derive(Debug)]
 struct Services(Arc<Reader>);
 
@@ -118,6 +136,9 @@ impl Object for Services {
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
+        if self.0.services.is_empty() {
+            return Enumerator::Values(list_members(&self.0.look_up(Lookup::ServiceNames).unwrap_or_default()));
+        }
         let names: BTreeSet<_> = self.0.services.iter().map(String::as_str).collect();
         Enumerator::Values(names.into_iter().map(Value::from).collect())
     }
@@ -133,7 +154,9 @@ struct Folder {
 
 impl Folder {
     fn convert(json: serde_json::Value, prefix: &str, misses: &Misses) -> Value {
-        let serde_json::Value::Object(members) = json else { return Value::from(Serde(json)) };
+        let serde_json::Value::Object(members) = json else {
+            return Value::from(Serde(json));
+        };
         let convert = |(name, inner): (String, _)| {
             let inner = Self::convert(inner, &format!("{prefix}{name}/"), misses);
             (name, inner)

@@ -10,96 +10,153 @@
 mod data;
 mod filters;
 mod mask;
+mod missing;
+mod operators;
 
 pub(super) use data::{KeyData, Lookup};
 
 use crate::exit::CliError;
 use data::Reader;
-use filters::{add_strict_filters, add_unmasking_filters, convert_to_bool, require_defined, spell_as_json};
+use filters::{add_filters, spell_as_json};
 use mask::Mask;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Value;
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, escape_formatter};
+use missing::require_defined;
+use operators::{add_operand_filters, run_template};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) enum Rendering {
-    Done(Result<String, CliError>),
+    Done {
+        text: String,
+        warning: Option<String>,
+    },
+    Failed(CliError),
     /// The template needs these lookups too. It may need more once it has their results.
     Needs(BTreeSet<Lookup>),
 }
 
+/// Why a template is being run.
+#[derive(Clone, Copy, PartialEq)]
+enum Pass {
+    /// To get its text. Only minijinja refuses undefined values, and comparisons take them.
+    Write,
+    /// To find a missing key wherever it is used.
+    Check,
+    /// To see what it would do if booleans and null were `True` and `None` as text, as they were in release 0.4.0.
+    PythonSpelling,
+}
+
 /// If `services` is not empty, the template gets only those.
 pub(super) fn render(name: &str, source: &str, data: &KeyData, services: &[String]) -> Rendering {
-    let mask = Mask::new(data.values().flatten());
-    let reader = Reader::new(data, services, None);
-    let masked = (!mask.is_empty()).then(|| Reader::new(data, services, Some(&mask)).to_context());
-    let rendered = render_as_data(name, source, mask, reader.to_context(), masked);
+    let input = Input { name, source, data, services };
+    let reader = Reader::new(data, services, Pass::Write, None);
+    let rendered = input.render_as_data(reader.to_context());
     let needed = reader.take_needed();
     if !needed.is_empty() {
         return Rendering::Needs(needed);
     }
-    Rendering::Done(rendered.map_err(|error| {
+    let checker = Reader::new(data, services, Pass::Check, None);
+    let missing = input.run(Pass::Check, &checker).err().filter(|error| {
+        // Without keys, a value that has no name is something like the first of no instances.
+        error.detail().is_some()
+            || data.keys().any(|lookup| !matches!(lookup, Lookup::Service(_) | Lookup::ServiceNames))
+    });
+    match (rendered, missing) {
+        (Ok(text), None) => Rendering::Done { warning: input.find_spelling_warning(&text), text },
+        (Ok(_), Some(error)) => input.describe_failure(&error, &checker),
+        // A missing key may be the cause of the other error.
+        (Err(_), Some(error)) if error.detail().is_some() && checker.find_missing_key(&error).is_some() => {
+            input.describe_failure(&error, &checker)
+        }
+        (Err(error), _) => input.describe_failure(&error, &reader),
+    }
+}
+
+struct Input<'a> {
+    name: &'a str,
+    source: &'a str,
+    data: &'a KeyData,
+    services: &'a [String],
+}
+
+impl Input<'_> {
+    fn run(&self, pass: Pass, reader: &Arc<Reader>) -> Result<String, Error> {
+        let mut environment = new_environment(pass, None)?;
+        if pass == Pass::Check {
+            environment.set_formatter(|out, state, value| {
+                require_defined(state, value)?;
+                escape_formatter(out, state, &spell_as_json(value))
+            });
+        }
+        run_template(&environment, self.source, reader.to_context())
+    }
+
+    fn render_as_data(&self, context: Value) -> Result<String, Error> {
+        let mask = Mask::new(self.data.values().flatten());
+        let intended = if mask.is_empty() { BTreeSet::new() } else { self.render_masked(&mask)? };
+        let mut environment = new_environment(Pass::Write, None)?;
+        environment.set_formatter(move |out, state, value| {
+            let text = value.to_string();
+            let is_escaped = value.is_safe() || !matches!(state.auto_escape(), AutoEscape::None);
+            if !is_escaped && mask.has_special_chars(&text) && !intended.contains(&text) {
+                // The text may be made from a secret, so it is not quoted.
+                let problem =
+                    "a value needs quoting: add `| quote`, `| tojson` for JSON, or `| safe` to insert it unchanged";
+                return Err(Error::new(ErrorKind::InvalidOperation, problem));
+            }
+            escape_formatter(out, state, &spell_as_json(value))
+        });
+        run_template(&environment, self.source, context)
+    }
+
+    /// Renders with masked text, and returns the strings that the template's expressions printed.
+    fn render_masked(&self, mask: &Mask) -> Result<BTreeSet<String>, Error> {
+        let mut environment = new_environment(Pass::Write, Some(mask))?;
+        let printed = Arc::new(Mutex::new(BTreeSet::new()));
+        let recorder = Arc::clone(&printed);
+        environment.set_formatter(move |out, state, value| {
+            recorder.lock().insert(value.to_string());
+            escape_formatter(out, state, &spell_as_json(value))
+        });
+        let reader = Reader::new(self.data, self.services, Pass::Write, Some(mask));
+        // The real rendering reports errors. One that only happens here just leaves fewer strings allowed.
+        run_template(&environment, self.source, reader.to_context()).ok();
+        Ok(std::mem::take(&mut printed.lock()))
+    }
+
+    /// Warns if the template has a string such as "True", and that spelling would change more than the words themselves.
+    fn find_spelling_warning(&self, text: &str) -> Option<String> {
+        let is_word = |part: &str| ["True", "False", "None"].iter().any(|word| part.ends_with(word));
+        let line = self.source.lines().position(|line| line.rsplit(['"', '\'']).skip(1).any(is_word))? + 1;
+        let former = self.run(Pass::PythonSpelling, &Reader::new(self.data, self.services, Pass::PythonSpelling, None));
+        let normalize = |text: &str| text.to_lowercase().replace("none", "null");
+        let advice = "as text, booleans and null are `true`, `false` and `null`, so they no longer match \"True\", \
+            \"False\" or \"None\"; test the value itself, as in `if tls` or `if proxy is none`";
+        (!former.is_ok_and(|former| normalize(&former) == normalize(text)))
+            .then(|| format!("{}:{line}: {advice}", self.name))
+    }
+
+    fn describe_failure(&self, error: &Error, reader: &Reader) -> Rendering {
         let line = error.line().map(|line| format!(":{line}")).unwrap_or_default();
         let detail = error.detail().map_or_else(|| error.kind().to_string(), str::to_owned);
-        let key = reader.find_missing_key(&error).map(|key| format!(": the key {key:?} does not exist"));
-        CliError::other(format!("{name}{line}: {detail}{}", key.unwrap_or_default()))
-    }))
+        let key = reader.find_missing_key(error).map(|key| format!(": the key {key:?} does not exist"));
+        Rendering::Failed(CliError::other(format!("{}{line}: {detail}{}", self.name, key.unwrap_or_default())))
+    }
 }
 
-/// `masked` is `context` with the mask applied to all stored text, unless there is nothing to mask.
-fn render_as_data(
-    name: &str,
-    source: &str,
-    mask: Mask,
-    context: Value,
-    masked: Option<Value>,
-) -> Result<String, Error> {
-    let intended = masked.map(|masked| render_masked(source, masked, &mask)).transpose()?.unwrap_or_default();
-    let mut environment = new_environment()?;
-    add_strict_filters(&mut environment);
-    environment.set_formatter(move |out, state, value| {
-        require_defined(state, value)?;
-        let text = value.to_string();
-        let is_escaped = value.is_safe() || !matches!(state.auto_escape(), AutoEscape::None);
-        if !is_escaped && mask.has_special_chars(&text) && !intended.contains(&text) {
-            // The text may be made from a secret, so it is not quoted.
-            let problem =
-                "a value needs quoting: add `| quote`, `| tojson` for JSON, or `| safe` to insert it unchanged";
-            return Err(Error::new(ErrorKind::InvalidOperation, problem));
-        }
-        escape_formatter(out, state, &spell_as_json(value))
-    });
-    environment.render_named_str(name, source, context)
-}
-
-fn new_environment<'a>() -> Result<Environment<'a>, Error> {
+fn new_environment<'a>(pass: Pass, mask: Option<&Mask>) -> Result<Environment<'a>, Error> {
     let mut environment = Environment::new();
     environment
         .set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build()?);
     // Without this, an error does not say which name is undefined.
     environment.set_debug(true);
     environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
-    // By default, the file name would select the escaping.
-    environment.set_auto_escape_callback(|_| AutoEscape::None);
-    environment.add_filter("bool", convert_to_bool);
+    add_filters(&mut environment, pass, mask);
+    add_operand_filters(&mut environment, pass);
     Ok(environment)
-}
-
-/// Renders with masked text, and returns the strings that the template's expressions printed.
-fn render_masked(source: &str, context: Value, mask: &Mask) -> Result<BTreeSet<String>, Error> {
-    let mut environment = new_environment()?;
-    add_unmasking_filters(&mut environment, mask);
-    let printed = Arc::new(Mutex::new(BTreeSet::new()));
-    let recorder = Arc::clone(&printed);
-    environment.set_formatter(move |out, state, value| {
-        recorder.lock().insert(value.to_string());
-        escape_formatter(out, state, value)
-    });
-    // The real rendering reports errors. One that only happens here just leaves fewer strings allowed.
-    environment.render_str(source, context).ok();
-    Ok(std::mem::take(&mut printed.lock()))
 }
 
 #[cfg(test)]
@@ -107,9 +164,11 @@ mod tests {
     use super::*;
     use serde_json::json;
 
+    /// Returns the warning instead of the text, if there is one.
     fn render_with(source: &str, data: KeyData, services: &[String]) -> Result<String, String> {
         match render("t", source, &data, services) {
-            Rendering::Done(rendered) => rendered.map_err(|error| error.message()),
+            Rendering::Done { text, warning } => Ok(warning.unwrap_or(text)),
+            Rendering::Failed(error) => Err(error.message()),
             Rendering::Needs(needed) => panic!("{needed:?}"),
         }
     }
@@ -138,6 +197,15 @@ mod tests {
             "[[app.db.host]]",
             "[app.db.host] | string",
             "app.db.host | e",
+            "app.db.host[:7]",
+            "app.hosts[:app.db.host] | safe",
+            "app.db.host == 'h'",
+            "'a' ~ [app.db.host]",
+            "[app.db.host] | upper",
+            "[app.db.host] | map('indent') | join",
+            "'a' | indent(width=app.db.host)",
+            "[app.db] | join(attribute='host')",
+            "[app.db] | sum('host')",
             "app.db.host | quote",
             "app.db['host'] | safe",
             "[app.db.host, 1] | sum",
@@ -145,6 +213,173 @@ mod tests {
         ] {
             let error = render_with_test_keys(&format!("{{{{ {expression} }}}}")).unwrap_err();
             assert!(error.contains("the key \"app/db/host\" does not exist"), "{expression}: {error}");
+        }
+    }
+
+    /// `i` has no labels. The note makes the masked rendering run too.
+    fn evaluate(expression: &str) -> Result<String, String> {
+        let app =
+            json!({"on": true, "proxy": null, "rows": [{"n": 2, "on": true}, {"n": 1, "on": false}], "note": "a b"});
+        let web = json!([{"port": 80, "meta": {}}, {"port": 81, "meta": {"zone": "a"}}]);
+        let data = [(Lookup::Config("app/".to_owned()), Some(app)), (Lookup::Service("web".to_owned()), Some(web))];
+        let names = "{% set app = config('app/') %}{% set rows = app.rows %}{% set i = services.web[0] %}";
+        render_with(&format!("{names}{{{{ {expression} }}}}"), data.into(), &[])
+    }
+
+    /// A filter with its arguments; what it makes of `true`, as JSON, or nothing if it refuses that; and a call with
+    /// keyword arguments, if it takes any.
+    const FILTER_CASES: &[(&str, &str, &str)] = &[
+        ("abs", "", ""),
+        ("attr('n')", "", ""),
+        ("batch(2)", "", ""),
+        ("bool", "true", ""),
+        ("capitalize", "'True'", ""),
+        ("chain([1])", "", ""),
+        ("count", "", ""),
+        ("d(1)", "true", ""),
+        ("default(1)", "true", ""),
+        ("dictsort", "", "rows[0] | dictsort(reverse=true)"),
+        ("e", "'true'", ""),
+        ("escape", "'true'", ""),
+        ("first", "", ""),
+        ("float", "1.0", "'x' | float(default=2)"),
+        ("format", "'true'", "'%(a)s' | format(a=443)"),
+        ("groupby('n')", "", "rows | groupby(attribute='m', default=0)"),
+        ("indent(2)", "'true'", "'a' | indent(width=2, first=true)"),
+        ("int", "1", "'ff' | int(base=16)"),
+        ("items", "", ""),
+        ("join", "", "rows | join(d=' ', attribute='n')"),
+        ("last", "", ""),
+        ("length", "", ""),
+        ("lines", "", ""),
+        ("list", "", ""),
+        ("lower", "'true'", ""),
+        ("map('int')", "", "rows | map(attribute='m', default=true)"),
+        ("max", "", "rows | max(attribute='n')"),
+        ("min", "", "rows | min(attribute='n')"),
+        ("pprint", "'True'", ""),
+        ("quote", r"'\'true\''", ""),
+        ("reject", "", ""),
+        ("rejectattr('n')", "", ""),
+        ("replace('e', 'E')", "'truE'", "'aa' | replace('a', 'b', count=1)"),
+        ("reverse", "", ""),
+        ("round", "", "1.26 | round(precision=1, method='floor')"),
+        ("safe", "'true'", ""),
+        ("select", "", ""),
+        ("selectattr('n')", "", ""),
+        ("slice(2)", "", ""),
+        ("sort", "", "rows | sort(attribute='n', reverse=false)"),
+        ("split", "", ""),
+        ("string", "'true'", ""),
+        ("sum", "", "rows | sum(attribute='n', start=4)"),
+        ("title", "'True'", ""),
+        ("tojson", "'true'", "rows | tojson(indent=2)"),
+        ("trim", "'true'", ""),
+        ("unique", "", "['a', 'A'] | unique(case_sensitive=true)"),
+        ("upper", "'TRUE'", ""),
+        ("zip([1])", "", ""),
+    ];
+
+    fn strip_arguments(call: &str) -> &str {
+        call.split('(').next().unwrap()
+    }
+
+    #[test]
+    fn every_filter_has_a_role_and_a_test_case() {
+        // Only an environment's debug output lists its filters.
+        let shown = format!("{:?}", new_environment(Pass::Write, None).unwrap());
+        let (_, rest) = shown.split_once("filters: ").unwrap();
+        let (list, _) = rest.split_once("templates: ").unwrap();
+        let all: BTreeSet<_> = list.split('"').filter(|name| name.starts_with(char::is_alphabetic)).collect();
+        assert_eq!(all, filters::FILTERS.iter().flat_map(|(_, names)| names.split(' ')).collect());
+        assert_eq!(all, FILTER_CASES.iter().map(|(call, ..)| strip_arguments(call)).collect());
+    }
+
+    #[test]
+    fn every_filter_refuses_a_missing_key_unless_it_gives_a_default() {
+        for (call, ..) in FILTER_CASES {
+            let result = evaluate(&format!("(app.gone | {call}) is defined"));
+            let is_refused = result.as_ref().is_err_and(|error| error.contains("\"app/gone\" does not exist"));
+            assert_eq!(is_refused, !["bool", "d", "default"].contains(&strip_arguments(call)), "{call}: {result:?}");
+        }
+    }
+
+    #[test]
+    fn every_filter_has_a_known_result_for_a_boolean() {
+        for (call, json, _) in FILTER_CASES {
+            let result = evaluate(&format!("app.on | {call} | tojson"));
+            assert_eq!(result.unwrap_or_default(), json.replace('\'', "\""), "{call}");
+        }
+    }
+
+    #[test]
+    fn every_filter_takes_keyword_arguments_and_missing_labels_as_minijinja_does() {
+        let mut plain = Environment::new();
+        plain.set_undefined_behavior(UndefinedBehavior::SemiStrict);
+        let names =
+            format!("{{% set i = dict(meta=dict()) %}}{{% set rows = {} %}}", evaluate("rows | tojson").unwrap());
+        let compare = |expression: &str| {
+            // The space is allowed only if the masked rendering gets the same text.
+            let expression = format!("' ' ~ {expression} | tojson");
+            let expected = plain.render_str(&format!("{names}{{{{ {expression} }}}}"), ()).ok();
+            assert_eq!(evaluate(&expression).ok(), expected, "{expression}");
+            expected
+        };
+        for (call, _, with_keywords) in FILTER_CASES {
+            assert!(with_keywords.is_empty() || compare(with_keywords).is_some(), "{call}");
+            compare(&format!("['a'] | {}(unknown=1)", strip_arguments(call)));
+            compare(&format!("i.meta.zone | {call}"));
+        }
+    }
+
+    #[test]
+    fn labels_are_optional_but_are_not_printed_without_a_default() {
+        for (expression, text) in [
+            ("[i.meta.zone, i.node, services.web[2]] | tojson", "[null, null, null]"),
+            ("[i.meta.zone == 'a', i.meta.zone != 'a', 1 < i.meta.n < 3] | join(',')", "false,true,false"),
+            ("i.meta.zone in ['a'] or 'a' in i.meta.tags", "false"),
+            ("app.gone if 'zone' in i.meta or 'zone' is in(i.meta) else i.meta.get('n', 1) + 1", "2"),
+            ("i.meta.items() | list | length", "0"),
+            ("services.web | map(attribute='meta.zone') | unique | tojson", r#"[null, "a"]"#),
+            ("services.web | join(',', attribute='meta.zone')", ",a"),
+            ("(services.web | groupby('meta.zone'))[0].grouper | tojson", "null"),
+        ] {
+            assert_eq!(evaluate(expression).as_deref(), Ok(text), "{expression}");
+        }
+        for (expression, name) in
+            [("i.meta.zone", "i.meta.zone"), ("i.prot == 1", "i.prot"), ("[app.gone, i.meta.zone] | join", "app/gone")]
+        {
+            assert!(evaluate(expression).unwrap_err().contains(name), "{expression}");
+        }
+        assert_eq!(render_with_test_instances("{{ services.api | first | tojson }}").as_deref(), Ok("null"));
+    }
+
+    #[test]
+    fn booleans_are_lower_case_within_a_text() {
+        for expression in [
+            "app.on ~ ' ' ~ rows[1].on",
+            "rows | join(' ', attribute='on')",
+            "' '.join([app.on, false])",
+            "'%s %s' | format(app.on, false)",
+            "'%(a)s false' | format(a=app.on)",
+            "'x false' | replace('x', app.on)",
+        ] {
+            assert_eq!(evaluate(expression).as_deref(), Ok("true false"), "{expression}");
+        }
+        assert_eq!(evaluate("'%d' | format(app.on) ~ app.proxy ~ app.proxy | title").as_deref(), Ok("1nullNone"));
+    }
+
+    #[test]
+    fn relying_on_the_spelling_of_python_gets_a_warning() {
+        for (expression, is_warned) in [
+            ("app.on | string == 'True'", true),
+            ("app.proxy ~ '' in ['None']", true),
+            ("app.on | replace('True', 'on')", true),
+            ("app.on | string in ['True', 'true']", false),
+            ("app.on | title == 'True'", false),
+            ("('True' if app.on) ~ app.on", false),
+        ] {
+            assert_eq!(evaluate(expression).unwrap().starts_with("t:1: "), is_warned, "{expression}");
         }
     }
 
@@ -224,6 +459,7 @@ mod tests {
             ("{{ 'a ' ~ m.list[0] | replace(' ', '_') }}", "a p_q"),
             ("{% with x = m.list[0] %}a {{ x | e }};{% endwith %}", "a p q;"),
             ("{% if m.list[0] == 'p q' %}yes {{ m.zone }};{% endif %}", "yes a;"),
+            ("{% autoescape 'json' %}{{ (m.zone == 'a') ~ ',' | safe }}{% endautoescape %}", "true,"),
             ("{% autoescape 'json' %}{{ m.zone }}{% endautoescape %}", "\"a\""),
         ] {
             assert_eq!(with_meta(source).as_deref(), Ok(text), "{source}");
