@@ -19,6 +19,7 @@ pub mod ports;
 pub mod process;
 pub mod proxy;
 pub mod ps;
+pub mod recordings;
 pub mod rest_client;
 pub mod run;
 pub mod settings;

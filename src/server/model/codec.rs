@@ -86,6 +86,14 @@ pub(super) fn is_first_version(bytes: &[u8]) -> bool {
     bytes.first() == Some(&FIRST_VERSION)
 }
 
+/// Checks both directions: the message has the bytes that the releases sent, and reading those loses nothing.
+#[cfg(test)]
+pub(crate) fn check_message<T: Serialize + DeserializeOwned>(name: &str, message: &T) {
+    let bytes = encode(message).unwrap();
+    tenure_test_support::recordings::assert_message_is_recorded(name, &bytes);
+    assert_eq!(encode(&decode::<T>(name, &bytes).unwrap()).unwrap(), bytes, "{name}");
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

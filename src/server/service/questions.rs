@@ -112,3 +112,49 @@ pub(super) struct Renewed {
     pub(super) ttls_ms: Vec<Option<u64>>,
     pub(super) revision: Revision,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::codec::check_message;
+
+    #[test]
+    fn questions_keep_their_bytes() {
+        let ann = || Caller::User { name: "ann".into(), auth_revision: 3 };
+        for (name, question) in [
+            ("keep-alive", Question::KeepAlive { caller: ann(), id: 7 }),
+            ("left", Question::Left(vec![7])),
+            ("restore", Question::Restore([1; 32])),
+            ("keep-alives", Question::KeepAlives(vec![(ann(), 7)])),
+            ("watched", Question::Watched(vec!["key".into()])),
+            ("in", Question::Left(vec![7]).scope_to_namespace(4)),
+            ("restore-with-leases", Question::RestoreWithLeases([1; 32])),
+            ("room", Question::Room { member: 2, room: Room::LowHere }),
+            ("namespace-ports", Question::NamespacePorts),
+            ("backup-alarm", Question::BackupAlarm),
+            ("replica", Question::Replica { group: 1, namespaces: vec![4] }),
+            ("take-over", Question::TakeOver { namespace: 4, from: 2, digest: [1; 32], keep_leases: true }),
+            ("erase", Question::Erase(Some(EraseOrder { id: 7, table_version: 8, replicas_issued: 9 }))),
+            ("memory-room", Question::MemoryRoom { member: 2, room: Room::TooFewVoters }),
+            ("autopilot-status", Question::AutopilotStatus),
+            ("take-leadership", Question::TakeLeadership { group: 1 }),
+            ("voters", Question::Voters { group: 1 }),
+        ] {
+            check_message(&format!("question-{name}"), &question);
+        }
+        let reports = [
+            ReportRequest::Status,
+            ReportRequest::Checkup,
+            ReportRequest::Samples,
+            ReportRequest::AuditLines { namespace: Some(4), limit: 9 },
+            ReportRequest::BackupPolicy,
+            ReportRequest::BackupAlarm,
+            ReportRequest::GroupProgress,
+            ReportRequest::Headroom,
+            ReportRequest::CopyProgress,
+            ReportRequest::Autopilot,
+        ];
+        check_message("question-reports", &reports.map(Question::Report));
+        check_message("renewed", &Renewed { ttls_ms: vec![Some(500), None], revision: 8 });
+    }
+}

@@ -9,7 +9,7 @@ use crate::released::data::{
     replace_long_strings_with_digests, restore_into_new_dir, send_as_root,
 };
 use crate::released::flags;
-use crate::support::{Node, TempDataDir, binary_path, eventually};
+use crate::support::{Node, TempDataDir, binary_path, eventually, http_client};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
@@ -96,7 +96,7 @@ const SAMPLE_DATA_REQUESTS: &[&str] = &[
     "PUT /v1/kv/@/checked/pool 5",
     "PUT /v1/kv/_tenure/secrets/@/*password*",
     "PUT /v1/kv/@/db-password hunter#",
-    r#"PUT /v1/guests/@?ns=@ {"roles":["reader"]}"#,
+    r#"PUT /v1/guests/@?ns=@ {"roles":["root"]}"#,
     "POST /v1/compact?keep_revisions=30",
 ];
 
@@ -133,6 +133,9 @@ async fn write_sample_data(node: &Node, half: &str, digit: &str) {
     let explained =
         build_root_request(node, "PUT", "/v1/kv/explained").header("tenure-message", half).body(digit.to_owned());
     assert!(explained.send().await.unwrap().status().is_success());
+    // The name that owns a guest's lease includes the revision of the guest's account.
+    let grant = http_client().post(format!("{}/v1/leases?ns={half}&ttl=300d&id=d{digit}", node.url()));
+    assert!(grant.basic_auth(half, Some("second")).send().await.unwrap().status().is_success());
     let lock = send_as_root(node, &format!("POST /v1/locks/{half}?ttl=300d&owner=ci")).await;
     let fence = format!("{half}={}", lock["token"]);
     let fenced = build_root_request(node, "PUT", &format!("/v1/kv/{half}/guarded/fenced"))
@@ -178,8 +181,10 @@ async fn query_all_contents(node: &Node, namespaces: &[&str]) -> RecordedRespons
     }
     for namespace in namespaces {
         requests.push(format!("GET /v1/namespaces/{namespace}"));
-        requests
-            .extend(["history/color", "locks", "users", "guests"].map(|what| format!("GET /v1/{what}?ns={namespace}")));
+        requests.extend(
+            ["history/color", "locks", "leases", "users", "guests"]
+                .map(|what| format!("GET /v1/{what}?ns={namespace}")),
+        );
     }
     requests.push("POST /v3/auth/status {}".to_owned());
     for (kind, list) in [("user", "users"), ("role", "roles")] {

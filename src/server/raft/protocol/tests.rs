@@ -1,36 +1,24 @@
-//! Compares the messages between members with the bytes that 0.3.0 sent for them.
+//! Compares the messages between members with the bytes that the releases sent for them.
 
 use super::incarnation::Incarnation;
-use super::message::{Call, Change, Forwarded, Head, Meta, Purpose};
+use super::message::{About, Call, Change, Forwarded, Head, MemberState, Meta, ProposalFate, Purpose, Verdict};
 use super::types::{LogBatch, LogId, Member, Membership, Payload, StoredMembership, Types, Vote, to_log_id};
 use super::wire::{self, Portable, WireHeartbeatResponse, WireVoteRequest};
-use crate::model::{LogPosition, codec};
+use crate::model::codec::check_message;
+use crate::model::log::{Outcome, Reply};
+use crate::model::{Failure, LogPosition, Why};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+use tenure_test_support::recordings::assert_message_is_recorded;
 
-const RECORDED: &str = include_str!("../../../../tests/released/0.3.0/messages.txt");
-
-fn find_recorded(name: &str) -> Vec<u8> {
-    let hex = RECORDED.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).expect(name);
-    (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
-}
-
-/// Checks both directions: the message has the recorded bytes, and reading those loses nothing.
-fn check_message<T: Serialize + DeserializeOwned>(name: &str, message: &T) {
-    let recorded = find_recorded(name);
-    assert_eq!(codec::encode(message).unwrap(), recorded, "{name}");
-    assert_eq!(codec::encode(&codec::decode::<T>(name, &recorded).unwrap()).unwrap(), recorded, "{name}");
-}
-
+/// Like `check_message`, for a type of openraft.
 fn check_value<T: Portable>(name: &str, value: &T) {
-    let recorded = find_recorded(name);
-    assert_eq!(wire::encode(value).unwrap(), recorded, "{name}");
-    assert_eq!(wire::encode(&wire::decode::<T>(name, &recorded).unwrap()).unwrap(), recorded, "{name}");
+    let bytes = wire::encode(value).unwrap();
+    assert_message_is_recorded(name, &bytes);
+    assert_eq!(wire::encode(&wire::decode::<T>(name, &bytes).unwrap()).unwrap(), bytes, "{name}");
 }
 
 fn entry(index: u64) -> LogId {
@@ -45,14 +33,12 @@ fn candidate() -> Vote {
     Vote::new(6, 2)
 }
 
+fn member(name: &str) -> Member {
+    Member { name: name.into(), peer_url: "p".into(), client_url: "c".into(), incarnation: Incarnation(9) }
+}
+
 /// A joint configuration with a learner.
 fn membership() -> Membership {
-    let member = |name: &str| Member {
-        name: name.into(),
-        peer_url: "p".into(),
-        client_url: "c".into(),
-        incarnation: Incarnation(9),
-    };
     let members = BTreeMap::from([(2, member("a")), (300, member("b")), (400, member("l"))]);
     Membership::new(vec![[2].into(), [2, 300].into()], members).unwrap()
 }
@@ -122,6 +108,7 @@ fn snapshot_streams_keep_their_bytes() {
     let meta =
         Meta { last_log_id: Some(entry(7)), last_membership: StoredMembership::new(Some(entry(3)), membership()) };
     check_message("install", &head(Purpose::Install(leader()), meta));
+    check_message("assembled", &Head { is_assembled: true, ..head(Purpose::Repair, Meta::default()) });
     check_value("install-response", &SnapshotResponse { vote: leader() });
     for (name, purpose) in [
         ("repair", Purpose::Repair),
@@ -129,6 +116,7 @@ fn snapshot_streams_keep_their_bytes() {
         ("stage-namespace", Purpose::Stage { namespace: 4, is_move: false }),
         ("stage-move", Purpose::Stage { namespace: 4, is_move: true }),
         ("export", Purpose::Export(4)),
+        ("fetch", Purpose::Fetch { member: 2, at_least: 7 }),
     ] {
         check_message(name, &head(purpose, Meta::default()));
     }
@@ -141,4 +129,66 @@ fn calls_to_the_leader_keep_their_bytes() {
     let change = Change::Rekey { id: 2, from: Incarnation(1), to: Incarnation(9) };
     check_message("change", &Call::Change { change, remaining_ms: 500 });
     check_message("adopt", &Call::Adopt { id: 3, namespace: 4, digest: [1; 32] });
+}
+
+#[test]
+fn membership_changes_keep_their_bytes() {
+    for (name, change) in [
+        ("add", Change::Add { id: 2, member: member("a") }),
+        ("take-in", Change::TakeIn { id: 2, member: member("a") }),
+        ("update", Change::Update { id: 2, name: Some("b".into()), peer_url: None, client_url: Some("c".into()) }),
+        ("promote", Change::Promote { id: 2, max_lag: 3, wait_ms: 500 }),
+        ("remove", Change::Remove { id: 2, force: true }),
+        ("replace", Change::Replace { old: 2, new: 400, max_lag: 3, wait_ms: 500 }),
+        ("lead", Change::Lead { to: Some(2) }),
+    ] {
+        check_message(&format!("change-{name}"), &Call::Change { change, remaining_ms: 600 });
+    }
+}
+
+#[test]
+fn other_calls_keep_their_bytes() {
+    for (name, call) in [
+        ("read-index-without-term", Call::ReadIndex { remaining_ms: 500 }),
+        ("ask", Call::Ask { question: "question".into(), remaining_ms: 500 }),
+        ("wall-clock", Call::WallClock),
+        ("members", Call::Members),
+        ("about", Call::About),
+        ("is-latest-term", Call::IsLatestTerm(5)),
+        ("would-lead", Call::WouldLead),
+        ("is-member", Call::IsMember(2)),
+        ("state-hash", Call::StateHash(LogPosition { term: 5, node: 300, index: 7 })),
+        ("verdict-agreed", Call::Verdict(Verdict::Agreed { at: 7 })),
+        ("verdict-undecided", Call::Verdict(Verdict::Undecided)),
+        ("verdict-outvoted", Call::Verdict(Verdict::Outvoted { sound: vec![2, 300] })),
+        ("send-image", Call::SendImage { to: 2, at_least: 7, remaining_ms: 500 }),
+        ("send-staged", Call::SendStaged { to: 2, digest: [1; 32] }),
+        ("ask-any", Call::AskAny("question".into())),
+        ("find-copies", Call::FindCopies { namespace: 4, places: vec![(8, 1)] }),
+        ("find-fate", Call::FindFate { index: 7, position: 1 }),
+        ("probe-link", Call::ProbeLink { id: 2, member: member("a") }),
+        ("list-links", Call::ListLinks { missed: [2, 300].into() }),
+    ] {
+        check_message(name, &call);
+    }
+}
+
+#[test]
+fn responses_keep_their_bytes() {
+    use ProposalFate::{Applied, Pending, Stuck, Voided};
+    let outcome = Outcome { placement_version: 3, ..Outcome::new(Ok(Reply::Restored { revision: 8 })) };
+    check_message("propose-response", &vec![Ok(outcome), Err(Failure::not_proposed(Why::ShuttingDown))]);
+    check_message("about-response", &About { version: "1.2.3".into(), leads: true, applied: Some(7), db_bytes: 9 });
+    check_message("fates", &[Pending, Applied, Voided, Stuck { may_have_applied: true }]);
+    let state = MemberState {
+        id: 2,
+        member: member("a"),
+        voter: true,
+        leads: false,
+        matched: Some(7),
+        lag: 3,
+        last_contact_ms: Some(500),
+        in_reach: true,
+    };
+    check_message("members-response", &Some(vec![state]));
 }

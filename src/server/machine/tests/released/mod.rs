@@ -1,5 +1,7 @@
-//! Replays random commands that 0.3.0 applied at feature level 4, in two groups. The log's bytes, the outcomes, the state
-//! hashes and the snapshots must be what they were there. `tests/released/README.md` describes the recording.
+//! Replays random commands that the releases applied in two groups. The log's bytes, the outcomes, the state hashes and
+//! the snapshots must be what they were there. `tests/released/README.md` describes the recordings.
+
+mod record;
 
 use super::generate::TestRng;
 use super::namespaces::image_blocks;
@@ -12,14 +14,43 @@ use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use std::collections::HashSet;
 use std::mem::discriminant;
+use tenure_test_support::recordings::list_recorded_files;
 
-const COMMANDS: &[u8] = include_bytes!("../../../../tests/released/0.3.0/commands.bin");
-const DIGESTS: &str = include_str!("../../../../tests/released/0.3.0/commands.digests");
+const LEVEL_4_COMMANDS: &[u8] = include_bytes!("../../../../../tests/released/0.3.0/commands.bin");
 const ENTRIES_PER_DIGEST: u64 = 100;
 
-/// Returns each entry's group and bytes.
-fn read_entries() -> Vec<(usize, Bytes)> {
-    codec::decode("the recorded commands", COMMANDS).unwrap()
+/// Each entry's group and bytes.
+type Entries = Vec<(usize, Bytes)>;
+
+fn read_entries(recording: &[u8]) -> Entries {
+    codec::decode("the recorded commands", recording).unwrap()
+}
+
+/// Two groups, and the digests of what they have decided and stored.
+struct Replay {
+    groups: [Machines; 2],
+    digests: String,
+    results: Sha256,
+    index: u64,
+}
+
+impl Replay {
+    fn new() -> Self {
+        let groups = [0, 1].map(|_| Machines::new(new_block_store(), &Options::default()));
+        Self { groups, digests: String::new(), results: Sha256::new(), index: 0 }
+    }
+
+    fn apply(&mut self, group: usize, batch: &Batch) -> Vec<Outcome> {
+        self.index += 1;
+        let outcomes = apply_entry(&mut self.groups[group], LogPosition { term: 1, node: 1, index: self.index }, batch);
+        self.results.update(codec::encode(&outcomes).unwrap());
+        self.results.update(self.groups[group].state_hash().to_le_bytes());
+        if self.index.is_multiple_of(ENTRIES_PER_DIGEST) {
+            let images = Sha256::digest(self.groups.iter().flat_map(image_blocks).collect::<Vec<_>>().concat());
+            self.digests += &format!("{} {:x} {images:x}\n", self.index, self.results.finalize_reset());
+        }
+        outcomes
+    }
 }
 
 /// A restore takes the current state as its backup: all of it, or `default` for a single namespace.
@@ -40,24 +71,24 @@ fn apply_entry(machines: &mut Machines, at: LogPosition, batch: &Batch) -> Vec<O
 }
 
 #[test]
-fn outcomes_hashes_and_snapshots_are_those_of_the_release() {
-    let mut groups = [0, 1].map(|_| Machines::new(new_block_store(), &Options::default()));
-    let (mut results, mut lines) = (Sha256::new(), Vec::new());
-    for (index, (group, bytes)) in (1..).zip(read_entries()) {
-        let (at, batch) = (LogPosition { term: 1, node: 1, index }, Batch::decode(&bytes).unwrap());
-        results.update(codec::encode(&apply_entry(&mut groups[group], at, &batch)).unwrap());
-        results.update(groups[group].state_hash().to_le_bytes());
-        if index.is_multiple_of(ENTRIES_PER_DIGEST) {
-            let images = Sha256::digest(groups.iter().flat_map(image_blocks).collect::<Vec<_>>().concat());
-            lines.push(format!("{index} {:x} {images:x}", results.finalize_reset()));
+fn entries_outcomes_hashes_and_snapshots_are_those_of_the_releases() {
+    let recordings = list_recorded_files("commands.bin");
+    assert!(recordings.len() >= 2, "{recordings:?}");
+    for file in recordings {
+        let mut replay = Replay::new();
+        for (group, bytes) in read_entries(&std::fs::read(&file).unwrap()) {
+            let batch = Batch::decode(&bytes).unwrap();
+            replay.apply(group, &batch);
+            assert_eq!(batch.encode(replay.groups[0].reader().view().feature_level()).unwrap(), bytes, "{batch:?}");
         }
+        let recorded = std::fs::read_to_string(file.with_extension("digests")).unwrap();
+        assert_eq!(replay.digests, recorded, "{}", file.display());
     }
-    assert_eq!(lines, DIGESTS.lines().collect::<Vec<_>>());
 }
 
 #[test]
 fn entries_keep_their_bytes_at_level_4_and_their_meaning_at_level_5() {
-    for (_, bytes) in read_entries() {
+    for (_, bytes) in read_entries(LEVEL_4_COMMANDS) {
         let batch = Batch::decode(&bytes).unwrap();
         assert_eq!(batch.encode(4).unwrap(), bytes, "{batch:?}");
         assert_eq!(Batch::decode(&batch.encode(5).unwrap()).unwrap(), batch);
@@ -66,7 +97,8 @@ fn entries_keep_their_bytes_at_level_4_and_their_meaning_at_level_5() {
 
 #[test]
 fn recording_has_every_command_that_had_no_tag_or_field() {
-    let batches: Vec<_> = read_entries().iter().map(|(_, bytes)| Batch::decode(bytes).unwrap()).collect();
+    let batches: Vec<_> =
+        read_entries(LEVEL_4_COMMANDS).iter().map(|(_, bytes)| Batch::decode(bytes).unwrap()).collect();
     let (mut group_commands, mut has_login, mut has_revision) = (HashSet::new(), false, false);
     for proposal in batches.iter().flat_map(|batch| &batch.proposals) {
         match proposal.command.without_namespace() {
@@ -90,7 +122,7 @@ fn recording_has_every_command_that_had_no_tag_or_field() {
 #[test]
 fn damaged_entries_never_make_the_decoder_panic() {
     let mut rng = TestRng(1);
-    for (_, bytes) in read_entries() {
+    for (_, bytes) in read_entries(LEVEL_4_COMMANDS) {
         for intact in [bytes.to_vec(), Batch::decode(&bytes).unwrap().encode(5).unwrap()] {
             for _ in 0..8 {
                 let mut damaged = intact.clone();
