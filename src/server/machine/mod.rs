@@ -50,7 +50,9 @@ pub use read::{
     View,
 };
 pub(crate) use repair::{Copies, Losses, Repair};
-pub(crate) use state::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_MAX};
+pub(crate) use state::scalars::{
+    FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_0_6, FEATURE_LEVEL_MAX,
+};
 pub use state::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
 pub use trim::{TrimStep, Trimmed};
 pub use writer::{LeaseChange, Machine, Options};

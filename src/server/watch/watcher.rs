@@ -7,7 +7,7 @@ use super::filter::{EventFilter, Kinds};
 use super::group::{Group, Tag};
 use super::live::{Reader, Registration, Shared};
 use super::ring::{RingRead, events_bytes};
-use crate::model::{EventPage, Fault, KeyRange, Revision, RevisionEvents};
+use crate::model::{EventPage, Failure, Fault, KeyRange, Revision, RevisionEvents, Why};
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
@@ -228,6 +228,18 @@ impl Watcher {
                 self.registration.slot.wake.wait().await;
             }
         }
+    }
+
+    /// Waits until the watched keys may have changed, for a caller that then reads their state. It needs no events, so
+    /// the watch goes on after a compaction or a restore. Cancel safe.
+    pub(crate) async fn wait_for_change(&mut self) -> Result<(), Failure> {
+        match self.next().await {
+            WatchItem::Events(_) | WatchItem::Progress(_) | WatchItem::Nudged => {}
+            WatchItem::Compacted { current, .. } => (self.next, self.closed) = (current + 1, None),
+            WatchItem::Closed(Closed::Fault(fault)) => return Err(fault.into()),
+            WatchItem::Closed(_) => return Err(Failure::not_proposed(Why::ShuttingDown)),
+        }
+        Ok(())
     }
 
     /// Whether the hub has ended: the member is shutting down, or the namespace was deleted.

@@ -2,6 +2,7 @@
 //! mistakes.
 
 use crate::support::eventually;
+use crate::support::grpc::{EtcdClient, prefix_watch_request};
 use crate::support::members::Cluster;
 use crate::support::run::{CommandOutput, run_tenure};
 use serde_json::{Value, json};
@@ -278,4 +279,54 @@ fn conflicting_restore_flags_are_rejected() {
         let said = run_tenure("127.0.0.1:1", &line.split(' ').collect::<Vec<_>>()).assert_exit_code(2).stderr;
         assert!(said.contains(why), "{said}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn watches_that_are_up_to_date_notice_a_live_restore() {
+    let cluster = Cluster::start(1, &[]).await;
+    let address = cluster.client_address(0);
+    run_cli(&cluster, 0, "ns add team --host team.example").assert_exit_code(0);
+    for (namespace, confirmed) in [("default", "tenure"), ("team", "team")] {
+        let run = |line: &str| drop(run_cli(&cluster, 0, &format!("--ns {namespace} {line}")).assert_exit_code(0));
+        let file = path_beside_data_dir(&cluster, namespace);
+        let etcd = EtcdClient::connect_with_host(&address, &format!("{namespace}.example")).await;
+        etcd.put("a", "good").await;
+        run(&format!("snapshot save {file}"));
+        let seen = etcd.put("a", "bad").await;
+        let mut watch = etcd.open_watch().await;
+        watch.create(prefix_watch_request("a", 0)).await;
+        assert!(watch.next().await.unwrap().created);
+        let target = format!("/v1/watch?ns={namespace}&key=a&initial&timeout=30s");
+        let mut stream = cluster.client(0).request("GET", &target, "").await;
+        let target = format!("/v1/elections/job/observe?ns={namespace}");
+        let mut observer = cluster.client(0).request("GET", &target, "").await;
+
+        run(&format!("snapshot restore {file} --confirm {confirmed}"));
+        let compacted = watch.next().await.unwrap().compact_revision;
+        assert!(compacted > seen);
+        assert!(read_until(&mut stream, "good").await.contains(r#""type":"reset""#));
+
+        // A client that was away resumes with the next revision. It may then start again at the compacted one.
+        watch.create(prefix_watch_request("a", seen + 1)).await;
+        assert!(watch.next().await.unwrap().created);
+        assert_eq!(watch.next().await.unwrap().compact_revision, compacted);
+        watch.create(prefix_watch_request("a", compacted)).await;
+        assert!(watch.next().await.unwrap().created);
+        etcd.put("a", "better").await;
+        assert_eq!(watch.next().await.unwrap().events.len(), 1);
+
+        cluster.client(0).request("POST", &format!("/v1/elections/job?ns={namespace}&value=next&ttl=1m"), "").await;
+        read_until(&mut observer, r#""value":"next""#).await;
+    }
+}
+
+async fn read_until(stream: &mut reqwest::Response, text: &str) -> String {
+    let mut lines = String::new();
+    let read = async {
+        while !lines.contains(text) {
+            lines += str::from_utf8(&stream.chunk().await.unwrap().expect(&lines)).unwrap();
+        }
+    };
+    tokio::time::timeout(TIMEOUT, read).await.expect(text);
+    lines
 }

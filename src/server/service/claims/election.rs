@@ -1,9 +1,9 @@
 //! Operations specific to elections: publishing the leader's value, and observing the leader.
 
 use super::{Claim, ClaimQueue, txns};
-use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Rejection, Revision, Why};
+use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Rejection, Revision};
 use crate::service::{Answer, Claims, Context, ReadOptions, Service};
-use crate::watch::{Closed, Kinds, WatchItem, WatchSpec, Watcher};
+use crate::watch::{Kinds, WatchSpec, Watcher};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -87,7 +87,7 @@ impl Claims<'_> {
             }
             drop(view);
             tokio::select! {
-                item = watcher.next() => ensure_watch_open(&item)?,
+                changed = watcher.wait_for_change() => changed?,
                 () = &mut over => {}
             }
             view = self.core.view();
@@ -115,15 +115,6 @@ impl Claims<'_> {
     }
 }
 
-/// Fails if the watcher has been closed.
-pub(in crate::service) fn ensure_watch_open(item: &WatchItem) -> Result<(), Failure> {
-    match item {
-        WatchItem::Closed(Closed::Fault(fault)) => Err(fault.clone().into()),
-        WatchItem::Closed(Closed::Stopping | Closed::Compacted) => Err(Failure::not_proposed(Why::ShuttingDown)),
-        WatchItem::Events(_) | WatchItem::Progress(_) | WatchItem::Nudged | WatchItem::Compacted { .. } => Ok(()),
-    }
-}
-
 impl Observer {
     /// Returns the current leader on the first call, and after that waits for a change. Cancel safe.
     pub async fn next(&mut self) -> Result<Leader, Failure> {
@@ -136,7 +127,7 @@ impl Observer {
                 return Ok(leader);
             }
             drop(view);
-            ensure_watch_open(&self.watcher.next().await)?;
+            self.watcher.wait_for_change().await?;
         }
     }
 

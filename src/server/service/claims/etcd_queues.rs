@@ -7,7 +7,7 @@
 //! abandoned.
 
 use super::txns::build_put;
-use super::{ClaimPlace, ensure_watch_open, txns};
+use super::{ClaimPlace, txns};
 use crate::machine::{QueueOrder, View};
 use crate::model::log::{Op, OpReply, Reply, Txn};
 use crate::model::{
@@ -337,7 +337,7 @@ impl QueueObserver {
                 self.last_reported = Some((kv.key.clone(), kv.mod_revision));
                 return Ok((self.service.core.header_at(revision), kv));
             }
-            ensure_watch_open(&self.watcher.next().await)?;
+            self.watcher.wait_for_change().await?;
         }
     }
 }

@@ -21,7 +21,6 @@ mod tests;
 pub(super) mod txns;
 
 pub use acquire::Acquired;
-pub(super) use election::ensure_watch_open;
 pub use election::{Leader, Observer};
 pub use hold::{Hold, HoldStep};
 pub(crate) use put::{ClaimPut, ClaimPutResult};

@@ -10,7 +10,7 @@ use crate::machine::View;
 use crate::model::{Caller, ClaimName, Failure, Fence, KeyRange, LeaseId, Rejection, Revision, Why, limits};
 use crate::service::{Claims, Context, Header, Service};
 use crate::storage::mutant::PlantedBug;
-use crate::watch::{Hub, KeyWait, Kinds, WatchItem, WatchSpec, Watcher};
+use crate::watch::{Hub, KeyWait, Kinds, WatchSpec, Watcher};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -312,7 +312,7 @@ async fn wait_for_blocker_change(before: &mut Option<Blockers>) -> bool {
     match before.as_mut().map(|before| &mut before.wait) {
         None => std::future::pending().await,
         Some(BlockerWait::SingleKey(wait)) => wait.changed().await,
-        Some(BlockerWait::ManyKeys(watcher)) => !matches!(watcher.next().await, WatchItem::Closed(_)),
+        Some(BlockerWait::ManyKeys(watcher)) => watcher.wait_for_change().await.is_ok(),
     }
 }
 
