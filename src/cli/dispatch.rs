@@ -12,7 +12,7 @@ use crate::output::{errors, hints};
 use crate::runtime::block_on;
 use crate::session::precedence;
 use crate::session::{Session, print_note};
-use crate::{args, bench, commands, completion, exit, guard, server_flags};
+use crate::{args, bench, commands, completion, exit, guard, server_flags, temp_dir};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
 
@@ -21,6 +21,9 @@ use std::process::ExitCode;
 pub fn run() -> ExitCode {
     if let Some(arguments) = guard::arguments_if_guard() {
         return guard::run(&arguments);
+    }
+    if let Some(code) = temp_dir::run_if_cleaner() {
+        return code;
     }
     completion::complete_if_requested(Cli::build_command);
     let arguments = server_flags::normalize_single_dash_flags(std::env::args_os());

@@ -21,6 +21,7 @@ mod runtime;
 mod server_flags;
 mod session;
 mod signals;
+mod temp_dir;
 
 /// The command line.
 pub mod cli {

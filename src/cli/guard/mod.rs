@@ -211,7 +211,7 @@ fn build_guard_command(words: &[OsString], group: i32, grace: Duration) -> std::
 }
 
 /// Returns a path to the running binary, even if its file has been replaced since.
-fn current_binary_path() -> std::io::Result<PathBuf> {
+pub(crate) fn current_binary_path() -> std::io::Result<PathBuf> {
     let running = Path::new("/proc/self/exe");
     if running.exists() { Ok(running.to_owned()) } else { std::env::current_exe() }
 }

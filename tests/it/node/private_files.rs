@@ -1,9 +1,12 @@
-//! A member's files are accessible only to their owner, whatever the umask and their earlier permissions.
+//! A member's files, and temporary ones, are accessible only to their owner, whatever the umask and their earlier permissions.
 
-use crate::support::{Node, TempDataDir};
+use crate::support::{Node, TempDataDir, binary_path, eventually};
+use rustix::process::{Pid, Signal, kill_process_group};
 use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use tenure_test_support::skip::{is_skipped_without, report_skipped};
 
 /// An arbitrary user and group id.
@@ -78,5 +81,24 @@ async fn data_dir_owned_by_another_user_works_and_its_files_are_private() {
         let log = node.log().join("\n");
         assert_eq!(log.matches("stays open to others").count(), 1, "it is said once: {log}");
         assert!(node.stop().await.success());
+    }
+}
+
+#[tokio::test]
+async fn temporary_directory_of_a_restore_is_private_and_ends_with_the_command() {
+    for signal in [Signal::INT, Signal::TERM, Signal::KILL] {
+        let (shared, backups) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let silent_member = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut command = std::process::Command::new(binary_path());
+        command.args(["restore", "--confirm", "tenure", "--from"]).arg(backups.path());
+        command.args(["--endpoints", &silent_member.local_addr().unwrap().to_string()]);
+        let mut restore = command.env("TMPDIR", shared.path()).process_group(0).spawn().unwrap();
+        let _request = tokio::time::timeout(Duration::from_secs(30), silent_member.accept()).await.unwrap();
+        let dir = std::fs::read_dir(shared.path()).unwrap().next().unwrap().unwrap().path();
+        assert_eq!(permission_bits(&dir), 0o700);
+        std::fs::write(dir.join("image"), "decrypted").unwrap();
+        kill_process_group(Pid::from_child(&restore), signal).unwrap();
+        assert_eq!(restore.wait().unwrap().code(), None);
+        eventually("the directory is gone", Duration::from_secs(30), async || !dir.exists()).await;
     }
 }

@@ -8,6 +8,5 @@ mod restore_groups;
 mod restore_keys;
 pub(crate) mod snapshot;
 pub(crate) mod status;
-mod temp_dir;
 mod upload;
 pub(crate) mod verify;

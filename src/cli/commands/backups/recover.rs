@@ -2,7 +2,6 @@
 //! it saves the survivor's replica of a lost group instead.
 
 use super::outcome::{print_restore_outcome, warn_about_lost_values};
-use super::temp_dir::TempDirGuard;
 use crate::args::Recover;
 use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
@@ -12,6 +11,7 @@ use crate::node::recover::{recover_group, recover_member};
 use crate::node::restore::{Outcome, Plan, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
+use crate::temp_dir::TempDir;
 use serde_json::json;
 
 const COMPARE_SURVIVORS: &str = "if other members survived, run this command on each, and keep the result with the \
@@ -64,7 +64,7 @@ fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Resu
         let hint = Some("name a file that does not exist yet".to_owned());
         return Err(CliError::Failed { message: format!("{shown} already exists"), hint, code: OTHER });
     }
-    let (mut target, scratch) = (AtomicFile::create(&args.into)?, TempDirGuard::new("recover"));
+    let (mut target, scratch) = (AtomicFile::create(&args.into)?, TempDir::create("recover")?);
     let (file, source, names) = recover_group(&args.data_dir, group, scratch.path()).map_err(explain_failure)?;
     target.copy_from(&file)?;
     target.commit()?;

@@ -5,7 +5,6 @@ use super::outcome::{describe_time, print_restore_outcome, restore_error_to_cli}
 use super::restore_keys::{self, RestoreCounts};
 use super::snapshot::{build_restore_plan, restore_running_cluster};
 use super::status::open_location;
-use super::temp_dir::TempDirGuard;
 use crate::args::{Global, Restore, parse_cluster_id};
 use crate::client::{Method, Request};
 use crate::commands::access::tokens::fetch_or_null;
@@ -19,6 +18,7 @@ use crate::node::restore::Outcome;
 use crate::output::progress::Progress;
 use crate::output::{Mode, Printer, escape_bytes};
 use crate::session::{Session, print_note};
+use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -148,7 +148,7 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     if args.prefix.is_some() {
         require_confirmation(session, args.target.confirm.as_deref().unwrap_or_default()).await?;
     }
-    let (scratch, tasks) = (TempDirGuard::new("restore"), TaskSet::new());
+    let (scratch, tasks) = (TempDir::create("restore")?, TaskSet::new());
     let dir = scratch.path();
     let mut wanted = choose_backup(args, global).await?;
     // A user of one namespace may not ask this.

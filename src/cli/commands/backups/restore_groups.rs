@@ -5,7 +5,6 @@
 //! module must not know the format of the file.
 
 use super::outcome::{describe_time, restore_error_to_cli, warn_about_missing_namespaces};
-use super::temp_dir::TempDirGuard;
 use super::upload::{build_restore_request, upload_backup};
 use crate::args::RestoreTarget;
 use crate::client::{Answer, Method, Request};
@@ -15,6 +14,7 @@ use crate::exit::{CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN, UNAVAILABLE};
 use crate::node::restore_parts::SnapshotSplitter;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
+use crate::temp_dir::TempDir;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -83,8 +83,9 @@ async fn restore_all_groups(
     file: &Path,
     target: &RestoreTarget,
 ) -> Result<Answer, CliError> {
-    let scratch = TempDirGuard::new("parts");
-    let rest = restore_other_groups(session, file, target, &scratch).await?;
+    // It is created only if it is needed, so that a cluster with one group can be restored without a TMPDIR.
+    let mut scratch = None;
+    let rest = restore_other_groups(session, file, target, &mut scratch).await?;
     upload_backup(session, request, &rest).await.inspect_err(|_| {
         if rest != file {
             print_note("the restore stopped at group 0: run this command again to finish it");
@@ -98,7 +99,7 @@ async fn restore_other_groups(
     session: &mut Session,
     file: &Path,
     target: &RestoreTarget,
-    scratch: &TempDirGuard,
+    scratch: &mut Option<TempDir>,
 ) -> Result<PathBuf, CliError> {
     if target.lost_namespace.is_some() || session.client.namespace().is_some_and(|name| name != "default") {
         return Ok(file.to_owned());
@@ -114,6 +115,7 @@ async fn restore_other_groups(
         return Err(CliError::new(UNAVAILABLE, message)
             .with_hint("bring it back first, or restore it with --lost-group".to_owned()));
     }
+    let scratch = scratch.insert(TempDir::create("parts")?);
     let mut backup = SnapshotSplitter::open(file, scratch.path()).map_err(restore_error_to_cli)?;
     let may_open = target.without_auth || backup.is_auth_enabled();
     if !backup.is_whole_cluster() || !(may_open || fetch_or_null(session, &get("/v1/auth")).await["enabled"] == false) {
@@ -161,7 +163,7 @@ pub(super) async fn restore_lost_group(
             CliError::new(NOT_FOUND, message).with_hint("`tenure ns ls` shows the group of each namespace".to_owned())
         );
     }
-    let scratch = TempDirGuard::new("parts");
+    let scratch = TempDir::create("parts")?;
     let mut backup = SnapshotSplitter::open(file, scratch.path()).map_err(restore_error_to_cli)?;
     let (mut restored, mut missing) = (Vec::new(), Vec::new());
     for name in lost.into_keys() {

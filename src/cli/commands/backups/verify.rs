@@ -7,7 +7,6 @@ use super::outcome::{describe_time, restore_error_to_cli};
 use super::restore::{RunningCluster, show_progress};
 use super::snapshot::download_snapshot;
 use super::status::{choose_location, open_location};
-use super::temp_dir::TempDirGuard;
 use crate::args::OwnBackups;
 use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
@@ -21,6 +20,7 @@ use crate::node::backups::Place;
 use crate::node::restore::RestoreError;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
+use crate::temp_dir::TempDir;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub(crate) async fn verify_backup(session: &mut Session, args: &OwnBackups) -> R
         timeline: TimelineChoice::Exactly(running.timeline),
         ..RestoreRequest::new(open_location(from)?, args.backup_key_file.clone())
     };
-    let (scratch, tasks) = (TempDirGuard::new("verify"), TaskSet::new());
+    let (scratch, tasks) = (TempDir::create("verify")?, TaskSet::new());
     let [restored_dir, retry_dir, snapshot, history_dir] =
         ["restored", "retry", "cluster.snap", "history"].map(|name| scratch.path().join(name));
 

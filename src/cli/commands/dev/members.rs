@@ -7,6 +7,7 @@ use crate::env::TaskSet;
 use crate::exit::CliError;
 use crate::server_flags::END_WITH_FLAG;
 use crate::session::destination;
+use crate::temp_dir::TempDir;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::SocketAddr;
@@ -24,8 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct Members {
     binary: PathBuf,
     root: PathBuf,
-    /// Whether `root` is a temporary directory, which is deleted when the members stop.
-    is_temporary: bool,
+    /// Set if `root` is a temporary directory, which is deleted when the members stop.
+    temp_dir: Option<TempDir>,
     proxy: PeerProxy,
     members: Vec<Member>,
 }
@@ -47,8 +48,10 @@ fn loopback_address(port: u16) -> SocketAddr {
 impl Members {
     pub(super) fn from_args(args: &Dev, links: &PeerProxy) -> Result<Self, CliError> {
         let binary = std::env::current_exe().map_err(|error| CliError::io("find this program's path", &error))?;
-        let own = || std::env::temp_dir().join(format!("tenure-dev-{}", std::process::id()));
-        let (root, temporary) = args.data_dir.clone().map_or_else(|| (own(), true), |dir| (dir, false));
+        let (root, temp_dir) = match &args.data_dir {
+            Some(dir) => (dir.clone(), None),
+            None => TempDir::create("dev").map(|dir| (dir.path().to_owned(), Some(dir)))?,
+        };
         let mut members = Vec::new();
         for n in 0..args.members {
             let step = u16::try_from(n * 100).unwrap_or(u16::MAX);
@@ -67,7 +70,7 @@ impl Members {
                 peer_address: peer,
             });
         }
-        Ok(Self { binary, root, is_temporary: temporary, proxy: links.clone(), members })
+        Ok(Self { binary, root, temp_dir, proxy: links.clone(), members })
     }
 
     /// Starts to forward peer traffic to each member.
@@ -81,7 +84,7 @@ impl Members {
         let each = self.members.iter().enumerate();
         let each: Vec<String> =
             each.map(|(n, member)| format!("  n{}  http://{}", n + 1, member.client_address)).collect();
-        let kept = if self.is_temporary { "deleted when you quit" } else { "kept after you quit" };
+        let kept = if self.temp_dir.is_some() { "deleted when you quit" } else { "kept after you quit" };
         let count = format_count(each.len() as u64, "member", "members");
         format!("started {count}, with data and logs in {} ({kept})\n{}", self.root.display(), each.join("\n"))
     }
@@ -243,9 +246,6 @@ impl Members {
             }
         }
         self.members.iter_mut().for_each(|member| member.child = None);
-        if self.is_temporary {
-            // If this fails, the files are only left in the system's temporary directory.
-            std::fs::remove_dir_all(&self.root).ok();
-        }
+        self.temp_dir = None;
     }
 }

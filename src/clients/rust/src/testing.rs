@@ -44,7 +44,10 @@ impl TestServer {
     /// Like [`TestServer::new`], with this program.
     pub fn from_program(program: impl Into<PathBuf>) -> Result<Self> {
         let dir = std::env::temp_dir().join(format!("tenure-test-{:x}", random()?));
-        fs::create_dir(&dir).map_err(|error| Error::other(format!("{}: {error}", dir.display())))?;
+        let mut builder = fs::DirBuilder::new();
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+        builder.create(&dir).map_err(|error| Error::other(format!("{}: {error}", dir.display())))?;
         let mut server = Self { program: program.into(), dir, url: "http://127.0.0.1:0".to_owned(), process: None };
         server.start()?;
         Ok(server)
