@@ -12,8 +12,12 @@ use crate::client::{Method, Request};
 use crate::commands::listing::{array_items, format_cell, join_cells, send_and_print_list};
 use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::session::Session;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use clap::ValueEnum as _;
 use serde_json::{Value, json};
+
+const CHECK: &str = "/v1/auth/check";
 
 pub(crate) async fn whoami(session: &mut Session) -> Result<(), CliError> {
     send_and_print(session, &Request::new(Method::Get, WHOAMI), describe_caller).await.map(drop)
@@ -64,8 +68,15 @@ pub(crate) async fn check_permission(session: &mut Session, can: &Can) -> Result
     let describe = |found: &Value| {
         vec![format!("{}: {}", if found["allowed"] == true { "yes" } else { "no" }, format_cell(&found["because"]))]
     };
-    let found = send_and_print(session, &json_request(Method::Post, "/v1/auth/check", &question), describe).await?;
+    let found = send_and_print(session, &json_request(Method::Post, CHECK, &question), describe).await?;
     if found.is_none_or(|found| found["allowed"] == true) { Ok(()) } else { Err(CliError::SilentExit(DENIED)) }
+}
+
+/// Asks whether the caller may read a key. An error counts as "no".
+pub(in crate::commands) async fn can_read_key(session: &Session, key: &[u8]) -> bool {
+    let mut request = json_request(Method::Post, CHECK, &json!({"action": "read", "key_base64": STANDARD.encode(key)}));
+    request.read_only = true;
+    fetch_or_null(session, &request).await["allowed"] == true
 }
 
 /// Prints the rights of one of the namespace's own users, or else of its guest of that name.

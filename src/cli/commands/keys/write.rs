@@ -2,6 +2,7 @@
 
 use crate::args::{Del, Incr, Patch, Put};
 use crate::client::{self, Answer, Body, Method, Request, TextOrBase64, format_api_duration};
+use crate::commands::access::rights::can_read_key;
 use crate::commands::folder_hints::note_folder_hint;
 use crate::commands::listing::format_count;
 use crate::commands::masking::mask_secrets;
@@ -80,6 +81,10 @@ pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliErro
 /// It serves only a warning, so it returns `None` on an error. It reads no value, so that no secret is audited.
 async fn find_former_content_type(session: &Session, key: &[u8], put: &Answer) -> Option<String> {
     let revision = put.json::<PutResult>().ok().filter(|put| !put.created)?.revision - 1;
+    // The audit log would record a refused read, which the user never asked for.
+    if !can_read_key(session, key).await {
+        return None;
+    }
     let request = Request::new(Method::Get, "/v1/kv").with("start", key).with("end", [key, b"\0"].concat());
     let request = request.with("revision", revision.to_string()).flag("keys_only", true);
     let page: Value = session.client.send(&request).await.ok()?.json().ok()?;
