@@ -239,6 +239,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "timed: `.ci/run timed` runs it"]
     fn wide_objects_are_parsed_quickly() {
         let names: Vec<String> = (0..200_000).map(|at| format!("\"k{at:06}\": \"v\"")).collect();
         let text = format!("{{\n{}\n}}", names.join(",\n"));

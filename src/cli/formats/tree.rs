@@ -5,6 +5,9 @@ use crate::internal::{Member, Tree, choose_type_mark, to_json_literal};
 use crate::model::limits::KEY_BYTES_MAX;
 use serde_json::Value;
 
+const AMBIGUOUS_NOTE: &str = "in a list, a value such as 0644 or 1_000 is stored as a string, because YAML's versions \
+    read it differently. For a number, write 0o644 or 1000. For a string, put it in quotes";
+
 /// Makes one key per value, by joining the names on its path. The tree starts on `line`.
 pub(super) fn flatten(tree: Tree, line: usize, separator: &str) -> Result<Converted, String> {
     let Tree::Map(members) = tree else {
@@ -75,6 +78,7 @@ impl Flattener<'_> {
                 }
                 // Lists and empty maps cannot be flattened, so they are stored as JSON.
                 whole => {
+                    self.note_ambiguous_numbers(line, &whole);
                     let mut json = String::new();
                     let refusal = || format!("line {line}: a list is stored as JSON, which cannot hold binary data");
                     write_json(&whole, &mut json).ok_or_else(refusal)?;
@@ -84,6 +88,16 @@ impl Flattener<'_> {
             self.converted.pairs.push(Pair { mark, folders: Some(folders), ..pair });
         }
         Ok(())
+    }
+
+    /// No schema or program can read such a value as a number later, because values within a list are not converted.
+    fn note_ambiguous_numbers(&mut self, line: usize, tree: &Tree) {
+        match tree {
+            Tree::Ambiguous(_) => self.converted.add_note(line, AMBIGUOUS_NOTE),
+            Tree::List(items) => items.iter().for_each(|item| self.note_ambiguous_numbers(line, item)),
+            Tree::Map(members) => members.iter().for_each(|each| self.note_ambiguous_numbers(each.line, &each.value)),
+            Tree::Text(_) | Tree::Literal(_) => {}
+        }
     }
 }
 

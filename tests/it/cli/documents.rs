@@ -209,3 +209,29 @@ fn schema_keeps_the_slashes_in_names() {
     assert_eq!(read_json(&shell, "render labels.j2"), document["labels"]);
     assert!(run(&shell, "put app/routes//api/v1/limit many", 1).contains("must be an integer"));
 }
+
+#[test]
+fn apply_warns_about_an_empty_section_and_an_ambiguous_number_in_a_list() {
+    let (_node, shell) = start();
+    write_file(&shell, "base.yaml", "db:\n  host: db1\nmodes: [0o644, '0644']\n");
+    let apply = |text| {
+        write_file(&shell, "prod.yaml", text);
+        shell.run_script("$TENURE apply base.yaml prod.yaml --prefix p/ --yes").assert_success().stderr.clone()
+    };
+    assert_eq!(apply("db: {}\nbanner:\nmode: 0644\n"), "");
+    assert_eq!(read_json(&shell, "get p/modes"), json!([420, "0644"]));
+    assert!(apply("db:\n  # host: db2\n").contains("prod.yaml: p/db is empty or null, so it deletes"));
+    assert!(apply("volumes:\n- name: a\n  mode: 0644\n").contains("line 3: in a list"));
+}
+
+#[test]
+fn text_that_fills_in_a_null_is_read_as_it_was_typed() {
+    let (node, shell) = start();
+    write_file(&shell, "app.yaml", "a:\nb:\nc: True\nd:\n");
+    run(&shell, "apply app.yaml --prefix p/ --yes", 0);
+    for (name, text) in [("a", "We are #1"), ("b", "#fff"), ("c", "False"), ("d", "two\nlines")] {
+        write_file(&shell, "typed", text);
+        shell.run_script(&format!("VISUAL='cp typed' $TENURE edit p/{name}")).assert_success();
+    }
+    assert_programs_read(&node, &shell, "p/", &json!({"a": "We are #1", "b": "#fff", "c": false, "d": "two\nlines"}));
+}

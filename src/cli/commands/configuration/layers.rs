@@ -39,6 +39,10 @@ impl Setting {
         }
     }
 
+    fn is_null(&self) -> bool {
+        self.entry.value.as_deref() == Some("") && self.entry.content_type.as_deref() == Some("application/yaml")
+    }
+
     fn is_empty_map(&self) -> bool {
         self.folders.is_some()
             && self.entry.value.as_deref() == Some("{}")
@@ -78,6 +82,21 @@ pub(super) fn add_layer(all: &mut Layer, mut later: Layer, separator: &str) {
     });
     replaced.iter().for_each(|key| drop(all.remove(key)));
     all.extend(later);
+}
+
+/// Warns where a null in `later` replaces a map. That is rarely meant if only comments are left of a section.
+pub(super) fn warn_about_empty_sections(all: &Layer, later: &Layer, separator: &str) -> Vec<String> {
+    let separator = separator.as_bytes();
+    let warn = |(key, _): (&Vec<u8>, _)| {
+        let below = iter_below(all, [key, separator].concat());
+        let mut below = below.filter(|(inner, earlier)| earlier.is_in_folder(inner, key, separator));
+        let (example, key) = (escape_bytes(below.next()?.0), escape_bytes(key));
+        Some(format!(
+            "{key} is empty or null, so it deletes the keys below it, such as {example}. To keep them, remove it or \
+             set it to {{}}"
+        ))
+    };
+    later.iter().filter(|(_, setting)| setting.is_null()).filter_map(warn).collect()
 }
 
 /// Warns where `server.port` stands beside `server/port`. Spring takes them for one setting.

@@ -95,6 +95,9 @@ pub(super) fn merge_files(
             layer = read_file(path, &shown, format, prefix, &mut unknown_profiles)?;
         }
         check(&shown, &layer)?;
+        for warning in layers::warn_about_empty_sections(&all, &layer, &format.separator) {
+            print_note(&format!("warning: {shown}: {warning}"));
+        }
         layers::add_layer(&mut all, layer, &format.separator);
     }
     if let Some(problem) = unknown_profiles.and_then(|unknown| unknown.into_values().next()) {

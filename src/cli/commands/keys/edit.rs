@@ -4,6 +4,7 @@ use crate::args::Edit;
 use crate::client::{Body, Entry, Kind, Method, Request};
 use crate::commands::history::versions::print_diff;
 use crate::exit::CliError;
+use crate::internal::{Tree, YamlReader, is_type_mark};
 use crate::output::{Mode, escape_bytes};
 use crate::session::destination;
 use crate::session::{Session, print_note};
@@ -16,6 +17,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const KV: &str = "/v1/kv/";
+/// How much the aliases in a YAML value may copy.
+const YAML_COPIED_BYTES_MAX: usize = 1 << 20;
 
 /// The state that the edited text is based on.
 struct OriginalValue {
@@ -143,12 +146,26 @@ async fn save_if_unchanged(
         0 => request.header("If-None-Match", "*"),
         revision => request.header("If-Match", format!("\"{revision}\"")),
     };
-    if let Some(content_type) = &base.content_type {
-        request = request.header("Content-Type", content_type.clone());
+    if let Some(content_type) = choose_content_type(base, text) {
+        request = request.header("Content-Type", content_type.to_owned());
     }
     let request = args.fence.add_to_request(request.flag("keep_ttl", base.has_lease));
     let saved: serde_json::Value = session.send(&request).await?.json()?;
     Ok(saved["revision"].as_i64().unwrap_or(0))
+}
+
+/// `apply` marks a null, or a word such as `True`, as YAML. Text that replaces it loses that mark, or `We are #1` would
+/// end at the comment. The console does the same in `chooseContentType`.
+fn choose_content_type<'a>(base: &'a OriginalValue, text: &[u8]) -> Option<&'a str> {
+    let content_type = base.content_type.as_deref()?;
+    if !is_type_mark(content_type, &base.value) || is_type_mark(content_type, text) {
+        return Some(content_type);
+    }
+    let document = YamlReader::new(str::from_utf8(text).ok()?, YAML_COPIED_BYTES_MAX).read_document().ok()??;
+    matches!(document.tree, Tree::List(_) | Tree::Map(_)).then(|| {
+        print_note("warning: templates and schemas read this value as a YAML map or list. For text, use `tenure put`");
+        content_type
+    })
 }
 
 enum ConflictChoice {

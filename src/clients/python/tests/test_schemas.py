@@ -109,7 +109,7 @@ def test_document(member: Member, t: Tenure, tmp_path: Path, case: Any) -> None:
             f"http://{member.address}/v1/apply", body, {"Content-Type": "application/json"}
         )
         urllib.request.urlopen(request).close()
-    file, expected = tmp_path / "saved.json", json.dumps(case["document"], sort_keys=True)
+    file, expected = tmp_path / "saved.json", json.dumps(case.get("in_python", case["document"]), sort_keys=True)
     assert json.dumps(t.config(prefix, dict, file=file).value, sort_keys=True) == expected
     model = make_model("Settings", [(name, Any) for name in case["document"]])
     assert json.dumps(t.config(prefix, model).value.model_dump(), sort_keys=True) == expected

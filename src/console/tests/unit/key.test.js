@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { editableText, findMalformed, formatJson, looksLikeJson, restoreLineEnds, splitJsonLine } from "../../pages/keys/key/text.js";
+import { chooseContentType, editableText, findMalformed, formatJson, looksLikeJson, restoreLineEnds, splitJsonLine } from "../../pages/keys/key/text.js";
 
 test("formatting JSON changes only white space", () => {
   const text = String.raw`{"b":9007199254740993,"2":1.10,"b":"\u00e9 \" , {","e":[ ],"n":[1e400,{}]}`;
@@ -73,4 +73,11 @@ test("valid YAML raises no alarm", () => {
     readFileSync(new URL("../../../../openapi.yaml", import.meta.url), "utf8"),
   ];
   for (const text of texts) assert.equal(findMalformed(text, "application/yaml"), undefined, text.slice(0, 80));
+});
+
+test("text that fills in a null loses the type YAML", () => {
+  const yaml = "application/yaml";
+  for (const text of ["We are #1", "#fff", "http://a:80", "two\nlines"]) assert.equal(chooseContentType({ value: "", content_type: yaml }, text), undefined);
+  for (const text of ["True", "0x1F", "a: 1", "# note\n- a"]) assert.equal(chooseContentType({ value: "", content_type: yaml }, text), yaml);
+  assert.equal(chooseContentType({ value: "a: 1", content_type: yaml }, "text"), yaml);
 });

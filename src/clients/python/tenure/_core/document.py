@@ -40,10 +40,10 @@ def read_leaf(text: str, content_type: str) -> Leaf:
     source, prefers_text = text, content_type == STRING_MARK or text.strip() in ("NaN", "Infinity", "-Infinity")
     if name in ("yaml", "yml"):
         source, prefers_text = spell_as_json(text)
-    if text.lstrip().startswith('"'):
+    if name == "json" and text.lstrip().startswith('"'):
         prefers_text = True
         with contextlib.suppress(ValueError):
-            text = json.loads(text) if name == "json" else text
+            text = json.loads(text)
     leaf = Leaf(text)
     leaf.source, leaf.prefers_text = source, prefers_text
     leaf.is_null = source == "null" and (text == "" or name == "json")

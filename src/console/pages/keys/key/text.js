@@ -15,6 +15,8 @@ const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\]
 const JSON_COLOURED = /("[^"\\]*(?:\\.[^"\\]*)*"?)(\s*:)?|-?\d[\d.eE+-]*|\b(?:true|false|null)\b/g;
 const JSON_TYPE = /^[^;]*[/+]json\s*(;|$)/i;
 const YAML_TYPE = /^[^;]*[/+](x-)?ya?ml\s*(;|$)/i;
+const YAML_WORD = /^(|null|true|false|[+-]?\.?\d[\w.+-]*)$/i;
+const YAML_MAP_OR_LIST = /^(?:[ \t]*(?:#.*|---)?\r?\n)*[ \t]*(?:[[{]|-\s|[^\s#][^#\n]*:(?:\s|$))/;
 const INDENT_MAX = 64;
 
 /** @param {Valued} valued */
@@ -42,6 +44,15 @@ export function restoreLineEnds(text, original) {
     if (kind !== "removed") [result, pending] = [result + pending + line, end];
   }
   return result;
+}
+
+/**
+ * `apply` marks a null, or a word such as `True`, as YAML. Text that replaces it loses that mark, or `We are #1` would end at the comment.
+ * @param {{ value?: string, content_type?: string }} stored @param {string} text
+ */
+export function chooseContentType({ value, content_type }, text) {
+  const isMark = content_type === "application/yaml" && value !== undefined && YAML_WORD.test(value);
+  return isMark && !YAML_WORD.test(text) && !YAML_MAP_OR_LIST.test(text) ? undefined : content_type;
 }
 
 /** Whether a value is meant to be JSON. `[section]` begins an INI file. @param {string} text @param {string} [contentType] */

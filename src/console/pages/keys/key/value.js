@@ -16,7 +16,7 @@ import { putRequest } from "./data.js";
 import { MalformedDialog } from "./dialogs.js";
 import { FieldHelp, SchemaCheck } from "./schema.js";
 import { useSaveShortcut } from "./shortcut.js";
-import { bytesOf, editableText, findMalformed, restoreLineEnds } from "./text.js";
+import { bytesOf, chooseContentType, editableText, findMalformed, restoreLineEnds } from "./text.js";
 
 /**
  * @typedef {import("./data.js").Entry} Entry
@@ -44,7 +44,7 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
   const message = draft?.message ?? "";
   const hasConflict = draft && entry && (entry.value !== draft.base.value || entry.create_revision !== draft.base.create_revision);
   const value = draft && restoreLineEnds(draft.text, stored === null ? "" : (source.value ?? ""));
-  const content = { value, content_type: source.content_type, secret: source.secret };
+  const content = { value, content_type: chooseContentType(source, text), secret: source.secret };
   const refusal = hasCode(error, "schema-violation") ? error : undefined;
 
   // A draft ends when it equals what is stored. During a save, what is stored is about to change.
