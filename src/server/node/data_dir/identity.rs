@@ -129,6 +129,15 @@ impl DataDir {
         self.root.join("state")
     }
 
+    /// Where a restore keeps its files until it has saved the identity.
+    pub(in crate::node) fn restore_scratch(&self) -> PathBuf {
+        self.state().join("restore")
+    }
+
+    pub(in crate::node) fn has_unfinished_restore(&self) -> bool {
+        self.restore_scratch().exists() && !self.wal().join(FILE).exists()
+    }
+
     /// Reads the identity, or creates one if the directory has never been used.
     pub fn load_or_create_identity(&self, entropy: &dyn Entropy) -> Result<Identity, IdentityError> {
         if let Some(identity) = self.load_identity()? {
@@ -285,6 +294,17 @@ fn publish_identity(dir: &Path) -> Result<(), IdentityError> {
 mod tests {
     use super::*;
     use crate::env::SeededEntropy;
+
+    #[test]
+    fn restore_is_unfinished_until_it_has_saved_the_identity() {
+        let (temp, (_other, _, identity)) = (tempfile::tempdir().unwrap(), open_temp_data_dir());
+        let dir = DataDir::open(temp.path()).unwrap();
+        assert!(!dir.has_unfinished_restore());
+        std::fs::create_dir(dir.restore_scratch()).unwrap();
+        assert!(dir.has_unfinished_restore());
+        dir.save(&identity).unwrap();
+        assert!(!dir.has_unfinished_restore());
+    }
 
     fn open_temp_data_dir() -> (tempfile::TempDir, DataDir, Identity) {
         let temp = tempfile::tempdir().unwrap();

@@ -264,7 +264,7 @@ impl TargetDir {
 
     /// A place for files that are needed only while the state is loaded.
     pub(super) fn scratch_dir(&self) -> PathBuf {
-        self.data.state().join("restore")
+        self.data.restore_scratch()
     }
 
     /// Marks the directory as restored, so that its member looks for peers with the same origin before it serves.

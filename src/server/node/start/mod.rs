@@ -84,6 +84,10 @@ pub(super) struct Node {
 
 pub(super) fn open_data_dir(config: Settings, metrics: Metrics) -> Result<Node, NodeError> {
     let data = Arc::new(DataDir::open(&config.data_dir)?);
+    if data.has_unfinished_restore() {
+        let problem = format!("a restore into {} was interrupted", config.data_dir.display());
+        return Err(setting_error(format!("{problem}\nhint: delete that directory, and run the restore again")));
+    }
     // Without --join, an empty member would create a cluster of its own.
     if matches!(config.forming, Forming::Join(_) | Forming::Expect { .. })
         && departure::clear_if_departed(&data).map_err(io_error(format!("clear {}", config.data_dir.display()), ""))?
