@@ -151,6 +151,5 @@ async fn members_exit_when_the_dev_process_is_killed() {
     let ports: Vec<u16> = (0..3).map(|n| dev.base_port + 100 * n).collect();
     let gone = async || ports.iter().all(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
     eventually("the members have ended", TIMEOUT, gone).await;
-    drop(dev);
-    std::fs::remove_dir_all(dir).unwrap();
+    eventually("their directory is gone", TIMEOUT, async || !std::path::Path::new(&dir).exists()).await;
 }

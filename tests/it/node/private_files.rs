@@ -86,7 +86,8 @@ async fn data_dir_owned_by_another_user_works_and_its_files_are_private() {
 
 #[tokio::test]
 async fn temporary_directory_of_a_restore_is_private_and_ends_with_the_command() {
-    for signal in [Signal::INT, Signal::TERM, Signal::KILL] {
+    // SIGINT is left out, because a test that a shell runs in the background inherits it as ignored.
+    for signal in [Signal::TERM, Signal::KILL] {
         let (shared, backups) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let silent_member = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut command = std::process::Command::new(binary_path());
