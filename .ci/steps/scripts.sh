@@ -9,7 +9,7 @@ TYPED_PYTHON=(scripts/package.py scripts/bench-scaling.py scripts/runbooks.py sc
     scripts/compare-behaviour.py scripts/behaviour/*.py)
 SHELL_SCRIPTS=(.ci/run .ci/tools.sh .ci/steps/*.sh scripts/clients/*.sh scripts/packages/*.sh
     scripts/{check,etcd-member,etcd-tenants,fuzz,generators,oidc,proxies,released-binaries,run-tests,test-long,try-packages}.sh
-    scripts/run-tests.sh scripts/behaviour/*.sh tests/behaviour/*.sh deploy/helm/check.sh deploy/prometheus/check.sh deploy/debian/p*)
+    scripts/behaviour/*.sh tests/behaviour/*.sh deploy/helm/check.sh deploy/prometheus/check.sh deploy/debian/p*)
 
 prepare() {
     install_python_linters
