@@ -27,7 +27,7 @@ impl TempDir {
     pub(crate) fn create(purpose: &str) -> Result<Self, CliError> {
         let name = format!("{purpose}-{:016x}", SystemEntropy.next_u64());
         let path = build_path(&name);
-        // The parents are created apart, because a recursive builder would accept a directory that is there already.
+        // The parents are created separately, because a recursive builder would accept a directory that is there already.
         let created = std::fs::create_dir_all(std::env::temp_dir())
             .and_then(|()| std::fs::DirBuilder::new().mode(0o700).create(&path));
         created.map_err(|error| {

@@ -92,8 +92,8 @@ pub(super) fn warn_about_empty_sections(all: &Layer, later: &Layer, separator: &
         let mut below = below.filter(|(inner, earlier)| earlier.is_in_folder(inner, key, separator));
         let (example, key) = (escape_bytes(below.next()?.0), escape_bytes(key));
         Some(format!(
-            "{key} is empty or null, so it deletes the keys below it, such as {example}. To keep them, remove it or \
-             set it to {{}}"
+            "{key} is empty or null, so it deletes what earlier files have below it, such as {example}. To keep that, \
+             remove it or set it to {{}}"
         ))
     };
     later.iter().filter(|(_, setting)| setting.is_null()).filter_map(warn).collect()

@@ -206,7 +206,8 @@ fn run_editor(file: &Path) -> Result<(), String> {
     }
 }
 
-/// A private file with the value, named so that editors recognise its syntax.
+/// A private file with the value, named so that editors recognise its syntax. It stays if the command fails or is
+/// killed, so that the edit is not lost.
 struct ScratchFile {
     path: PathBuf,
 }

@@ -25,13 +25,17 @@ pub(super) struct PendingReload<'a> {
 
 impl<'a> PendingReload<'a> {
     /// Takes over a copy that release 0.5.0 has left. If that cannot be moved, it is used where it is.
-    pub(super) fn new(file: &'a Path) -> Self {
+    pub(super) fn load(file: &'a Path) -> Self {
         let pending = Self { file, sibling: find_hidden_sibling(file, "", ".before-reload") };
         if std::fs::read(&pending.sibling).is_ok_and(|former| pending.save_copy(&former).is_ok()) {
             pending.mark_file();
             std::fs::remove_file(&pending.sibling).ok();
         }
         std::fs::remove_file(pending.sibling.with_added_extension("part")).ok();
+        // A copy that has outlasted its file must not become the fallback of a new one.
+        if !file.exists() {
+            pending.clear();
+        }
         pending
     }
 

@@ -7,6 +7,7 @@ use crate::args::Delivery;
 use crate::commands::transfer::export::{AtomicFile, follow_links};
 use crate::exit::CliError;
 use crate::session::print_note;
+use crate::temp_dir::TempDir;
 use rustix::fs::{XattrFlags, fremovexattr, fsetxattr, getxattr, listxattr};
 use std::ffi::OsStr;
 use std::fs::{File, Metadata, Permissions};
@@ -30,6 +31,8 @@ pub(super) struct NewFile<'a> {
     path: PathBuf,
     contents: &'a [u8],
     staged: AtomicFile,
+    /// Holds `staged` if the file's own directory cannot be written.
+    _temp_dir: Option<TempDir>,
     is_in_place: bool,
     /// What the new file lacks of the old one.
     losses: Vec<String>,
@@ -42,10 +45,11 @@ impl<'a> NewFile<'a> {
         let is_in_place = args.in_place && former.as_ref().is_some_and(Metadata::is_file);
         // Many programs choose their parser by the extension, so the name keeps its end.
         let beside = find_hidden_sibling(&path, "part.", "");
+        let mut temp_dir = None;
         let mut staged = match AtomicFile::create_via(&path, beside) {
             Err(_) if is_in_place => {
-                let elsewhere = std::env::temp_dir().join(path.file_name().unwrap_or_default());
-                AtomicFile::create_via(&path, find_hidden_sibling(&elsewhere, &format!("{}.", std::process::id()), ""))?
+                let elsewhere = temp_dir.insert(TempDir::create("render")?).path();
+                AtomicFile::create_via(&path, elsewhere.join(path.file_name().unwrap_or_default()))?
             }
             created => created?,
         };
@@ -58,7 +62,7 @@ impl<'a> NewFile<'a> {
             }
             _ => Vec::new(),
         };
-        Ok(Self { path, contents, staged, is_in_place, losses })
+        Ok(Self { path, contents, staged, _temp_dir: temp_dir, is_in_place, losses })
     }
 
     /// Returns where another program can read the new contents.

@@ -37,7 +37,7 @@ pub(super) struct Target<'a> {
 
 impl<'a> Target<'a> {
     pub(super) fn new(path: &'a Path, args: &'a Delivery, label: &'static str) -> Self {
-        let pending = PendingReload::new(path);
+        let pending = PendingReload::load(path);
         Self { path, args, label, is_reload_due: Cell::new(pending.is_due()), pending }
     }
 

@@ -122,7 +122,9 @@ fn convert_instances(json: serde_json::Value, depth: usize) -> Value {
         }
         json => return Value::from(Serde(json)),
     };
-    Optional::wrap(converted, (depth == 1).then_some("node"))
+    // The list of instances has depth 0.
+    let is_instance = depth == 1;
+    Optional::wrap(converted, is_instance.then_some("node"))
 }
 
 #[derive(Debug)]

@@ -35,7 +35,7 @@ pub(super) const FILTERS: [(Role, &str); 6] = [
     (Role::BuildsText, "format join replace"),
 ];
 
-/// With a mask, the filters that escape text take it off.
+/// If `mask` is set, the filters that escape text unmask their input.
 pub(super) fn add_filters(environment: &mut Environment<'_>, pass: Pass, mask: Option<&Mask>) {
     for (role, names) in FILTERS {
         for name in names.split(' ') {
@@ -90,7 +90,7 @@ fn apply_filter(state: &mut State<'_, '_>, filter: &Filter, mut arguments: Vec<V
     };
     let result = match (role, &arguments[..]) {
         _ if pass == Pass::PythonSpelling => call(&arguments),
-        (Role::EditsText, [value, rest @ ..]) => call(&[&[spell_as_json(value)], rest].concat()),
+        (Role::EditsText, [value, rest @ ..]) => call(&[&[spell_as_safe_text(value)], rest].concat()),
         (Role::BuildsText, _) => build_text(name, &arguments, call),
         _ => call(&arguments),
     }?;
@@ -104,7 +104,7 @@ fn call_filter(state: &mut State<'_, '_>, name: &str, arguments: &[Value]) -> Re
         // It calls other filters by their names, and must find ours.
         "map" => Value::from_function(filters::map).call(state, arguments),
         _ => {
-            // Only another environment still has a built-in filter that was replaced.
+            // Our wrappers replace the built-in filters, so call the original in a new environment.
             let (mut builtins, auto_escape) = (Environment::new(), state.auto_escape().clone());
             builtins.set_undefined_behavior(state.undefined_behavior());
             builtins.set_auto_escape_callback(move |_| auto_escape.clone());
@@ -142,8 +142,10 @@ fn change_keywords(keywords: &Value, change: impl Fn(&str, &Value) -> Option<Val
 }
 
 /// Takes `attribute` out of the arguments, and replaces each item with that attribute, so that the rules apply to it.
+/// Returns `None` if there is no such argument.
 fn resolve_attribute(name: &str, arguments: &mut [Value]) -> Option<()> {
     let items = arguments.first().filter(|items| !items.is_undefined())?.try_iter().ok()?;
+    // The forms are `join(items, separator, attribute)` and `sum(items, attribute)`. `map` takes it only by name.
     let position = if name == "join" { 2 } else { 1 };
     let path = if name != "map" && arguments.get(position).and_then(Value::as_str).is_some() {
         std::mem::replace(&mut arguments[position], Value::from(()))
@@ -217,7 +219,7 @@ pub(super) fn spell_as_text(value: &Value) -> Value {
 }
 
 /// Like `spell_as_text`, but `autoescape` adds no quotes to the word.
-pub(super) fn spell_as_json(value: &Value) -> Value {
+pub(super) fn spell_as_safe_text(value: &Value) -> Value {
     find_json_word(value).map_or_else(|| value.clone(), |word| Value::from_safe_string(word.to_owned()))
 }
 

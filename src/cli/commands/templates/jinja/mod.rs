@@ -6,6 +6,7 @@
 //! minijinja cannot track where a string came from, so the template is first rendered with the special characters in
 //! stored text masked. Filters such as `quote` take the mask off. The real rendering may print such a character only in a
 //! string that the masked one printed too, because then the template wrote it or asked for it.
+//! After those two renderings, the other kinds of `Pass` look for missing keys and for a reason to warn.
 
 mod data;
 mod filters;
@@ -17,7 +18,7 @@ pub(super) use data::{KeyData, Lookup};
 
 use crate::exit::CliError;
 use data::Reader;
-use filters::{add_filters, spell_as_json};
+use filters::{add_filters, spell_as_safe_text};
 use mask::Mask;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Value;
@@ -59,11 +60,9 @@ pub(super) fn render(name: &str, source: &str, data: &KeyData, services: &[Strin
         return Rendering::Needs(needed);
     }
     let checker = Reader::new(data, services, Pass::Check, None);
-    let missing = input.run(Pass::Check, &checker).err().filter(|error| {
-        // Without keys, a value that has no name is something like the first of no instances.
-        error.detail().is_some()
-            || data.keys().any(|lookup| !matches!(lookup, Lookup::Service(_) | Lookup::ServiceNames))
-    });
+    // An undefined value without a name, as from `[] | first`, counts only if a key is missing.
+    let is_missing_key = |error: &Error| error.detail().is_some() || checker.find_missing_key(error).is_some();
+    let missing = input.run(Pass::Check, &checker).err().filter(is_missing_key);
     match (rendered, missing) {
         (Ok(text), None) => Rendering::Done { warning: input.find_spelling_warning(&text), text },
         (Ok(_), Some(error)) => input.describe_failure(&error, &checker),
@@ -88,7 +87,7 @@ impl Input<'_> {
         if pass == Pass::Check {
             environment.set_formatter(|out, state, value| {
                 require_defined(state, value)?;
-                escape_formatter(out, state, &spell_as_json(value))
+                escape_formatter(out, state, &spell_as_safe_text(value))
             });
         }
         run_template(&environment, self.source, reader.to_context())
@@ -107,7 +106,7 @@ impl Input<'_> {
                     "a value needs quoting: add `| quote`, `| tojson` for JSON, or `| safe` to insert it unchanged";
                 return Err(Error::new(ErrorKind::InvalidOperation, problem));
             }
-            escape_formatter(out, state, &spell_as_json(value))
+            escape_formatter(out, state, &spell_as_safe_text(value))
         });
         run_template(&environment, self.source, context)
     }
@@ -119,7 +118,7 @@ impl Input<'_> {
         let recorder = Arc::clone(&printed);
         environment.set_formatter(move |out, state, value| {
             recorder.lock().insert(value.to_string());
-            escape_formatter(out, state, &spell_as_json(value))
+            escape_formatter(out, state, &spell_as_safe_text(value))
         });
         let reader = Reader::new(self.data, self.services, Pass::Write, Some(mask));
         // The real rendering reports errors. One that only happens here just leaves fewer strings allowed.
@@ -230,7 +229,7 @@ mod tests {
     /// keyword arguments, if it takes any.
     const FILTER_CASES: &[(&str, &str, &str)] = &[
         ("abs", "", ""),
-        ("attr('n')", "", ""),
+        ("attr('n')", "null", ""),
         ("batch(2)", "", ""),
         ("bool", "true", ""),
         ("capitalize", "'True'", ""),
@@ -351,6 +350,8 @@ mod tests {
         {
             assert!(evaluate(expression).unwrap_err().contains(name), "{expression}");
         }
+        let optional_field = "{{ [{'z': 1}, {}] | map(attribute='z') | list | tojson }}";
+        assert_eq!(render_with_test_keys(optional_field).as_deref(), Ok("[1, null]"));
         assert_eq!(render_with_test_instances("{{ services.api | first | tojson }}").as_deref(), Ok("null"));
     }
 
