@@ -212,6 +212,7 @@ impl Consensus {
             transport,
             leader_contact: heard,
             has_lost_quorum: AtomicBool::new(false),
+            outages: Mutex::default(),
             agreement,
             commit_notices: network.commit_notices.clone(),
             confirmed_by: Mutex::default(),

@@ -106,6 +106,12 @@ impl Leadership {
         }
     }
 
+    /// Returns the last monotonic time at which this member led, but was paused, was not ready or had no quorum.
+    pub(crate) fn find_end_of_outage(&self) -> Duration {
+        let (link, now) = (&self.replica.link, self.replica.clock().monotonic());
+        link.outages.lock().record_check(now, false, link.leader_contact.timeout)
+    }
+
     pub(super) fn record_transfer_offer(&self) {
         self.offered.store(true, Ordering::Relaxed);
     }
@@ -199,6 +205,8 @@ pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sende
             None => link.leader_contact.is_recent(),
         };
         link.has_lost_quorum.store(leads && !heard, Ordering::Relaxed);
+        let is_unable = leads && (!heard || replica.ensure_ready().is_err());
+        link.outages.lock().record_check(now, is_unable, link.leader_contact.timeout);
 
         metrics.has_leader.set(i64::from(leader.is_some() && heard));
         metrics.is_leader.set(i64::from(leads && heard));

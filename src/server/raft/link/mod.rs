@@ -54,6 +54,7 @@ pub(crate) struct Link {
     pub(crate) leader_contact: LeaderContact,
     /// Set while this member leads but no quorum has responded to it within `LeaderContact::timeout`.
     pub(crate) has_lost_quorum: AtomicBool,
+    pub(crate) outages: Mutex<Outages>,
     pub(crate) agreement: Agreement,
     pub(crate) commit_notices: CommitNotices,
     /// The members that most recently confirmed this member's leadership.
@@ -88,6 +89,25 @@ impl LeaderContact {
 
     pub(crate) fn is_recent(&self) -> bool {
         self.elapsed().is_some_and(|age| age <= self.timeout)
+    }
+}
+
+/// When this member last led without being able to serve. Times are monotonic.
+#[derive(Debug, Default)]
+pub(crate) struct Outages {
+    checked_at: Option<Duration>,
+    last_at: Duration,
+}
+
+impl Outages {
+    /// Returns the last moment of the latest outage. A gap of more than `timeout` between two calls is one too, because
+    /// the process was paused.
+    pub(crate) fn record_check(&mut self, now: Duration, is_unable: bool, timeout: Duration) -> Duration {
+        let was_paused = self.checked_at.replace(now).is_some_and(|before| now.saturating_sub(before) > timeout);
+        if is_unable || was_paused {
+            self.last_at = now;
+        }
+        self.last_at
     }
 }
 

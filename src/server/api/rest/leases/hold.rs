@@ -4,6 +4,7 @@
 //! the stream ended. If the client disconnects, its lease is revoked unless it opted out. A member that shuts down
 //! revokes nothing, so the client can continue on another member. An HTTP/2 client must answer a ping before each
 //! renewal. With `renew=false` the client renews by itself, and the stream only ties the lease to the connection.
+//! With `unless_renewed`, it can keep the lease after a disconnect by renewing it.
 
 use super::lease_id_from_path;
 use crate::api::body::Body;
@@ -27,7 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const HOLD: AllowedParams =
-    AllowedParams { allowed: &[&["revoke_on_disconnect", "every", "renew"], NAMESPACE, ALWAYS] };
+    AllowedParams { allowed: &[&["revoke_on_disconnect", "unless_renewed", "every", "renew"], NAMESPACE, ALWAYS] };
 
 /// The longest gap between two lines, so that each side notices when the other is gone.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
@@ -35,6 +36,12 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 const RENEW_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// With `unless_renewed`, how long a client has to show that it is alive.
+const DISCONNECT_GRACE: Duration = Duration::from_millis(1500);
+/// A renewal this soon after a disconnect may have been sent before the client died.
+const RENEWAL_IN_FLIGHT: Duration = Duration::from_millis(200);
+/// The kernel refuses a timeout of more than 24 days.
+const ACK_TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
 
 pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     let query = call.parse_query(&HOLD)?;
@@ -44,6 +51,7 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     let body = receive::read_whole_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let revoke = scalars.take_flag_or("revoke_on_disconnect", true)?;
+    let unless_renewed = scalars.take_flag_or("unless_renewed", false)?;
     let renews = scalars.take_flag_or("renew", true)?;
     let every = scalars.take_duration("every")?;
     scalars.reject_unknown_fields()?;
@@ -71,6 +79,7 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
             context: context.for_follow_up(REVOKE_TIMEOUT),
             id,
             revoke,
+            unless_renewed,
             probe: probe.clone(),
         },
         clock,
@@ -88,7 +97,9 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
         Some((Ok::<_, io::Error>(line), held))
     });
     let mut reply = reply_with_stream(answer.header, Body::from_stream(lines).with_admission(Some(admission)), NDJSON);
-    reply.response.extensions_mut().insert(AckTimeout(ttl.min(Duration::from_secs(HOLD_TIMEOUT_S))));
+    let ack_timeout =
+        if unless_renewed { ttl.min(ACK_TIMEOUT_MAX) } else { ttl.min(Duration::from_secs(HOLD_TIMEOUT_S)) };
+    reply.response.extensions_mut().insert(AckTimeout(ack_timeout));
     reply.response.extensions_mut().insert(probe);
     if call.service.namespace().is_some() {
         reply.response.extensions_mut().insert(resume_point);
@@ -215,6 +226,7 @@ struct RevokeOnDrop {
     context: Context,
     id: LeaseId,
     revoke: bool,
+    unless_renewed: bool,
     probe: ClientProbe,
 }
 
@@ -224,7 +236,14 @@ impl Drop for RevokeOnDrop {
             return;
         }
         let (service, id, context) = (self.service.clone(), self.id, self.context.clone());
+        let unless_renewed = self.unless_renewed;
         self.tasks.spawn("revoke of a held lease", async move {
+            if unless_renewed {
+                let is_silent = service.lease().stays_unrenewed(id, RENEWAL_IN_FLIGHT..DISCONNECT_GRACE);
+                if service.stopping().run_until_cancelled(is_silent).await != Some(true) {
+                    return;
+                }
+            }
             match service.lease().revoke(&context, id, None).await {
                 Ok(_) | Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {}
                 Err(failure) => tracing::debug!(%failure, "could not revoke a held lease; it will expire"),

@@ -63,6 +63,8 @@ pub(crate) struct DueLease {
 pub(crate) struct Deadlines {
     entries: HashMap<LeaseId, Entry>,
     queue: BinaryHeap<Reverse<(u64, LeaseId)>>,
+    /// The end of the last outage that the deadlines make up for.
+    pub(super) outage_end: Duration,
 }
 
 /// Whether a queue item still applies to its lease.
@@ -89,7 +91,7 @@ pub(crate) fn floor_ms(at: Duration) -> u64 {
 
 impl Deadlines {
     pub(crate) fn with_capacity(leases: usize) -> Self {
-        Self { entries: HashMap::with_capacity(leases), queue: BinaryHeap::with_capacity(leases) }
+        Self { entries: HashMap::with_capacity(leases), queue: BinaryHeap::with_capacity(leases), ..Self::default() }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -108,6 +110,13 @@ impl Deadlines {
         if old.is_none_or(|old| old.has_flag(EXPIRING) || old.deadline_ms() > entry.deadline_ms()) {
             self.enqueue(entry.deadline_ms(), id);
         }
+    }
+
+    /// Gives a lease at least `left_ms` from `since`. The flags stay, because a checkpoint may be on its way into the log.
+    pub(super) fn extend_lease(&mut self, id: LeaseId, left_ms: u64, since: Duration) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let deadline_ms = entry.deadline_ms().max(ceil_ms(since).saturating_add(left_ms));
+        entry.0 = Entry::from_deadline(deadline_ms).0 | entry.0 & (EXPIRING | CHECKPOINTED);
     }
 
     pub(crate) fn remove_lease(&mut self, id: LeaseId) {

@@ -123,7 +123,7 @@ impl Driver {
     }
 
     /// Confirms leadership, and returns a view whose changes the lessor has all seen. `None` if the namespace was
-    /// deleted.
+    /// deleted. Afterwards, the deadlines make up for any time in which nobody could renew.
     async fn take_confirmed_view(&self, namespace: NamespaceId) -> Result<Option<View>, Failure> {
         if !PlantedBug::FormerLeaderExpires.is_active() {
             self.consensus.reads().confirm_leadership(ATTEMPT_TIMEOUT).await?;
@@ -137,7 +137,9 @@ impl Driver {
             Ok(Err(_)) => return Err(Failure::not_proposed(Why::ShuttingDown)),
             Err(_) => return Err(Failure::not_proposed(Why::Timeout)),
         }
-        self.consensus.reads().wait_for_namespace(namespace, ATTEMPT_TIMEOUT).await.map(|()| Some(view))
+        self.consensus.reads().wait_for_namespace(namespace, ATTEMPT_TIMEOUT).await?;
+        self.lessor.extend_after_outage(namespace, &view, self.consensus.leader().find_end_of_outage());
+        Ok(Some(view))
     }
 
     async fn expire_due_leases(&self, term: u64) -> Result<(), Failure> {

@@ -2,7 +2,8 @@
 //!
 //! The state machine knows which leases exist. Their remaining time is known only here, by the leader's monotonic
 //! clock. Invariants: a new leader gives every lease its whole TTL, or the remainder in its checkpoint, never what a
-//! former leader counted; lease changes arrive through `apply_changes` in log order, before any client is answered; a
+//! former leader counted, and so does a leader that could not serve for a while;
+//! lease changes arrive through `apply_changes` in log order, before any client is answered; a
 //! renewal is stored only here, so the caller must confirm leadership first (`Leases::keep_alive`). On a follower the
 //! lessor sleeps and holds nothing.
 
@@ -16,7 +17,7 @@ pub use driver::run;
 pub(in crate::service) use self::core::Renewal;
 use self::core::{Deadlines, DueLease, floor_ms};
 use crate::env::Clock;
-use crate::machine::{LeaseChange, Readers, View};
+use crate::machine::{LeaseChange, LeaseInfo, Readers, View};
 use crate::model::{LeaseId, NamespaceId, limits};
 use crate::storage::mutant::PlantedBug;
 use parking_lot::Mutex;
@@ -166,19 +167,26 @@ impl Lessor {
     fn load_deadlines(&self, view: &View) -> Deadlines {
         let leases = usize::try_from(view.stats().leases).unwrap_or(0);
         let mut core = Deadlines::with_capacity(leases);
-        let mut from = 0;
-        loop {
+        for chunk in iter_lease_chunks(view) {
             // Read the clock again for each chunk, since loading takes time. A later start is safe.
             let now = self.clock.monotonic();
-            let chunk = view.leases(from, CHUNK_LEASES);
             for lease in &chunk {
-                let left_ms = lease.checkpoint_ms.map_or(lease.ttl_ms, |left_ms| left_ms.min(lease.ttl_ms));
+                let left_ms = find_logged_ms(lease);
                 let left_ms = if PlantedBug::NewLeaderCutsLeases.is_active() { left_ms / 4 } else { left_ms };
                 core.start_lease(lease.id, left_ms, lease.checkpoint_ms.is_some(), now);
             }
-            match chunk.last().and_then(|last| last.id.checked_add(1)) {
-                Some(next) => from = next,
-                None => return core,
+        }
+        core
+    }
+
+    /// Gives every lease the time that a leader that was elected at `end` would give it, unless that has been done.
+    fn extend_after_outage(&self, namespace: NamespaceId, view: &View, end: Duration) {
+        let is_new = self.with_deadlines(namespace, |core, _| std::mem::replace(&mut core.outage_end, end) != end);
+        if is_new == LessorReply::Known(true) {
+            for chunk in iter_lease_chunks(view) {
+                self.with_deadlines(namespace, |core, _| {
+                    chunk.iter().for_each(|lease| core.extend_lease(lease.id, find_logged_ms(lease), end));
+                });
             }
         }
     }
@@ -258,6 +266,16 @@ impl Lessor {
         self.with_deadlines(namespace, |core, _| core.finish_expiry(due));
         self.wake_waiting_renewals();
     }
+}
+
+fn iter_lease_chunks(view: &View) -> impl Iterator<Item = Vec<LeaseInfo>> {
+    let read_from = |from| view.leases(from, CHUNK_LEASES);
+    std::iter::successors(Some(read_from(0)), move |chunk| Some(read_from(chunk.last()?.id.checked_add(1)?)))
+}
+
+/// Returns the remaining time that the log records: the TTL, or a checkpoint.
+fn find_logged_ms(lease: &LeaseInfo) -> u64 {
+    lease.checkpoint_ms.map_or(lease.ttl_ms, |left_ms| left_ms.min(lease.ttl_ms))
 }
 
 fn count_leases(cores: &DeadlinesByNamespace) -> usize {
