@@ -1236,6 +1236,12 @@ paths:
           in: query
           description: Revoke the lease when the connection closes.
           schema: { type: boolean, default: true }
+        - name: unless_renewed
+          in: query
+          description: |
+            After a disconnect, wait 1.5 s, and keep the lease if it is renewed meanwhile, through any member. Renew it every
+            half second while the stream is broken or silent. An unreachable client counts as disconnected only after the TTL.
+          schema: { type: boolean, default: false }
         - name: renew
           in: query
           description: |
@@ -1258,6 +1264,7 @@ paths:
         '200':
           description: The lease was renewed, and the stream follows.
           headers:
+            Tenure-Client-Address: { $ref: '#/components/headers/Tenure-Client-Address' }
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
             Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
@@ -1607,6 +1614,7 @@ paths:
         '200':
           description: A stream of the claim's states, one per line.
           headers:
+            Tenure-Client-Address: { $ref: '#/components/headers/Tenure-Client-Address' }
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
             Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
@@ -2153,6 +2161,7 @@ paths:
         '200':
           description: A stream of the claim's states, one per line.
           headers:
+            Tenure-Client-Address: { $ref: '#/components/headers/Tenure-Client-Address' }
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
             Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
@@ -2648,6 +2657,7 @@ paths:
         '200':
           description: A stream of the claim's states, one per line.
           headers:
+            Tenure-Client-Address: { $ref: '#/components/headers/Tenure-Client-Address' }
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
             Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
@@ -2692,6 +2702,7 @@ paths:
         Streams the current leader, then each new leader and each new value that a leader publishes. `vacant` means that
         there is no leader. Short-lived leaders may be skipped, but the latest one never is. The format is JSON lines,
         or server-sent events with `Accept: text/event-stream`. A resumed stream starts with the current leader again.
+        A member that is cut off from the cluster sends no bookmarks.
       x-curl: |
         curl -N 'localhost:2379/v1/elections/scheduler/observe?bookmarks=1ms'   # → 400 {…"parameter":"bookmarks"…
       parameters:
@@ -3624,7 +3635,7 @@ paths:
         Events arrive in revision order, exactly once and without gaps. A slow reader is served from history at its own
         pace. If the events it needs have been compacted, the stream reports that with `problem`, or with `reset` and a
         fresh listing. Any member can serve a watch from its applied state. A member that has not reached `after` yet
-        waits until it has.
+        waits until it has. If it knows no leader, its response has `Tenure-Staleness-Ms`.
 
         **Formats.** With `Accept: text/event-stream`, the response is server-sent events, where `event` is the `type`
         of the object in `data`. Otherwise it is NDJSON, one object per line. With `wait`, the call is a long poll: it
@@ -3635,8 +3646,13 @@ paths:
         any other event, `bookmark` or `synced`: pass its `revision` as `after` or `Last-Event-ID`. Server-sent events
         have an `id` at exactly these points, so a browser's `EventSource` resumes automatically.
 
+        **Another store.** If `Tenure-Store` differs from that of your last stream, your revision means nothing here, so
+        start over. The member notices that itself if the cluster has not reached your revision. With `initial` or
+        `on_compacted=resync`, it then sends `reset`. Otherwise it refuses `Last-Event-ID`, and waits for `after`.
+
         **Initial state.** With `initial`, the stream starts with the current entries as `put` events with
-        `initial: true`, in key order and all read at one revision. Then it sends `synced`, followed by later changes.
+        `initial: true`, in key order and all read at one revision. In a stream, all but the last are `partial`: if it
+        breaks there, start over. Then it sends `synced`, followed by later changes.
         If you also give a resume point, the stream continues from there instead, and starts over only if that point has
         been compacted. It then sends `reset` and a fresh listing: discard everything that you received before.
 
@@ -3644,6 +3660,9 @@ paths:
         treat the connection as lost. (A stream stays silent while it waits for this member to reach `after`.) A client
         that reads nothing for a minute is disconnected. A member closes its streams when it shuts down, so resume on
         another member.
+
+        A member that is cut off from the cluster sends no bookmarks, and goes on once it is back. After 8 to 12 seconds,
+        it answers a long poll with 503, and ends a browser's server-sent events with `problem`.
       x-curl: |
         curl -N 'localhost:2379/v1/watch?prefix=app/&initial&timeout=200ms'   # → 200 {"type":"put",…"initial":true}…{"type":"synced",…
         curl -N -H 'Accept: text/event-stream' 'localhost:2379/v1/watch?key=app/db/host&after=1&timeout=200ms'   # → 200 retry: 1000…event: put…id: 2…data: {"type":"put","revision":2,"key":"app/db/host","value":"db1.internal",…
@@ -3741,6 +3760,8 @@ paths:
             The stream, or the response to a long poll. For a stream, `Tenure-Revision` is the starting point, and its
             events have later revisions.
           headers:
+            Tenure-Store: { $ref: '#/components/headers/Tenure-Store' }
+            Tenure-Staleness-Ms: { $ref: '#/components/headers/Tenure-Staleness-Ms' }
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
             Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
@@ -8423,6 +8444,14 @@ components:
         How many entries an NDJSON listing has, unless it uses `modified_after` or `cursor`. Compare it with the lines
         that arrive: behind a proxy, a truncated stream can look complete.
       schema: { type: integer }
+    Tenure-Store:
+      description: Identifies the history that revisions belong to. A cluster or a namespace that is created anew has another.
+      schema: { type: string }
+    Tenure-Client-Address:
+      description: |
+        The address and port that the connection comes from. If they are not your socket's, a proxy or NAT is in between,
+        and the connection can close while you are alive.
+      schema: { type: string }
     Tenure-Staleness-Ms:
       description: On stale reads, the time since this member last confirmed that it was up to date.
       schema: { type: integer, format: int64, minimum: 0 }
@@ -11022,7 +11051,7 @@ components:
           type: boolean
           enum: [true]
         partial:
-          description: More events of the same revision follow.
+          description: More events of the same revision, or more entries of the initial state, follow.
           type: boolean
           enum: [true]
         code: { type: string }
@@ -11236,6 +11265,7 @@ components:
       type: object
       properties:
         revoke_on_disconnect: { type: boolean, default: true }
+        unless_renewed: { type: boolean, default: false }
         renew: { type: boolean, default: true }
         every: { $ref: '#/components/schemas/DurationOrSeconds' }
       additionalProperties: false

@@ -46,6 +46,7 @@ pub(super) struct Activity {
     is_reading_head: AtomicBool,
     /// The peer speaks HTTP/2, where frames between requests are normal.
     is_http2: AtomicBool,
+    is_retired: AtomicBool,
     /// A write is waiting for the peer to take bytes.
     write_blocked: AtomicBool,
     /// The `AckTimeout` in milliseconds, until the socket has applied it. 0 means none.
@@ -111,10 +112,21 @@ impl Activity {
         self.is_closing.store(true, Relaxed);
     }
 
+    /// Makes the client use a new connection for later requests, so that a load balancer can choose another member. Open
+    /// streams go on.
+    pub(super) fn retire(&self) {
+        self.is_retired.store(true, Relaxed);
+    }
+
+    pub(super) fn is_retired(&self) -> bool {
+        self.is_retired.load(Relaxed)
+    }
+
     /// Whether the response must carry `Connection: close`. HTTP/2 has a frame for that instead. After a 413 the rest
     /// of the body may never be read, so the client must not send its next request on this connection.
     pub(super) fn needs_close_header(&self, status: StatusCode) -> bool {
-        (self.is_closing.load(Relaxed) || status == StatusCode::PAYLOAD_TOO_LARGE) && self.is_http1()
+        (self.is_closing.load(Relaxed) || self.is_retired() || status == StatusCode::PAYLOAD_TOO_LARGE)
+            && self.is_http1()
     }
 
     /// Whether this is an idle HTTP/1 connection. Its next request may be on the way, and HTTP/1 cannot refuse it

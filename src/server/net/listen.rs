@@ -13,7 +13,7 @@ use super::upgrade::Takeover;
 use crate::env::TaskSet;
 use crate::model::limits::OPEN_REQUESTS_MAX;
 use hyper::body::{Body, Incoming};
-use hyper::header::{CONNECTION, HeaderValue};
+use hyper::header::{CONNECTION, HeaderName, HeaderValue};
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -50,6 +50,10 @@ const H2_STREAM_WINDOW: u32 = 256 << 10;
 const H2_CONNECTION_WINDOW: u32 = 1 << 20;
 /// All relayed requests of a member share one connection, and a few stalled uploads must not hold up the others.
 const H2_PEER_CONNECTION_WINDOW: u32 = 64 << 20;
+/// How long a retired HTTP/2 connection still takes requests. Without it, each retry in an outage would cost a handshake.
+const RETIREMENT_DELAY: Duration = Duration::from_secs(1);
+const GRPC_UNAVAILABLE: &str = "14";
+const TENURE_CLIENT_ADDRESS: HeaderName = HeaderName::from_static("tenure-client-address");
 /// How often an HTTP/2 peer is pinged, and how long it has to respond.
 const H2_PING_INTERVAL: Duration = Duration::from_secs(30);
 const H2_PING_TIMEOUT: Duration = Duration::from_secs(20);
@@ -359,6 +363,7 @@ async fn serve_connection<H, F, B>(
         tracing::debug!(%error, "connection lost before its first request");
         return;
     }
+    let peer = stream.peer_addr().ok();
     let leaves = async {
         place.close.cancelled().await;
         sleep(LINGER).await;
@@ -400,11 +405,16 @@ async fn serve_connection<H, F, B>(
         let activity = Arc::clone(activity);
         async move {
             let mut answer = answer.await;
+            if is_unavailable(&answer) {
+                activity.retire();
+            }
             if activity.needs_close_header(answer.status()) {
                 answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             if let Some(timeout) = answer.extensions().get::<AckTimeout>() {
                 activity.set_ack_timeout(*timeout);
+                // Something depends on this connection, so its client needs to know whether a proxy is in between.
+                answer.headers_mut().extend(peer.and_then(format_address).map(|peer| (TENURE_CLIENT_ADDRESS, peer)));
             }
             if let Some(probe) = answer.extensions().get::<ClientProbe>() {
                 activity.attach_probe(probe);
@@ -432,8 +442,13 @@ async fn serve_connection<H, F, B>(
         tick: Box::pin(sleep(TICK)),
     };
     let (mut leaving, mut cut) = (pin!(place.close.cancelled()), pin!(shared.force_close.cancelled()));
-    let (mut farewell, mut linger, mut upgraded) = (None, None, None);
+    let (mut farewell, mut linger, mut upgraded, mut retirement) = (None, None, None, None);
     poll_fn(|cx| {
+        if activity.is_retired()
+            && retirement.get_or_insert_with(|| Box::pin(sleep(RETIREMENT_DELAY))).as_mut().poll(cx).is_ready()
+        {
+            place.close.cancel();
+        }
         if linger.is_none() && leaving.as_mut().poll(cx).is_ready() {
             activity.mark_closing();
             let farewell = farewell.get_or_insert_with(|| Box::pin(sleep(LAST_REQUEST_WAIT)));
@@ -473,6 +488,16 @@ async fn serve_connection<H, F, B>(
         watch.poll(cx, activity, shared.limits.head_timeout)
     })
     .await;
+}
+
+/// Whether a response says that this member cannot serve now, in HTTP's way or in gRPC's.
+fn is_unavailable(response: &Response<impl Body>) -> bool {
+    let has_grpc_status = || response.headers().get("grpc-status").is_some_and(|status| status == GRPC_UNAVAILABLE);
+    response.status() == StatusCode::SERVICE_UNAVAILABLE || (response.body().is_end_stream() && has_grpc_status())
+}
+
+fn format_address(address: SocketAddr) -> Option<HeaderValue> {
+    SocketAddr::new(address.ip().to_canonical(), address.port()).to_string().try_into().ok()
 }
 
 /// Sets socket options that detect a vanished peer even on a silent connection, and a peer that answers probes but

@@ -73,8 +73,8 @@ struct Shared {
     has_other_groups: AtomicBool,
     /// The setting `auto-compact-min-age`. Only group 0 has it.
     compaction_min_age: Mutex<Duration>,
-    /// The start time of the last read barrier that confirmed the rights.
-    rights_confirmed_at: Mutex<Option<Duration>>,
+    /// The start time of the last read barrier that `confirm_state` has passed.
+    state_confirmed_at: Mutex<Option<Duration>>,
     schema_cache: SchemaCache,
 }
 
@@ -117,7 +117,7 @@ impl Core {
             replica,
             has_other_groups: false.into(),
             compaction_min_age: Mutex::default(),
-            rights_confirmed_at: Mutex::default(),
+            state_confirmed_at: Mutex::default(),
             schema_cache,
         };
         Self { shared: Arc::new(shared), namespace, message: None }
@@ -300,12 +300,17 @@ impl Core {
         if context.caller == Caller::System || !self.view().auth_status().0 {
             return Ok(());
         }
+        self.confirm_state(context).await.map_err(|failure| self.explain_unconfirmed(failure))
+    }
+
+    /// Passes a read barrier, unless one was passed within the last election timeout.
+    pub(super) async fn confirm_state(&self, context: &Context) -> Result<(), Failure> {
         let Parts { clock, consensus, .. } = self.parts();
-        let (began, confirmed) = (clock.monotonic(), &self.shared.rights_confirmed_at);
+        let (began, confirmed) = (clock.monotonic(), &self.shared.state_confirmed_at);
         if confirmed.lock().is_some_and(|at| began.saturating_sub(at) <= consensus.election_max()) {
             return Ok(());
         }
-        self.read_barrier(context).await.map_err(|failure| self.explain_unconfirmed(failure))?;
+        self.read_barrier(context).await?;
         let mut confirmed = confirmed.lock();
         *confirmed = (*confirmed).max(Some(began));
         Ok(())

@@ -70,6 +70,7 @@ pub use observe::top::{PrefixSize, Top};
 pub(crate) use rules::secrets::Secrets;
 pub use types::*;
 pub(crate) use watch::buffers::{WatchBuffer, WatchClient};
+pub(crate) use watch::liveness::BookmarkTimer;
 pub use watch::publisher::Watchers;
 pub use watch::{WatchGroup, WatchStream};
 

@@ -1,6 +1,7 @@
 //! Watches against the real binary: each format, resuming, the initial state, compaction, slow readers and shutdown.
 
 mod guarantees;
+mod outages;
 
 use crate::support::{Node, eventually, http_client};
 use serde_json::{Value, json};

@@ -83,12 +83,13 @@ fn allow_origin(headers: &mut HeaderMap, origin: HeaderValue) {
         ACCESS_CONTROL_EXPOSE_HEADERS,
         HeaderValue::from_static(
             "ETag, Link, Tenure-Revision, Tenure-Served-By, Tenure-Leader, Tenure-Term, Tenure-Create-Revision, \
-             Tenure-Version, Tenure-Count, Tenure-Lease, Tenure-Wait-Ms, X-Request-Id, Idempotency-Replayed",
+             Tenure-Version, Tenure-Count, Tenure-Lease, Tenure-Wait-Ms, X-Request-Id, Idempotency-Replayed, \
+             Tenure-Store, Tenure-Client-Address, Tenure-Staleness-Ms",
         ),
     );
 }
 
-fn is_from_browser(headers: &HeaderMap) -> bool {
+pub(crate) fn is_from_browser(headers: &HeaderMap) -> bool {
     [ORIGIN, SEC_FETCH_SITE, SEC_FETCH_MODE, REFERER, ACCEPT_LANGUAGE].iter().any(|name| headers.contains_key(name))
         || headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
 }

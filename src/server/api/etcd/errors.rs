@@ -110,6 +110,14 @@ pub(super) fn to_resumable_status(failure: &Failure, needs_leader: bool) -> Opti
     (error.0 == Code::Unavailable).then(|| etcd_error_to_status(error))
 }
 
+/// Rewords a login's `Unavailable`. etcd's Go client logs in whenever it reopens a watch. It turns a message that it knows
+/// into an error without a code, and then ends the watch for good.
+pub(super) fn make_login_retryable(headers: &mut HeaderMap) {
+    if let Some(status) = Status::from_header_map(headers).filter(|status| status.code() == Code::Unavailable) {
+        headers.extend(status_to_trailers(&Status::unavailable(format!("{}, so log in again", status.message()))));
+    }
+}
+
 pub(super) fn failure_to_status(failure: &Failure) -> Status {
     match failure {
         Failure::Rejected(rejection) => rejection_to_status(rejection),

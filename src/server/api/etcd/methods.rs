@@ -15,6 +15,7 @@ pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 pub(super) const LOCK: &str = "/v3lockpb.Lock/Lock";
 pub(super) const OBSERVE: &str = "/v3electionpb.Election/Observe";
 pub(super) const CAMPAIGN: &str = "/v3electionpb.Election/Campaign";
+pub(super) const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 pub(super) const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 pub(super) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 
@@ -63,7 +64,7 @@ pub(super) static METHODS: &[MethodDef] = &[
     define_method("/etcdserverpb.Maintenance/Hash", OperatorsHere).inherit_from_rest(Operation::HashGet),
     // Needs root, because it reads every value.
     define_method("/etcdserverpb.Maintenance/HashKV", RootHere).inherit_from_rest(Operation::HashGet),
-    define_method("/etcdserverpb.Auth/Authenticate", Anybody).inherit_from_rest(Operation::AuthLogin),
+    define_method(AUTHENTICATE, Anybody).inherit_from_rest(Operation::AuthLogin),
     define_method("/etcdserverpb.Auth/AuthStatus", Anybody),
     // The auth tables decide who may see what, and let only root change them.
     define_method("/etcdserverpb.Auth/AuthEnable", Users).inherit_from_rest(Operation::AuthPut),

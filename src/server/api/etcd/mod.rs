@@ -56,7 +56,9 @@ use handled_requests::HandledRequests;
 use hyper::body::{Body as _, Frame};
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
-use methods::{CAMPAIGN, HEALTH_CHECK, KEEP_ALIVE, LOCK, OBSERVE, UNKNOWN_METHOD_ACCESS, WATCH, find_method};
+use methods::{
+    AUTHENTICATE, CAMPAIGN, HEALTH_CHECK, KEEP_ALIVE, LOCK, OBSERVE, UNKNOWN_METHOD_ACCESS, WATCH, find_method,
+};
 use pb::etcdserverpb as etcd;
 use std::convert::Infallible;
 use std::fmt;
@@ -144,7 +146,12 @@ impl Etcd {
             return post_required_response();
         }
         if !matches!(request.uri().path(), LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE) {
-            return self.call_here_or_elsewhere(request, self.handler.service.groups().has_others()).await;
+            let is_patient_login = request.uri().path() == AUTHENTICATE && !errors::asks_for_leader(request.headers());
+            let mut response = self.call_here_or_elsewhere(request, self.handler.service.groups().has_others()).await;
+            if is_patient_login {
+                errors::make_login_retryable(response.headers_mut());
+            }
+            return response;
         }
         match LongRequest::admit(&self.handler.service) {
             // A long call may outlast the time in which the cluster has only one group.

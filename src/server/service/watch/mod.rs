@@ -1,11 +1,12 @@
 //! Watch streams, independent of the protocol: first the state if requested, then every change.
 //!
-//! They are served from this member's applied state, without asking the leader. Invariants: the listing and the changes
+//! They are served from this member's applied state, and only bookmarks need the leader. Invariants: the listing and the changes
 //! after it meet without a gap or an overlap; rights are checked at the start and again for everything that is sent; a
 //! stream holds only what it sent last, within the member's budget; nothing is skipped silently, and events that are no
 //! longer available are reported as missing.
 
 pub(super) mod buffers;
+pub(super) mod liveness;
 pub(super) mod publisher;
 
 use super::auth::RightsVersion;
@@ -21,12 +22,12 @@ use crate::telemetry::watch::WatchLag;
 use crate::watch::{Closed, Delivery, Group, Reader, Tag, WatchItem, WatchSpec, Watched, Watcher, events_bytes};
 use buffers::{WatchBuffer, WatchClient};
 use bytes::Bytes;
+use liveness::BookmarkTimer;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Interval, MissedTickBehavior};
 
 /// How long another member may take to list its watchers.
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -47,7 +48,7 @@ pub struct WatchStream {
     /// Signals that rights may have changed, so that they are rechecked even on an idle stream.
     rights: tokio::sync::watch::Receiver<RightsVersion>,
     listing: Option<Box<Listing>>,
-    progress_ticks: Option<Interval>,
+    progress_ticks: Option<BookmarkTimer>,
     client: Arc<WatchClient>,
     /// The room for the step that was returned last, or that has been waited for.
     buffer: Option<WatchBuffer>,
@@ -66,9 +67,22 @@ struct Listing {
     resume: Option<Bytes>,
 }
 
+impl Listing {
+    /// Afterwards, there are more entries exactly if there are more ranges.
+    fn skip_empty_ranges(&mut self, view: &View, caller: &Caller) -> Result<(), Failure> {
+        while let Some(range) = self.ranges.front().cloned()
+            && view.list(caller, &ListOp { limit: 1, ..build_list_op(range, self, true) })?.items.is_empty()
+        {
+            self.ranges.pop_front();
+        }
+        Ok(())
+    }
+}
+
 impl Watches<'_> {
     /// Opens a watch. The answer's revision is its starting point: the stream begins with the state at that revision,
-    /// or with later changes. A start that is ahead of this member waits for it.
+    /// or with later changes. A start that is ahead of this member waits for it. With a resync, one that is
+    /// ahead of the whole cluster starts over.
     ///
     /// # Errors
     /// `Compacted` unless the request asks for a resync, a missing right, or too many streams.
@@ -78,6 +92,8 @@ impl Watches<'_> {
         }
         request.targets.iter().for_each(|target| context.audit_read(target));
         self.core.ensure_rights_are_current(context).await?;
+        let is_from_other_store =
+            request.on_compacted == OnCompacted::Resync && self.is_ahead_of_store(context, request.start).await?;
         // Subscribe before the first check, so that no change is missed.
         let rights = self.service.auth().subscribe_to_rights();
         let view = self.core.view();
@@ -93,18 +109,15 @@ impl Watches<'_> {
         };
         let own_bytes = request.targets.iter().map(key_bytes).sum::<usize>().max(WATCH_BYTES);
         let own_memory = self.service.memory().admit_long_request(own_bytes)?;
-        let (watcher, listing) = self.start_watcher(&view, &request)?;
+        let (watcher, listing) = match is_from_other_store {
+            true => self.start_with_listing(&view, &request, true)?,
+            false => self.start_watcher(&view, &request)?,
+        };
         if !request.keys_only {
             self.service.rules().audit_watch(context, &request.targets);
         }
         let revision = watcher.start_revision();
-        let ticks = request.progress_every.map(|every| {
-            let mut ticks = tokio::time::interval(every);
-            // The first tick is due after one period, not immediately.
-            ticks.reset();
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            ticks
-        });
+        let ticks = request.progress_every.map(|every| BookmarkTimer::new(self.service.clone(), every));
         let stream = WatchStream {
             service: self.service.clone(),
             caller: context.caller.clone(),
@@ -119,7 +132,25 @@ impl Watches<'_> {
             _own_memory: own_memory,
             ended: false,
         };
-        Ok(Answer::new(self.core.header_at(revision), stream))
+        let mut header = self.core.header_at(revision);
+        if header.leader_name.is_none() {
+            header.staleness_ms = self.core.parts().consensus.state().millis_since_leader_heard;
+        }
+        Ok(Answer::new(header, stream))
+    }
+
+    /// Whether a watch resumes after a revision that the cluster has not reached. Its client saw it in another store.
+    pub(crate) async fn is_ahead_of_store(self, context: &Context, start: WatchStart) -> Result<bool, Failure> {
+        let is_ahead = || matches!(start, WatchStart::After(seen) if seen > self.core.view().revision());
+        if is_ahead() {
+            Box::pin(self.core.read_barrier(context)).await?;
+        }
+        Ok(is_ahead())
+    }
+
+    /// Returns a name for this store's history. A cluster or a namespace that is created anew has another.
+    pub(crate) fn format_store_id(self) -> String {
+        format!("{:016x}-{}", self.core.member().cluster_id, self.core.namespace.id)
     }
 
     /// # Errors
@@ -315,10 +346,20 @@ impl WatchStream {
         self.watcher.progress()
     }
 
-    /// If the stream has ended because its namespace moved, returns the revision after which it continues there. The
-    /// initial state cannot be continued halfway.
+    /// Whether more entries of the initial state follow those that were returned.
+    pub(crate) fn has_more_to_list(&self) -> bool {
+        self.listing.as_ref().is_some_and(|listing| !listing.ranges.is_empty())
+    }
+
+    /// Returns the revision after which another stream can continue this one. The initial state cannot be continued
+    /// halfway.
+    pub(crate) fn find_delivered_revision(&self) -> Option<Revision> {
+        self.listing.is_none().then(|| self.progress().unwrap_or(self.start_revision()))
+    }
+
+    /// If the stream has ended because its namespace moved, returns the revision after which it continues there.
     pub(crate) fn find_resume_revision(&self) -> Option<Revision> {
-        (self.service.has_moved() && self.listing.is_none()).then(|| self.progress().unwrap_or(self.start_revision()))
+        self.find_delivered_revision().filter(|_| self.service.has_moved())
     }
 
     /// Makes `next` return `Progress` once no change is pending.
@@ -457,6 +498,7 @@ impl WatchStream {
                 listing.resume = page.next.filter(|_| !page.items.is_empty());
                 if listing.resume.is_none() {
                     listing.ranges.pop_front();
+                    listing.skip_empty_ranges(&view, &self.caller)?;
                 }
             }
             if !page.items.is_empty() {
@@ -483,13 +525,13 @@ fn measure_changes(changes: &[Change]) -> usize {
 }
 
 /// Returns the watcher's next item, and requests progress whenever a tick is due.
-async fn next_watch_item(service: &Service, watcher: &mut Watcher, ticks: &mut Option<Interval>) -> WatchItem {
+async fn next_watch_item(service: &Service, watcher: &mut Watcher, ticks: &mut Option<BookmarkTimer>) -> WatchItem {
     loop {
         let Some(ticks) = ticks else { return watcher.next().await };
         tokio::select! {
             biased;
             item = watcher.next() => return item,
-            _ = ticks.tick() => {
+            () = ticks.wait_until_due() => {
                 if PlantedBug::BookmarkAhead.is_active() {
                     return WatchItem::Progress(service.core.view().revision());
                 }

@@ -18,8 +18,9 @@ use crate::api::rest::watch::read_last_event_id;
 use crate::model::ClaimKind;
 use crate::model::limits::WAIT_MAX_MS;
 use crate::service::claims::{Leader, Observer};
-use crate::service::{Consistency, Service};
+use crate::service::{BookmarkTimer, Consistency, Service};
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use futures_util::stream::unfold;
 use hyper::StatusCode;
 use hyper::header::{ETAG, IF_NONE_MATCH};
@@ -142,7 +143,7 @@ pub(crate) async fn observe(call: &mut Call) -> Outcome {
         observer,
         has_started: false,
         format: form,
-        bookmarks,
+        bookmarks: bookmarks.map(|every| BookmarkTimer::new(call.service.clone(), every)),
         request_id,
         service: call.service.clone(),
         resume_point: resume_point.clone(),
@@ -165,7 +166,7 @@ struct LeaderStream {
     observer: Option<Observer>,
     has_started: bool,
     format: StreamFormat,
-    bookmarks: Option<Duration>,
+    bookmarks: Option<BookmarkTimer>,
     request_id: String,
     service: Service,
     /// Set if the stream ends because its namespace has moved, so that it continues in the new group.
@@ -178,10 +179,10 @@ impl LeaderStream {
             return Some(Bytes::from_static(SSE_RETRY));
         }
         let observer = self.observer.as_mut()?;
-        let pause = self.bookmarks.unwrap_or(Duration::MAX);
-        let told = match tokio::time::timeout(pause, observer.next()).await {
-            Ok(told) => told,
-            Err(_) => {
+        let told = tokio::select! {
+            biased;
+            told = observer.next() => told,
+            Some(()) = OptionFuture::from(self.bookmarks.as_mut().map(BookmarkTimer::wait_until_due)) => {
                 let revision = observer.revision();
                 return Some(
                     self.format_event("bookmark", Some(revision), |json| json.write_i64("revision", revision)),

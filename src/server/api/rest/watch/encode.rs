@@ -1,7 +1,7 @@
 //! Encodes watch events as JSON lines or server-sent events. The objects are the same in both.
 //!
-//! Invariant: every line but the last of a revision is marked `partial`. A line has an event id only if the stream can
-//! be resumed after it.
+//! Invariant: every line but the last of a revision, or of the initial state, is marked `partial`. A line has an event
+//! id only if the stream can be resumed after it.
 
 use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
@@ -66,8 +66,17 @@ impl EventWriter {
         self.write_line(kind, id, |json| json.write_i64("revision", revision));
     }
 
-    pub(super) fn write_initial_entry(&mut self, kv: &KeyValue, shape: EventOptions) {
-        self.write_line("put", None, |json| write_initial_fields(json, kv, shape));
+    /// `has_more` says whether other entries of the initial state follow these.
+    pub(super) fn write_initial_entries(&mut self, entries: &[KeyValue], shape: EventOptions, has_more: bool) {
+        for (at, kv) in entries.iter().enumerate() {
+            self.write_line("put", None, |json| {
+                write_put_fields(json, kv, shape);
+                if has_more || at + 1 < entries.len() {
+                    json.write_bool("partial", true);
+                }
+                json.write_bool("initial", true);
+            });
+        }
     }
 
     pub(super) fn write_change(&mut self, change: &Change, shape: EventOptions) {
@@ -98,7 +107,8 @@ impl EventWriter {
 pub(super) fn write_initial_item(json: &mut Writer, kv: &KeyValue, shape: EventOptions) {
     json.begin_object();
     json.write_string("type", "put");
-    write_initial_fields(json, kv, shape);
+    write_put_fields(json, kv, shape);
+    json.write_bool("initial", true);
     json.end_object();
 }
 
@@ -143,11 +153,6 @@ fn write_event_fields(
         json.write_field_name("previous");
         response::write_entry(json, previous, ValueDisplay::from_keys_only(!shape.values));
     }
-}
-
-fn write_initial_fields(json: &mut Writer, kv: &KeyValue, shape: EventOptions) {
-    write_put_fields(json, kv, shape);
-    json.write_bool("initial", true);
 }
 
 fn write_put_fields(json: &mut Writer, kv: &KeyValue, shape: EventOptions) {
@@ -225,8 +230,11 @@ mod tests {
         );
         let shape = EventOptions { values: false, prev: false };
         assert_eq!(
-            encode_to_string(Format::Ndjson, |lines| lines
-                .write_initial_entry(&sample_key_value("a", b"123", 9, 1), shape)),
+            encode_to_string(Format::Ndjson, |lines| lines.write_initial_entries(
+                &[sample_key_value("a", b"123", 9, 1)],
+                shape,
+                false
+            )),
             concat!(
                 r#"{"type":"put","revision":9,"key":"a","size":3,"version":1,"create_revision":7,"created":true,"#,
                 r#""initial":true}"#,
@@ -243,8 +251,11 @@ mod tests {
         assert!(sse.contains("}\n\nevent: delete\nid: 44\ndata: {"), "{sse}");
         assert!(sse.ends_with("}\n\n") && ids(sse.clone()) == 1, "{sse}");
         assert_eq!(
-            ids(encode_to_string(Format::Sse, |lines| lines
-                .write_initial_entry(&sample_key_value("a", b"", 9, 1), ALL))),
+            ids(encode_to_string(Format::Sse, |lines| lines.write_initial_entries(
+                &[sample_key_value("a", b"", 9, 1)],
+                ALL,
+                false
+            ))),
             0
         );
         assert_eq!(ids(encode_to_string(Format::Sse, |lines| lines.write_marker("reset", 9))), 0);

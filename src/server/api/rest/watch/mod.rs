@@ -24,6 +24,7 @@ use encode::{EventOptions, Format};
 use std::time::Duration;
 
 const LAST_EVENT_ID: &str = "last-event-id";
+const TENURE_STORE: &str = "tenure-store";
 const REPEATABLE: &[&str] = &["key", "prefix"];
 
 const GET: AllowedParams = AllowedParams {
@@ -49,7 +50,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
         let read = ReadOptions { min_revision: request.min_revision, ..ReadOptions::default() };
         request.start = WatchStart::After(call.resolve_revision(&context, read, Some(point)).await?);
     }
-    match query.get_duration("wait")? {
+    let mut reply = match query.get_duration("wait")? {
         Some(wait) => {
             call.require_acceptable_type(&["application/json"])?;
             let wait = wait.min(Duration::from_millis(WAIT_MAX_MS));
@@ -61,7 +62,11 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
             let format = choose_stream_format(call, &query)?;
             stream::serve_stream(call, &context, request, stream::StreamOptions { format, shape, timeout }).await
         }
+    }?;
+    if let Ok(store) = call.service.watches().format_store_id().try_into() {
+        reply.response.headers_mut().insert(TENURE_STORE, store);
     }
+    Ok(reply)
 }
 
 fn parse_watch_request(call: &Call, query: &Query) -> Result<(WatchRequest, EventOptions), Problem> {

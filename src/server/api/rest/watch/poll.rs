@@ -1,5 +1,5 @@
 //! Long-polling. Responds with the first available changes, or with none when the wait ends. Either way, the response
-//! has the revision to continue from.
+//! has the revision to continue from. A member that is cut off responds with an error, and not with "no changes".
 
 use super::super::kv::TENURE_WAIT_MS;
 use super::encode::{EventOptions, write_change_items, write_initial_item};
@@ -36,7 +36,15 @@ pub(super) async fn serve_long_poll(
     let answer = call.service.watches().open(context, request).await?;
     let (mut header, mut stream) = (answer.header, answer.body);
     let mut gathered = CollectedEvents { json: Writer::with_capacity(512), events: 0, revision: None, more: false };
-    let first = tokio::time::timeout(call.continuation().remaining_wait(bounds.wait), stream.next()).await;
+    let (watches, wait) = (call.service.watches(), call.continuation().remaining_wait(bounds.wait));
+    let first = tokio::select! {
+        biased;
+        first = tokio::time::timeout(wait, stream.next()) => first,
+        failure = watches.wait_until_cut_off() => return Err(failure.into()),
+    };
+    if first.is_err() {
+        watches.ensure_current().await?;
+    }
     let first = match first {
         Ok(first) => Some(first),
         // A watch that starts at a future revision has no progress to report yet.

@@ -1,10 +1,15 @@
 //! Serves a watch as a stream of lines, with backpressure. The next step is requested only after the previous one has
 //! been handed to the connection.
+//!
+//! A member that is cut off sends no bookmarks, and keeps the stream open. A browser's `EventSource` does not notice
+//! silence, but it resumes by itself, so its stream ends instead.
 
 use super::encode::{EventOptions, EventWriter, Format};
+use super::read_last_event_id;
+use crate::api::access::browser::is_from_browser;
 use crate::api::access::credentials::client_ip;
 use crate::api::body::Body;
-use crate::api::call::{Call, Outcome};
+use crate::api::call::{Call, Outcome, Reply};
 use crate::api::errors::problem::Problem;
 use crate::api::long_request::register_watch_client;
 use crate::api::relay::ResumePoint;
@@ -12,9 +17,12 @@ use crate::api::rest::codec::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stre
 use crate::env::Clock;
 use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
 use crate::model::{Failure, Rejection, Why};
-use crate::service::{Context, WatchRequest, WatchStep, WatchStream, attach_guard};
+use crate::service::{Context, OnCompacted, WatchRequest, WatchStart, WatchStep, WatchStream, attach_guard};
 use bytes::Bytes;
-use futures_util::{Stream, stream};
+use futures_util::future::{BoxFuture, OptionFuture};
+use futures_util::{FutureExt as _, Stream, stream};
+use hyper::Version;
+use hyper::header::{CONNECTION, HeaderValue};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -35,7 +43,40 @@ pub(super) async fn serve_stream(
     request: WatchRequest,
     manner: StreamOptions,
 ) -> Outcome {
-    let mut answer = call.service.watches().open(context, request).await?;
+    let is_event_source = manner.format == Format::Sse && is_from_browser(&call.parts.headers);
+    let mut reply = match open_stream(call, context, request, manner, is_event_source).await {
+        // An `EventSource` that reconnects would give up for good at any status but 200.
+        Err(failure @ Failure::Unavailable { .. }) if is_event_source && read_last_event_id(call)?.is_some() => {
+            let (mut lines, header) = (EventWriter::new(Format::Sse, 256), call.service.header());
+            lines.write_problem(&failure.into(), header.revision, &call.request_id);
+            reply_with_stream(header, Body::from_stream(stream::iter([Ok(lines.into_bytes().into())])), SSE)
+        }
+        opened => opened?,
+    };
+    // With a new connection for each stream, a load balancer can choose a healthy member.
+    if is_event_source && call.parts.version == Version::HTTP_11 {
+        reply.response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    Ok(reply)
+}
+
+async fn open_stream(
+    call: &mut Call,
+    context: &Context,
+    request: WatchRequest,
+    manner: StreamOptions,
+    is_event_source: bool,
+) -> Result<Reply, Failure> {
+    let watches = call.service.watches();
+    // `after` may name a future revision on purpose, but an event id is always one that the client has seen.
+    if let WatchStart::After(requested) = request.start
+        && request.on_compacted == OnCompacted::Fail
+        && matches!(read_last_event_id(call), Ok(Some(_)))
+        && watches.is_ahead_of_store(context, request.start).await?
+    {
+        return Err(Rejection::FutureRevision { requested, current: call.service.header().revision }.into());
+    }
+    let mut answer = watches.open(context, request).await?;
     let (hangup, client) = register_watch_client(&call.service);
     answer.body.set_client(client);
     answer.body.record_client_address(client_ip(&call.parts.extensions));
@@ -50,6 +91,11 @@ pub(super) async fn serve_stream(
         options: manner,
         has_started: false,
         deadline: manner.timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout))),
+        cut_off: is_event_source.then(|| {
+            let service = call.service.clone();
+            async move { service.watches().wait_until_cut_off().await }.boxed()
+        }),
+        has_ended: false,
         request_id: call.request_id.clone(),
         resumption,
     });
@@ -70,6 +116,9 @@ struct OpenWatch {
     options: StreamOptions,
     has_started: bool,
     deadline: Option<Pin<Box<Sleep>>>,
+    /// Only for an `EventSource`.
+    cut_off: Option<BoxFuture<'static, Failure>>,
+    has_ended: bool,
     request_id: String,
     /// `None` in `default`, which never moves.
     resumption: Option<Resumption>,
@@ -95,12 +144,14 @@ impl OpenWatch {
         if !std::mem::replace(&mut self.has_started, true) && format == Format::Sse {
             return Some(Bytes::from_static(SSE_RETRY));
         }
-        let step = match &mut self.deadline {
-            None => self.stream.next().await,
-            Some(over) => tokio::select! {
+        let step = match (&mut self.deadline, &mut self.cut_off) {
+            _ if self.has_ended => return None,
+            (None, None) => self.stream.next().await,
+            (deadline, cut_off) => tokio::select! {
                 biased;
-                () = over => return None,
+                Some(()) = OptionFuture::from(deadline.as_mut()) => return None,
                 step = self.stream.next() => step,
+                Some(failure) = OptionFuture::from(cut_off.as_mut()) => return Some(self.end_event_source(failure)),
             },
         };
         if step.is_none() {
@@ -113,6 +164,13 @@ impl OpenWatch {
         }
         buffer.grow_to(lines.capacity());
         Some(attach_guard(buffer, lines.into()))
+    }
+
+    /// The last event has an id, because the browser may have none to resume from yet.
+    fn end_event_source(&mut self, failure: Failure) -> Bytes {
+        self.has_ended = true;
+        let id = self.stream.find_delivered_revision().map(|revision| format!("id: {revision}\n"));
+        [id.unwrap_or_default().into_bytes(), self.encode_step(WatchStep::Failed(failure))].concat().into()
     }
 
     fn record_resume_point(&self) {
@@ -128,7 +186,7 @@ impl OpenWatch {
         let StreamOptions { format, shape, .. } = self.options;
         let mut lines = EventWriter::new(format, 256);
         match step {
-            WatchStep::Listed(entries) => entries.iter().for_each(|kv| lines.write_initial_entry(kv, shape)),
+            WatchStep::Listed(entries) => lines.write_initial_entries(&entries, shape, self.stream.has_more_to_list()),
             WatchStep::Changes(changes) => changes.iter().for_each(|change| lines.write_change(change, shape)),
             WatchStep::Synced(revision) => lines.write_marker("synced", revision),
             WatchStep::Progress(revision) => lines.write_marker("bookmark", revision),
