@@ -1,7 +1,7 @@
 // One watch stream, followed through breaks without losing or repeating a change.
 import { call, isRefusal, problemOf } from "./api.js";
 
-/** A watch sends a bookmark every five seconds, so this much silence means that its connection is dead. */
+/** A watch sends a bookmark every five seconds, so this much silence means that its connection or member is cut off. */
 const SILENCE_MS = 15_000;
 const RETRY_MIN_MS = 500;
 const RETRY_MAX_MS = 3000;
@@ -11,7 +11,7 @@ const RETRY_MAX_MS = 3000;
  * `EventSource`, which gives up at the first answer other than 200 and does not say why.
  * @param {import("./api.js").Query & { after?: number }} query Without `after`, it begins at the newest revision.
  * @param {{ onChange: (change: any) => void, onState: (state: "connecting" | "live") => void, onGap: () => void }} listener
- *   `onGap` reports that changes were missed, because they were compacted before the watch could resume. It is
+ *   `onGap` reports that changes were missed, because they were compacted or the store was replaced. It is
  *   called once the watch runs again, so no change after it is missed.
  * @param {AbortSignal} signal
  * @throws If a retry cannot help, for example because a right is missing.
@@ -19,6 +19,8 @@ const RETRY_MAX_MS = 3000;
 export async function watch(query, { onChange, onState, onGap }, signal) {
   /** @type {number | string | undefined} */
   let after = query.after;
+  /** @type {string | null} */
+  let store = null;
   let hasGap = false;
   let pause = RETRY_MIN_MS;
   while (!signal.aborted) {
@@ -27,6 +29,14 @@ export async function watch(query, { onChange, onState, onGap }, signal) {
     try {
       const options = { query: { ...query, after }, signal: AbortSignal.any([signal, attempt.signal]), timeoutMs: 0 };
       const response = await call("GET", "/v1/watch", options);
+      /** @type {string | null} */
+      const lastStore = store;
+      store = response.headers.get("tenure-store") ?? lastStore;
+      if (lastStore && store !== lastStore && after !== undefined) {
+        after = undefined;
+        hasGap = true;
+        continue;
+      }
       after ??= response.headers.get("tenure-revision") ?? undefined;
       if (hasGap) onGap();
       hasGap = false;

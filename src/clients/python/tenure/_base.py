@@ -17,8 +17,6 @@ from ._core.with_blocks import Turns
 from ._errors import Fenced, Held
 
 DEFAULT_TTL = 15
-# The pause before a candidate stands again.
-CAMPAIGN_PAUSE = 0.2
 # How long an interrupted call waits until its claim is withdrawn. After that, it goes on in the background.
 ABANDON_TIMEOUT = 3
 WATCH_CLOSED = "this watch is closed: open another one, with `after` to go on where it ended"

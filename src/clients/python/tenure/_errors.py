@@ -48,7 +48,7 @@ class OutcomeUnknown(TenureError):
 
 
 class Compacted(TenureError):
-    """The revision that a watch needs is no longer in the history."""
+    """The revision that a watch needs is no longer in the history, or belongs to a store that was replaced."""
 
 
 class Denied(TenureError):

@@ -14,7 +14,6 @@ from typing import Any, Callable, Generic, TypeVar
 
 from ._base import (
     ABANDON_TIMEOUT,
-    CAMPAIGN_PAUSE,
     DEFAULT_TTL,
     WATCH_CLOSED,
     ClaimScope,
@@ -37,7 +36,7 @@ from ._core.timing import Signal, now
 from ._core.update import Update
 from ._core.watch import Backlog
 from ._core.with_blocks import OpenBlocks
-from ._errors import Conflict, Fenced, Invalid, OutcomeUnknown, TenureError, Unavailable
+from ._errors import Conflict, Fenced, Invalid, TenureError
 from ._values import (
     ApplyResult,
     Compare,
@@ -492,9 +491,9 @@ class Candidate:
                     me._claim.is_in_use = True
                     me.check()
                     return refuse_coroutine("lead", lead(me))
-            except (Fenced, Unavailable, OutcomeUnknown) as error:
-                log.info("standing again in the election %r: %s", self._plan.name, error)
-            time.sleep(CAMPAIGN_PAUSE)
+            except TenureError as error:
+                pause = self._plan.choose_campaign_pause(error)
+            time.sleep(pause)
 
     def __call__(self, lead: Callable[[Leadership], T]) -> Campaign[T]:
         check_blocking_function("lead", lead)
@@ -566,10 +565,10 @@ class Campaign(Generic[T]):
 class Registration(RegistrationScope, BlockingScope):
     """A registered instance. It is renewed in the background, and registered again after an outage or a delete.
 
-    The instance disappears at once when you leave its `with` block, or when the process exits or is killed. If the
-    process is paused or cut off, it disappears after its TTL. `lost` and `on_lost` report the next gap. If a member
-    removes the instance because its connection broke, they do so a moment afterwards, so use a `Lock` for work that
-    must never overlap.
+    The instance disappears at once when you leave its `with` block or the process exits, and within 3 seconds when the
+    process is killed. If the process is paused, cut off, or killed behind a proxy, it disappears after its TTL. A
+    broken connection alone does not remove it. `lost` and `on_lost` report the next gap. They may do so a moment after
+    the instance was removed, so use a `Lock` for work that must never overlap.
 
     A `with` block on a deregistered instance registers it again. Threads that share this object enter one at a time.
     """

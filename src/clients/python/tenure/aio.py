@@ -18,7 +18,6 @@ from typing import Any, Callable, Generic, TypeVar
 
 from ._base import (
     ABANDON_TIMEOUT,
-    CAMPAIGN_PAUSE,
     DEFAULT_TTL,
     WATCH_CLOSED,
     ClaimScope,
@@ -615,9 +614,9 @@ class Candidate(Opening[Leadership]):
                 me._claim.is_in_use = True
                 async with me:
                     return await await_if_needed(lead(me))
-            except (Fenced, Unavailable, OutcomeUnknown) as error:
-                log.info("standing again in the election %r: %s", self._plan.name, error)
-            await asyncio.sleep(CAMPAIGN_PAUSE)
+            except TenureError as error:
+                pause = self._plan.choose_campaign_pause(error)
+            await asyncio.sleep(pause)
 
     def __call__(self, lead: Callable[[Leadership], Awaitable[T]]) -> Campaign[T]:
         check_function("lead", lead)

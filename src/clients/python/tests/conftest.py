@@ -45,11 +45,11 @@ def wait_until(condition: Callable[[], object]) -> None:
 
 class Member:
     def __init__(self, directory: Path) -> None:
-        self.directory, self.address = directory, free_address()
+        self.directory, self.address, self._peer = directory, free_address(), free_address()
 
     @contextlib.contextmanager
     def serving(self, *flags: str, **tls: Any) -> Iterator[Member]:
-        command = [BINARY, "serve", f"--listen-client={self.address}", f"--listen-peer={free_address()}", *flags]
+        command = [BINARY, "serve", f"--listen-client={self.address}", f"--listen-peer={self._peer}", *flags]
         with open(self.directory / "log", "w") as log:
             self.process = subprocess.Popen(command, cwd=self.directory, stdout=log, stderr=log)
         try:

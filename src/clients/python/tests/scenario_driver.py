@@ -95,16 +95,20 @@ async def execute_async(t: aio.Tenure, call: Call) -> None:
         elif call.name == "release":
             await call.scope.release()
             call.emit("ok")
+        elif call.name == "status":
+            call.emit("ok", current=call.scope.status.connected)
         elif call.name == "watch":
             watch = await t.watch(**call.fields)
             call.emit("open")
             async for revision in watch:
                 call.emit_revision(revision)
         elif call.name == "services":
-            async for instances in t.services(**call.fields):
+            SCOPES[call.id] = await t.services(**call.fields)
+            async for instances in SCOPES[call.id]:
                 call.emit_value(instances)
         elif call.name == "config":
-            async for settings in t.config(schema=Settings, **call.fields):
+            SCOPES[call.id] = await t.config(schema=Settings, **call.fields)
+            async for settings in SCOPES[call.id]:
                 call.emit_value(settings)
         else:
             call.emit_result(await getattr(call.scope or t, call.name)(**call.fields))
@@ -131,16 +135,20 @@ def execute_sync(t: tenure.Tenure, call: Call) -> None:
         elif call.name == "release":
             call.scope.release()
             call.emit("ok")
+        elif call.name == "status":
+            call.emit("ok", current=call.scope.status.connected)
         elif call.name == "watch":
             watch = t.watch(**call.fields)
             call.emit("open")
             for revision in watch:
                 call.emit_revision(revision)
         elif call.name == "services":
-            for instances in t.services(**call.fields):
+            SCOPES[call.id] = t.services(**call.fields)
+            for instances in SCOPES[call.id]:
                 call.emit_value(instances)
         elif call.name == "config":
-            for settings in t.config(schema=Settings, **call.fields):
+            SCOPES[call.id] = t.config(schema=Settings, **call.fields)
+            for settings in SCOPES[call.id]:
                 call.emit_value(settings)
         else:
             call.emit_result(getattr(call.scope or t, call.name)(**call.fields))

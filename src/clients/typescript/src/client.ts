@@ -48,6 +48,9 @@ import { Watch } from './watch.js';
 
 /** The pause before a candidate stands again. */
 const CAMPAIGN_PAUSE_MS = 200;
+const REFUSAL_PAUSE_MS = 2000;
+/** What a candidate is told when its claim is deleted, or while its store is restored or set up anew. */
+const PASSING_REFUSALS = ['claim-not-found', 'lease-not-found', 'namespace-not-found'];
 /** The limit of the random pause after a conflict in `update`. It doubles up to the maximum. */
 const BACKOFF_FIRST_MS = 10;
 const BACKOFF_MAX_MS = 500;
@@ -352,16 +355,24 @@ export abstract class Client {
 
   async #campaign<T>(name: string, options: ElectOptions, lead: Work<Leadership, T>): Promise<T> {
     let lastOutage: string | undefined;
+    // Every refusal ends the campaign until a member has accepted a claim, so that wrong settings fail.
+    let passing: string[] = [];
+    const onQueued = () => {
+      passing = this.#cluster.hasFixedToken ? PASSING_REFUSALS : [...PASSING_REFUSALS, 'unauthenticated'];
+    };
     for (;;) {
       // A candidate that was made through a lost lock could never write.
       this.#fenceHeader();
       try {
-        const me = await this.#acquire(Leadership, 'election', name, options);
+        const me = await this.#acquire(Leadership, 'election', name, options, onQueued);
         lastOutage = undefined;
         return await this.#runAndRelease(me, lead);
       } catch (error) {
-        if (!(error instanceof Fenced || error instanceof Unavailable || error instanceof OutcomeUnknown)) throw error;
-        await this.#cluster.call(options.signal, (signal) => sleep(CAMPAIGN_PAUSE_MS, signal));
+        if (!(error instanceof TenureError)) throw error;
+        const isOutage = [Fenced, Unavailable, OutcomeUnknown].some((kind) => error instanceof kind);
+        if (!isOutage && !passing.includes(error.code ?? '')) throw error;
+        const pause = isOutage ? CAMPAIGN_PAUSE_MS : REFUSAL_PAUSE_MS;
+        await this.#cluster.call(options.signal, (signal) => sleep(pause, signal));
         // Redirects fail at once, so the same error can come several times a second.
         if (error.message !== lastOutage) this.#cluster.warn(`standing again in election '${name}'`, error);
         lastOutage = error.message;
@@ -467,9 +478,10 @@ export abstract class Client {
     kind: ClaimKind,
     name: string,
     options: ClaimOptions,
+    onQueued?: () => void,
   ): Promise<Scope> {
     this.#cluster.checkOptions(kind === 'election' ? 'elect' : kind, options);
-    const claim = new Claim(this.#cluster, kind, name, options);
+    const claim = new Claim(this.#cluster, kind, name, options, onQueued);
     const deadline = await this.#cluster.call(options.signal, (signal) => claim.acquire(signal));
     const scope = new Scope(this.#cluster, this.#fences, { claim, deadline });
     scope.#message = this.#message;

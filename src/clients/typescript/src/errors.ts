@@ -59,7 +59,7 @@ export class OutcomeUnknown extends TenureError {
   override name = 'OutcomeUnknown';
 }
 
-/** The revision that a watch needs is no longer in the history. */
+/** The revision that a watch needs is no longer in the history, or belongs to a store that was replaced. */
 export class Compacted extends TenureError {
   override name = 'Compacted';
 }

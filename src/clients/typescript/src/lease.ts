@@ -2,12 +2,11 @@
 //
 // Invariant: as with a claim, a lease is safe for one TTL after the last acknowledged renewal was sent.
 
-import { type Cluster, ONE_ROUND, parseAnswer } from './internal/cluster.js';
+import { type Cluster, parseAnswer } from './internal/cluster.js';
 import { hasKind, toPublicError } from './internal/failure.js';
+import { Holder } from './internal/holder.js';
 import { asWrite, type Request } from './internal/request.js';
-import { beforeExpiry, Deadline, formatDuration, ignore, now, onAbort, sleep } from './internal/time.js';
-
-const renewalRequest = (id: string): Request => ({ method: 'POST', path: `/v1/leases/${id}/keepalive`, isRead: true });
+import { beforeExpiry, Deadline, formatDuration, ignore, now, onAbort } from './internal/time.js';
 
 /** A lease, which is renewed in the background. Keys written with the option `lease` are deleted when it ends. */
 export class Lease implements AsyncDisposable {
@@ -18,21 +17,23 @@ export class Lease implements AsyncDisposable {
   readonly #stopListening: () => void = ignore;
   #revoked: Promise<void> | undefined;
 
-  private constructor(cluster: Cluster, id: string, ttl: number, renewedAt: number) {
-    [this.#cluster, this.id] = [cluster, id];
-    this.#deadline = new Deadline(beforeExpiry(renewedAt + ttl, ttl));
+  private constructor(cluster: Cluster, holder: Holder, ttl: number) {
+    [this.#cluster, this.id] = [cluster, holder.lease];
+    this.#deadline = new Deadline(beforeExpiry(holder.renewedAt + ttl, ttl));
+    holder.onRenewal = () => this.#deadline.extend(beforeExpiry(holder.renewedAt + ttl, ttl));
     this.#stopListening = onAbort(cluster.closing, () => void this.revoke());
-    void cluster.track(this.#keepRenewing(ttl, renewedAt).finally(() => this.#deadline.end()));
+    void cluster.track(holder.keepRenewing(this.signal).finally(() => this.#deadline.end()));
   }
 
   /** @internal */
   static async grant(cluster: Cluster, ttl: number, fence: string, signal: AbortSignal): Promise<Lease> {
     const request = asWrite({ method: 'POST', path: '/v1/leases', query: { ttl: formatDuration(ttl) } }, fence);
     // The first attempt may have granted the lease, even if a later one gets the answer.
-    let renewedAt = now();
+    const renewedAt = now();
     const { id } = parseAnswer(await cluster.sendRepeatedly(request, signal)) as { id: string };
-    if (now() > renewedAt + ttl / 3) renewedAt = (await cluster.sendRepeatedly(renewalRequest(id), signal)).sent;
-    return new Lease(cluster, id, ttl, renewedAt);
+    const holder = new Holder(cluster, id, ttl, renewedAt);
+    if (now() > renewedAt + ttl / 3) await holder.renew(signal);
+    return new Lease(cluster, holder, ttl);
   }
 
   /** Whether the lease still counts as held. This reads the clock, so it is right even if timers are late. */
@@ -70,20 +71,5 @@ export class Lease implements AsyncDisposable {
     await this.revoke().catch((error: unknown) =>
       this.#cluster.warn('cannot revoke a lease, so it will expire', error),
     );
-  }
-
-  async #keepRenewing(ttl: number, renewedAt: number): Promise<void> {
-    let nextRenewal = renewedAt + ttl / 3;
-    do {
-      await sleep(nextRenewal - now(), this.signal);
-      try {
-        const patience = { hedgeAfter: Math.min(ONE_ROUND.hedgeAfter, ttl / 10), until: renewedAt + ttl };
-        renewedAt = (await this.#cluster.sendRepeatedly(renewalRequest(this.id), this.signal, patience)).sent;
-        nextRenewal = renewedAt + ttl / 3;
-      } catch (error) {
-        if (hasKind(error, 'not-found')) return;
-        nextRenewal = now() + ttl / 10;
-      }
-    } while (this.#deadline.extend(beforeExpiry(renewedAt + ttl, ttl)));
   }
 }

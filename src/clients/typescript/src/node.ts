@@ -3,6 +3,7 @@
 
 import * as http from 'node:http';
 import * as https from 'node:https';
+import type { Socket } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import { describeError } from './internal/encoding.js';
 import { host } from './internal/operating-system.js';
@@ -15,8 +16,22 @@ const CONNECT_TIMEOUT_MS = 2000;
 /** Shorter than the idle timeouts of members and of the usual proxies. */
 const IDLE_TIMEOUT_MS = 30_000;
 
+const socketEndpoints = new WeakMap<Socket, string>();
+
+function closeIdleConnections(agent: http.Agent, endpoint: string): void {
+  for (const socket of Object.values(agent.freeSockets).flat()) {
+    if (socket && socketEndpoints.get(socket) === endpoint) socket.destroy();
+  }
+}
+
+function formatLocalAddress({ localAddress = '', localPort = 0 }: Socket): string {
+  const ip = localAddress.replace(/^::ffff:|%.*/g, '');
+  return `${ip.includes(':') ? `[${ip}]` : ip}:${localPort}`;
+}
+
 function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<Incoming> {
   const { endpoint, target: path, method, headers, body, signal } = outgoing;
+  if (outgoing.needsNewConnection) closeIdleConnections(agent, endpoint);
   return new Promise((resolve, reject) => {
     const request = (isTls ? https : http).request(endpoint, { path, method, headers, agent });
     const cancelTimer = schedule(now() + CONNECT_TIMEOUT_MS, () => request.destroy(new Error('connecting timed out')));
@@ -27,6 +42,7 @@ function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<In
     };
     const stopListening = onAbort(signal, () => request.destroy());
     request.on('socket', (socket) => {
+      socketEndpoints.set(socket, endpoint);
       if (isTls ? request.reusedSocket : !socket.connecting) markConnected();
       else socket.once(isTls ? 'secureConnect' : 'connect', markConnected);
     });
@@ -37,12 +53,15 @@ function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<In
       reject(isConnected && !isRejected ? error : new NotSent(describeError(error).trim()));
     });
     request.on('response', (response) => {
+      const { socket } = response;
+      if (response.statusCode === 503) request.shouldKeepAlive = false;
       // The next `read` reports the error.
       response.on('error', ignore).on('end', stopListening);
       const chunks: AsyncIterator<Uint8Array, undefined> = response[Symbol.asyncIterator]();
       resolve({
         status: response.statusCode ?? 0,
         header: (name) => response.headers[name]?.toString(),
+        localAddress: () => formatLocalAddress(socket),
         read: async () => (await chunks.next()).value,
       });
     });

@@ -14,7 +14,8 @@ interface TxnRunner {
 
 /**
  * A registered instance. It is renewed in the background, and registered again after an outage or a delete. It
- * disappears at once when the process exits or is killed. If the process is paused or cut off, it does so after its TTL.
+ * disappears within 3 seconds when a Node process exits or is killed. Behind a proxy, in Deno and in browsers, or if the
+ * process is paused or cut off, it does so after its TTL. A broken connection alone does not remove it.
  */
 export class Registration implements AsyncDisposable {
   readonly #client: TxnRunner;
@@ -33,8 +34,8 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Aborts when the registration has a gap. After the gap, this is a new signal. If a member removes the instance because
-   * its connection broke, it aborts a moment afterwards, so use a lock for work that must never overlap.
+   * Aborts when the registration has a gap. After the gap, this is a new signal. It may abort a moment after the
+   * instance was removed, so use a lock for work that must never overlap.
    */
   get signal(): AbortSignal {
     return this.#registrar.presence.deadline.signal;

@@ -2,7 +2,7 @@
 //
 // Invariants: each revision is delivered once and whole, however often the connection breaks. A gap is an error or a new
 // snapshot. A member serves watches even while it is cut off, so this also asks the cluster for its revision every few
-// seconds, and leaves a member that does not get there.
+// seconds, and leaves a member that does not get there. Another store at the same address counts as a gap.
 
 import { type Cluster, ONE_ROUND, parseAnswer, type Patience, patienceFor, type Stream } from './internal/cluster.js';
 import { formatInteger, fromJsonField, toText } from './internal/encoding.js';
@@ -24,9 +24,9 @@ import type { Duration, WatchOptions } from './options.js';
 
 const PROBE_INTERVAL_MS = 2000;
 const OPEN_TIMEOUT_MS = 10_000;
-const SILENCE_MAX_MS = 20_000;
+const SILENCE_MAX_MS = 10_000;
 const PAUSE_FIRST_MS = 100;
-const PAUSE_MAX_MS = 5000;
+const PAUSE_MAX_MS = 2000;
 
 /** A key that was written or deleted. */
 export interface Change {
@@ -84,6 +84,10 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
   /** The revision up to which everything has been delivered. */
   #after: number | undefined;
   #minRevision = 0;
+  /** A revision that this store is known to have had. The program's `after` may lie in the future. */
+  #reached = 0;
+  #store: string | undefined;
+  #isStoreReplaced = false;
   #opened: Promise<void> | undefined;
   #connection: Task | undefined;
   #stream: Stream | undefined;
@@ -190,6 +194,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
         this.#minRevision = await this.#fetchRevision(patience);
         try {
           await this.#connect(this.#replaceConnection());
+          this.#reached = this.#minRevision;
           break;
         } catch (error) {
           if (!isTransient(error) || now() >= (patience.until ?? 0)) throw error;
@@ -224,13 +229,30 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
   }
 
   async #connect(connection: Task): Promise<Stream> {
-    const position = { min_revision: this.#minRevision, after: this.#after };
+    const position = { min_revision: this.#minRevision || undefined, after: this.#after };
     const query = { bookmarks: '1s', initial: this.#initial, [this.#parameter]: this.#target, ...position };
     const opening = this.#cluster.openStream({ method: 'GET', path: '/v1/watch', query }, connection.signal);
     const stream = await this.#limit(connection, OPEN_TIMEOUT_MS, opening);
+    const store = stream.head.header('tenure-store');
+    if (store && store !== (this.#store ??= store)) this.#leaveStore();
+    connection.signal.throwIfAborted();
     // Without a snapshot, resume from where the first stream started, even if it breaks before it sends anything.
     if (!this.#initial) this.#after ??= Number(stream.head.header('tenure-revision') ?? this.#minRevision);
     return (this.#stream = stream);
+  }
+
+  #leaveStore(): void {
+    this.#isStoreReplaced = true;
+    this.#connection?.end();
+  }
+
+  #startOver(): void {
+    if (!this.#initial) {
+      const detail = "the store was replaced or set back, so the watch's revision is not in its history";
+      throw Failure.fromProblem({ status: 410, code: 'compacted', detail });
+    }
+    this.#after = this.#store = this.#stream = this.#probe = undefined;
+    [this.#minRevision, this.#reached, this.#isStoreReplaced, this.#pause] = [0, 0, false, PAUSE_FIRST_MS];
   }
 
   async #readRevision(): Promise<Revision> {
@@ -240,6 +262,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     try {
       for (;;) {
         this.#lifetime.throwIfAborted();
+        if (this.#isStoreReplaced) this.#startOver();
         this.#confirmProbe();
         try {
           const stream = this.#stream ?? (await this.#reconnect());
@@ -248,9 +271,11 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
           const revision = this.#process(line);
           if (revision) return revision;
         } catch (error) {
-          // A member ends a stream when its token expires. The function may take a while to supply another.
-          const needsToken = this.#cluster.hasTokenFunction && problemOf(error)?.status === 401;
-          const canRetry = needsToken || isTransient(error) || problemOf(error)?.retryable;
+          // A restore ends the streams of all users, and only a new one tells whether the credentials still work. A token
+          // function may take a while to supply another token.
+          const canLogIn = this.#stream !== undefined || this.#cluster.hasTokenFunction;
+          const canRetry =
+            (canLogIn && problemOf(error)?.status === 401) || isTransient(error) || problemOf(error)?.retryable;
           if (!this.#connection?.signal.aborted && !canRetry) throw error;
           this.#stream = undefined;
         }
@@ -272,13 +297,18 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
       this.#changes.push(decodeChange(line));
       if (line.initial || line.partial) return undefined;
     } else if (line.type !== 'synced') {
-      if (line.type === 'bookmark') this.#after = line.revision;
+      if (line.type === 'bookmark' && line.revision > (this.#after ?? 0)) this.#advance(line);
       // There is no revision to resume from until the new snapshot is complete.
       if (line.type === 'reset') [this.#after, this.#initial, this.#changes] = [undefined, true, []];
       return undefined;
     }
-    this.#after = line.revision;
+    this.#advance(line);
     return { number: line.revision, isSnapshot: line.type === 'synced', changes: this.#changes.splice(0) };
+  }
+
+  #advance({ type, revision }: Line): void {
+    this.#after = revision;
+    this.#reached = type === 'synced' ? revision : Math.max(this.#reached, revision);
   }
 
   /** Reconnects if the watch was behind the cluster, or connecting, at the last probe and has not moved since. */
@@ -302,20 +332,24 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
   async #fetchRevision(patience: Patience): Promise<number> {
     const start = this.#target.length > 0 ? this.#target : Uint8Array.of(45);
     const query = { start, end: Uint8Array.of(...start, 0), count_only: true };
+    const reached = this.#reached;
     const answer = await this.#cluster.sendRepeatedly(
       { method: 'GET', path: '/v1/kv', query },
       this.#lifetime,
       patience,
     );
     const { revision } = parseAnswer(answer) as { revision: number };
+    if (revision < Math.min(reached, this.#reached)) this.#leaveStore();
     // An earlier target stays, or a watch that is always slightly behind would never reach one.
     if (!this.#probe || revision <= this.#probe.revision) this.#probe = { revision, sent: answer.sent };
     this.#confirmProbe();
     return revision;
   }
 
-  /** A bookmark alone confirms nothing, because a member that is cut off sends them too. */
+  /** A bookmark alone confirms nothing, because a member before 0.6.0 also sends them while it is cut off. */
   #confirmProbe(): void {
+    // Without a stream, the probe may come from another store.
+    if (!this.#stream || this.#isStoreReplaced) return;
     if (!this.#isReading || !this.#probe || (this.#after ?? -1) < this.#probe.revision) return;
     this.#onCurrent(this.#probe.sent);
     this.#probe = undefined;

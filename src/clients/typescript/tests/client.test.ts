@@ -393,7 +393,7 @@ test('a watch that could not connect can try again', async (context) => {
 test('a registration ends as soon as another instance has its name', async (context) => {
   let isTaken = false;
   const client = await mockMember(context, '60s', ({ method, url = '' }, response) => {
-    if (url.includes('/hold')) {
+    if (url.includes('wait=') && !isTaken) {
       isTaken = true;
       response.end();
     } else if (method === 'PUT' && isTaken) {
@@ -403,6 +403,8 @@ test('a registration ends as soon as another instance has its name', async (cont
   });
   const me = await client.register('web/1', 'h:1', { ttl: '10m' });
   await until(() => !me.isRegistered);
+  // The renewals that still succeed must not end the gap.
+  await assert.rejects(me.registered({ signal: AbortSignal.timeout(600) }));
 });
 
 test('a long wait for a name survives a transient error', async (context) => {

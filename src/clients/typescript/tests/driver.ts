@@ -11,6 +11,7 @@ type Call = Texts & { amount: number; ttl: number; initial: boolean; cas?: numbe
 
 const t = Tenure.fromEnv({ timeout: `${process.env.SCENARIO_TIMEOUT}s` });
 const scopes = new Map<string | undefined, Lock | Registration>();
+const liveValues = new Map<string | undefined, Live<unknown>>();
 
 function emit(id: string, event: string, fields: object = {}): void {
   writeSync(1, `${JSON.stringify({ id, event, ...fields })}\n`);
@@ -26,6 +27,7 @@ async function work(id: string, scope: Lock | Registration): Promise<object> {
 }
 
 async function follow<T>(id: string, live: Live<T>, toFields: (value: T) => object): Promise<object> {
+  liveValues.set(id, live);
   let reported = '';
   for await (const value of live) {
     const fields = toFields(value);
@@ -79,6 +81,8 @@ async function execute(call: Call): Promise<object> {
       return follow(id, await t.services(name), (all) => ({ addresses: all.map((one) => one.address) }));
     case 'config':
       return follow(id, await t.config(call.prefix, parseSettings, { file: call.file }), (settings) => settings);
+    case 'status':
+      return { current: liveValues.get(call.via)?.status.connected };
     default:
       throw new Error(`unknown call ${call.call}`);
   }

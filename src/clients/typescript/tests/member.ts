@@ -43,7 +43,9 @@ export async function until(condition: () => boolean | Promise<boolean>): Promis
 export class Member implements AsyncDisposable {
   readonly directory = mkdtempSync(join(tmpdir(), 'tenure-ts-'));
   endpoint = '';
-  #stop = () => Promise.resolve();
+  #peer = '';
+  /** Kills the member. `start` then uses the same addresses. */
+  stop = () => Promise.resolve();
 
   /** Runs a program that must exit by itself, with no settings but this member's address and `variables`. */
   run(program: string, args: string[], variables: object = {}): Promise<{ stdout: string; stderr: string }> {
@@ -56,13 +58,14 @@ export class Member implements AsyncDisposable {
   }
 
   async start(options: string[] = [], clientOptions = ''): Promise<this> {
-    this.endpoint = `127.0.0.1:${await findFreePort()}`;
-    const addresses = ['--listen-client', this.endpoint, '--listen-peer', `127.0.0.1:${await findFreePort()}`];
+    this.#peer ||= `127.0.0.1:${await findFreePort()}`;
+    this.endpoint ||= `127.0.0.1:${await findFreePort()}`;
+    const addresses = ['--listen-client', this.endpoint, '--listen-peer', this.#peer];
     const child = spawn(BINARY, ['serve', ...addresses, ...options], { cwd: this.directory, stdio: 'ignore' });
     const exited = once(child, 'exit');
     const kill = () => child.kill('SIGKILL');
     process.once('exit', kill);
-    this.#stop = async () => {
+    this.stop = async () => {
       process.off('exit', kill);
       kill();
       await exited;
@@ -81,7 +84,7 @@ export class Member implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#stop();
+    await this.stop();
     rmSync(this.directory, { recursive: true, force: true });
   }
 }

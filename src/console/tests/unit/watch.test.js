@@ -50,3 +50,18 @@ test("a watch begins after the given revision, and reports a gap only once it ru
   await assert.rejects(watch({ prefix: "", after: 5 }, listener, new AbortController().signal), /status 403/);
   assert.deepEqual(seen, ["5", "5", "5", null, null, "gap", "50"]);
 });
+
+test("a watch starts over in another store, and reports a gap", async (t) => {
+  const from = (store, revision) => new Response("", { headers: { "tenure-store": store, "tenure-revision": revision } });
+  const responses = [from("a", "40"), stream(40, ""), from("b", "40"), from("b", "2"), problem(403)];
+  const seen = [];
+  t.mock.method(globalThis, "fetch", async (url) => {
+    seen.push(new URLSearchParams(url.split("?")[1]).get("after"));
+    return responses.shift();
+  });
+  const realTimeout = setTimeout;
+  t.mock.method(globalThis, "setTimeout", (run, ms) => realTimeout(run, ms > 10_000 ? ms : 0));
+  const listener = { onChange: () => {}, onGap: () => seen.push("gap"), onState: () => {} };
+  await assert.rejects(watch({ prefix: "" }, listener, new AbortController().signal), /status 403/);
+  assert.deepEqual(seen, [null, "40", "40", null, "gap", "2"]);
+});

@@ -15,13 +15,13 @@ import math
 import os
 import secrets
 import socket
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from urllib.parse import quote
 
-from .._errors import Held, Invalid, Unavailable
+from .._errors import Fenced, Held, Invalid, OutcomeUnknown, TenureError, Unavailable
 from .._values import Json, to_bytes
 from .calls import Body, Fence, WriteContext, write
-from .engine import Job
+from .engine import Job, log
 from .http.failure import Failure, Kind
 from .http.request import Request, named_request
 from .http.transport import HEDGE_DELAY, ONE_ROUND, Patience, Transport
@@ -36,6 +36,10 @@ GIVE_UP_TIMEOUT = 2.0
 WITHDRAW_PAUSE = 0.1
 # How long a leader's function gets to return when the client closes. The release must still fit into `CLOSE_TIMEOUT`.
 WORK_STOP_TIMEOUT = 3.0
+# The pause before a candidate stands again, and the one after a member has refused it.
+CAMPAIGN_PAUSE, REFUSAL_PAUSE = 0.2, 2.0
+# What a candidate is told when its claim is deleted, or while its store is restored or set up anew.
+PASSING_REFUSALS = ("claim-not-found", "lease-not-found", "namespace-not-found")
 FENCE_PREFIXES = {"lock": "", "semaphore": "sem:", "election": "election:"}
 
 
@@ -54,6 +58,8 @@ class ClaimPlan:
     limit: int | None = None
     permits: int | None = None
     value: str | None = None
+    # The codes that do not end a campaign. It is empty until a member has accepted a claim, so wrong settings fail.
+    passing_refusals: set[str] = field(default_factory=set, compare=False)
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not self.name:
@@ -64,6 +70,16 @@ class ClaimPlan:
 
     def request(self, method: str, rest: str = "") -> Request:
         return named_request(method, f"/v1/{self.kind}s", self.name, rest)
+
+    def choose_campaign_pause(self, error: TenureError) -> float:
+        """Returns how long a candidate waits before it stands again. Raises the error if it ends the campaign."""
+        if isinstance(error, (Fenced, Unavailable, OutcomeUnknown)):
+            log.info("standing again in the election %r: %s", self.name, error)
+            return CAMPAIGN_PAUSE
+        if error.code not in self.passing_refusals:
+            raise error
+        log.warning("standing again in the election %r: %s", self.name, error)
+        return REFUSAL_PAUSE
 
     async def keep(self, transport: Transport, job: Job[Claim]) -> None:
         """Owns the claim from before it is sent until it is released, which stopping the job does."""
@@ -123,6 +139,9 @@ class Claim:
         plan = self.plan
         until = math.inf if plan.wait is None else now() + plan.wait
         await self._create()
+        plan.passing_refusals.update(PASSING_REFUSALS)
+        if not self._transport.authorization.is_fixed_token:
+            plan.passing_refusals.add("unauthenticated")
         while not self._is_held:
             if (left := until - now()) < 0.001:
                 return False
@@ -216,7 +235,7 @@ class Claim:
                 await self._renew(self._patience_until(self._safe_until))
                 return True
             except Failure as failure:
-                if failure.kind is Kind.NOT_FOUND or failure.code == "claim-lost":
+                if failure.is_gone or failure.code == "claim-lost":
                     return False
                 self._next_renewal = now() + self.plan.ttl / 10
 

@@ -10,10 +10,11 @@ import asyncio
 from .calls import WriteContext
 from .claim import before_expiry
 from .engine import Job
+from .hold import Holder
 from .http.failure import Failure, Kind
 from .http.request import Request
-from .http.transport import HEDGE_DELAY, Patience, Transport
-from .timing import Deadline, check_seconds, format_ttl, now, sleep_until
+from .http.transport import Transport
+from .timing import Deadline, check_seconds, format_ttl, now, race
 
 
 class LeaseKeeper:
@@ -25,13 +26,14 @@ class LeaseKeeper:
         """Stopping the job revokes the lease. One whose grant has no answer has no keys, and is left to expire."""
         renewed = now()
         self.id = (await transport.send(self._grant)).json["id"]
+        holder = Holder(transport, self.id, self.ttl, renewed, self._extend_deadline)
         try:
             # A late answer leaves too little time to use the lease.
             if now() > renewed + self.ttl / 3:
-                renewed = await self._renew(transport, transport.patience())
-            self.deadline = Deadline(before_expiry(renewed + self.ttl, self.ttl))
+                await holder.renew(transport.patience())
+            self.deadline = Deadline(before_expiry(holder.renewed + self.ttl, self.ttl))
             job.publish(self)
-            await self._renew_until_lost(transport, renewed)
+            await race(holder.keep_renewing(), self._wait_until_lost())
             self.deadline.end()
             await asyncio.Event().wait()
         finally:
@@ -42,22 +44,11 @@ class LeaseKeeper:
         await self._revoke(transport)
         job.publish(None)
 
-    async def _renew_until_lost(self, transport: Transport, renewed: float) -> None:
-        await sleep_until(renewed + self.ttl / 3)
-        while not self.deadline.has_passed():
-            try:
-                renewed = await self._renew(transport, Patience(min(HEDGE_DELAY, self.ttl / 10), renewed + self.ttl))
-            except Failure as failure:
-                if failure.kind is Kind.NOT_FOUND:
-                    return
-                await sleep_until(now() + self.ttl / 10)
-            else:
-                self.deadline.extend(before_expiry(renewed + self.ttl, self.ttl))
-                await sleep_until(renewed + self.ttl / 3)
+    def _extend_deadline(self, renewed: float) -> None:
+        self.deadline.extend(before_expiry(renewed + self.ttl, self.ttl))
 
-    async def _renew(self, transport: Transport, patience: Patience) -> float:
-        request = Request("POST", f"/v1/leases/{self.id}/keepalive", is_like_read=True)
-        return (await transport.send(request, patience)).sent
+    async def _wait_until_lost(self) -> None:
+        await self.deadline.wait_async(self.deadline.has_passed)
 
     async def _revoke(self, transport: Transport) -> None:
         try:

@@ -1,7 +1,6 @@
 """Keeps a service instance in the store.
 
-This process renews the key's lease by calls of its own, so the key expires if the process stands still. It also keeps a
-stream open, so a member revokes the lease as soon as the process is gone.
+Its key is attached to a lease that is tied to this process. A new lease is granted when that one is gone.
 
 Invariant: the key is written only if it is free, is ours, or belongs to a process that is known to be dead.
 """
@@ -21,18 +20,19 @@ from .._values import Compare, Json, Op, TxnResult, decode_field
 from .calls import Body, WriteContext, txn
 from .claim import before_expiry
 from .engine import Job, log
+from .hold import RETRY_DELAY, RETRY_DELAY_MAX, Holder
 from .http.failure import Failure, Kind, Redirected
 from .http.request import Request, key_request
-from .http.transport import ONE_ROUND, Patience, Stream, Transport, parse_object
+from .http.transport import ONE_ROUND, Patience, Transport, parse_object
 from .instance import PREFIX, split_address, split_name
 from .process_identity import describe_process, is_alive
-from .timing import Deadline, check_seconds, format_duration, now, race, sleep_until, time_limit
+from .timing import Deadline, check_seconds, format_duration, now, race, time_limit
 
 # A member that renews a lease notices within this time that the holder's host has vanished.
 DEAD_HOST_TIMEOUT = 15.0
 REVOKE_TIMEOUT = 2.0
-LONG_POLL_WAIT = 60.0
-RETRY_DELAY, RETRY_DELAY_MAX = 0.2, 2.0
+# A member that is cut off hides a change of the key for this long.
+LONG_POLL_WAIT = 10.0
 # How many of our own leases to remember, since the key may still be attached to one of them.
 OWN_LEASES_MAX = 16
 
@@ -47,9 +47,8 @@ class Presence:
 
 @dataclass(frozen=True)
 class RegisteredKey:
-    lease: str
+    holder: Holder
     revision: int
-    create_revision: int
 
 
 class NameTaken(Exception):
@@ -78,6 +77,8 @@ class Registrar:
         fields = {"address": address, "node": socket.gethostname(), **({"meta": dict(meta)} if meta else {})}
         self._value = json.dumps(fields, separators=(",", ":")).encode()
         self._own_leases: deque[str] = deque(maxlen=OWN_LEASES_MAX)
+        # This is `None` while the key is not known to be ours, so that a renewal does not end the gap.
+        self._create_revision: int | None = None
         self.presence = Presence(0, Deadline())
 
     def write(self, op: Op) -> Body[TxnResult]:
@@ -164,30 +165,36 @@ class Registrar:
         sent = now()
         lease = (await self._send(self._context.prepare(grant)))["id"]
         self._own_leases.append(lease)
+        return await self._put_key(Holder(self._transport, lease, self._ttl, sent, self._record_presence))
+
+    async def _put_key(self, holder: Holder) -> RegisteredKey:
         put = replace(key_request("PUT", self._key), headers={"Content-Type": "application/json"}, body=self._value)
         replaced: Json = {}
         while True:
             try:
-                request = put.with_query(lease=lease, cas=replaced.get("mod_revision", 0))
+                request = put.with_query(lease=holder.lease, cas=replaced.get("mod_revision", 0))
                 revision = (await self._send(self._context.prepare(request)))["revision"]
             except Failure as failure:
                 if failure.code != "precondition-failed":
                     raise
                 replaced = failure.problem.get("current") or {}
                 if replaced and replaced.get("lease") not in self._own_leases:
-                    self.presence.deadline.end()
-                    await self._revoke(lease)
+                    await self._revoke(holder.lease)
                     raise NameTaken(replaced) from None
             else:
-                key = RegisteredKey(lease, revision, replaced["create_revision"] if replaced else revision)
-                self._record_presence(key, sent)
-                return key
+                self._create_revision = replaced["create_revision"] if replaced else revision
+                self._record_presence(holder.renewed)
+                return RegisteredKey(holder, revision)
 
-    def _record_presence(self, key: RegisteredKey, sent: float) -> None:
-        old, until = self.presence, before_expiry(sent + self._ttl, self._ttl)
-        if old.create_revision != key.create_revision or not old.deadline.extend(until):
-            old.deadline.end()
-            self.presence = Presence(key.create_revision, Deadline(until))
+    def _record_presence(self, renewed: float) -> None:
+        until = before_expiry(renewed + self._ttl, self._ttl)
+        if self._create_revision is not None and not self.presence.deadline.extend(until):
+            self.presence.deadline.end()
+            self.presence = Presence(self._create_revision, Deadline(until))
+
+    def _begin_gap(self) -> None:
+        self._create_revision = None
+        self.presence.deadline.end()
 
     async def _keep_registered(self, key: RegisteredKey | None) -> None:
         pause = RETRY_DELAY
@@ -195,7 +202,7 @@ class Registrar:
             began = now()
             try:
                 key = key or await self._grant_lease_and_put_key()
-                await race(self._hold(key), self._end_on_key_change(key))
+                await race(key.holder.tie_to_process(), self._keep_key(key))
             except NameTaken as taken:
                 log.warning("%s is not registered: another instance has the name", self._name)
                 with contextlib.suppress(Failure):
@@ -204,6 +211,7 @@ class Registrar:
             except Failure as failure:
                 log.info("%s has to be registered again: %s", self._name, failure)
             key = None
+            self._begin_gap()
             # Retry at once after a long-lived attempt. Otherwise back off.
             if now() - began > RETRY_DELAY_MAX:
                 pause = RETRY_DELAY
@@ -211,9 +219,18 @@ class Registrar:
                 await asyncio.sleep(pause)
                 pause = min(pause * 2, RETRY_DELAY_MAX)
 
-    async def _end_on_key_change(self, key: RegisteredKey) -> None:
-        await self._wait_for_key_change(key.revision)
-        self.presence.deadline.end()
+    async def _keep_key(self, key: RegisteredKey) -> None:
+        """Writes the key again, with the same lease, whenever somebody has changed or deleted it."""
+        while True:
+            await self._wait_for_key_change(key.revision)
+            self._begin_gap()
+            while self._create_revision is None:
+                await asyncio.sleep(RETRY_DELAY)
+                try:
+                    key = await self._put_key(key.holder)
+                except Failure as failure:
+                    if not failure.is_transient:
+                        raise
 
     async def _wait_for_key_change(self, revision: int) -> None:
         request = key_request("GET", self._key).with_query(wait=format_duration(LONG_POLL_WAIT), format="json")
@@ -223,64 +240,9 @@ class Registrar:
                 if (await self._transport.send_once(request)).status != 304:
                     return
             except Failure as failure:
-                if failure.kind is Kind.NOT_FOUND:
+                if failure.is_gone:
                     return
                 await asyncio.sleep(RETRY_DELAY_MAX)
-
-    async def _hold(self, key: RegisteredKey) -> None:
-        """Holds the lease until the key has to be written again."""
-        request = Request("POST", f"/v1/leases/{key.lease}/hold", is_like_read=True)
-        try:
-            try:
-                stream = await self._transport.open_stream(request.with_query(renew="false"), self._ttl / 3)
-            except Failure as failure:
-                if not failure.refuses_parameter("renew"):
-                    raise
-                # A member of release 0.2.0 always renews by itself.
-                with contextlib.closing(await self._transport.open_stream(request, self._ttl / 3)) as stream:
-                    await self._read_hold(stream, key, member_renews=True)
-            else:
-                with contextlib.closing(stream):
-                    await race(self._read_hold(stream, key, member_renews=False), self._renew(key))
-        except asyncio.TimeoutError:
-            self._transport.leave(self._transport.current)
-        except Failure as failure:
-            if failure.kind is Kind.NOT_FOUND:
-                self.presence.deadline.end()
-            raise
-
-    async def _read_hold(self, stream: Stream, key: RegisteredKey, member_renews: bool) -> None:
-        previous = None
-        while True:
-            # The last third is left for switching to another member. Our own renewals switch by themselves, and
-            # closing the stream would revoke a lease that is still alive.
-            async with time_limit((previous or now()) + self._ttl * 2 / 3 - now() if member_renews else None):
-                line = await stream.read_line()
-            if line.get("code"):
-                if line["code"] == "lease-not-found":
-                    self.presence.deadline.end()
-                return
-            if member_renews and line.get("ttl_ms"):
-                # The member has renewed at some time since its last line.
-                if previous:
-                    self._record_presence(key, previous)
-                previous = now()
-
-    async def _renew(self, key: RegisteredKey) -> None:
-        """Returns if no renewal has succeeded for a whole TTL."""
-        request, interval = Request("POST", f"/v1/leases/{key.lease}/keepalive"), self._ttl / 3
-        renewed = now()
-        await sleep_until(renewed + interval)
-        while now() < renewed + self._ttl:
-            try:
-                renewed = (await self._transport.send(request, self._transport.patience(max(interval, 1)))).sent
-            except Failure as failure:
-                if failure.kind in (Kind.DENIED, Kind.NOT_FOUND):
-                    raise
-                await asyncio.sleep(RETRY_DELAY)
-            else:
-                self._record_presence(key, renewed)
-                await sleep_until(renewed + interval)
 
     async def _send(self, request: Request) -> Json:
         return (await self._transport.send(request, ONE_ROUND)).json

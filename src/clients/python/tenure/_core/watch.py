@@ -5,6 +5,7 @@ every few seconds, and leaves a member that does not get there.
 
 Invariants: a watch starts no earlier than the cluster's revision when it was opened. Each revision and each snapshot is
 delivered once and whole, however often the connection breaks. Compaction gives an error or a snapshot, never a gap.
+So does another store at the same address.
 """
 
 from __future__ import annotations
@@ -26,13 +27,17 @@ from .timing import Signal, now, race, time_limit
 # A member sends a bookmark twice in this time.
 PROBE_INTERVAL = 2.0
 PROBE_TIMEOUT = 10.0
-SILENCE_MAX = 20.0
+SILENCE_MAX = 10.0
 OPEN_TIMEOUT_FIRST, OPEN_TIMEOUT_MAX = 2.0, 10.0
 PAUSE_FIRST, PAUSE_MAX = 0.1, 2.0
 # How many revisions may wait for the program before the connection is no longer read.
 BACKLOG_MAX = 32
 
 Deliver = Callable[[Revision], Awaitable[None]]
+
+
+class StoreReplaced(Exception):
+    """The watch's position belongs to another history."""
 
 
 class Follower:
@@ -54,6 +59,9 @@ class Follower:
         self._probe_request = Request("GET", "/v1/kv", {"start": start, "end": start + b"\0", "count_only": True})
         # The revision up to which everything has been delivered.
         self._after = after
+        self._store: str | None = None
+        # A revision that this store is known to have had. The program's `after` may lie in the future.
+        self._reached = 0
         self._stream: Stream | None = None
         self._is_delivering = False
         self._pause, self._open_timeout = PAUSE_FIRST, OPEN_TIMEOUT_FIRST
@@ -63,15 +71,31 @@ class Follower:
         try:
             await self._open()
             on_open()
-            await race(self._follow(deliver), self._probe())
+            while True:
+                try:
+                    await race(self._follow(deliver), self._probe())
+                except StoreReplaced:
+                    self._start_over()
         finally:
             self._disconnect()
+
+    def _start_over(self) -> None:
+        reason = "the store was replaced or set back, so the watch's revision is not in its history"
+        if not self._initial:
+            raise Failure(Kind.COMPACTED, reason, {"code": "compacted", "status": 410})
+        if self._freshness:
+            self._freshness.record_outage(reason)
+        self._disconnect()
+        self._after = self._store = self._unreached = None
+        self._reached, self._is_delivering, self._pause = 0, False, PAUSE_FIRST
+        self._request = self._request.with_query(min_revision=None)
 
     async def _open(self) -> None:
         patience = self._transport.patience()
         while True:
             self._unreached = await self._transport.send(self._probe_request, patience)
-            self._request = self._request.with_query(min_revision=self._unreached.json["revision"])
+            self._reached = self._unreached.json["revision"]
+            self._request = self._request.with_query(min_revision=self._reached)
             try:
                 return await self._connect()
             except Failure as failure:
@@ -84,6 +108,10 @@ class Follower:
         request = self._request.with_query(initial=self._initial, after=self._after)
         self._stream = await self._transport.open_stream(request, timeout)
         self._open_timeout = OPEN_TIMEOUT_FIRST
+        self._store = self._store or self._stream.store
+        if self._stream.store not in (None, self._store):
+            self._disconnect()
+            raise StoreReplaced
         # Resume from where the first stream started, even if it breaks before it sends anything.
         if not self._initial and self._after is None:
             self._after = self._stream.revision
@@ -106,9 +134,11 @@ class Follower:
                 self._disconnect()
                 self._transport.leave(self._transport.current)
             except Failure as failure:
-                can_renew = self._transport.authorization.can_recover_from(failure)
+                # A restore ends the streams of all users. Only a new one tells whether the credentials still work.
+                was_logged_out = self._stream is not None and failure.status == 401
+                can_renew = was_logged_out or self._transport.authorization.can_recover_from(failure)
                 self._disconnect()
-                if failure.kind is not Kind.UNAVAILABLE and not failure.problem.get("retryable") and not can_renew:
+                if not failure.is_transient and not failure.problem.get("retryable") and not can_renew:
                     raise
 
     async def _read(self, stream: Stream, deliver: Deliver) -> None:
@@ -126,21 +156,26 @@ class Follower:
                     whole, changes = Revision(line["revision"], False, changes), []
             elif kind == "synced":
                 whole, snapshot = Revision(line["revision"], True, snapshot), []
-            elif kind == "bookmark":
+            elif kind == "bookmark" and line["revision"] > (self._after or 0):
                 self._after = line["revision"]
+                self._reached = max(self._reached, line["revision"])
             elif kind == "reset":
                 # There is no revision to resume from until the snapshot is complete.
                 self._after, self._initial, snapshot = None, True, []
             if whole:
+                self._reached = whole.number if whole.is_snapshot else max(self._reached, whole.number)
                 self._after, self._is_delivering = whole.number, True
                 await deliver(whole)
                 self._is_delivering = False
             self._confirm_if_reached()
 
     def _confirm_if_reached(self) -> None:
-        """A bookmark alone confirms nothing, because a member that is cut off sends them too."""
+        """A bookmark alone confirms nothing, because a member before 0.6.0 also sends them while it is cut off.
+
+        Nor does a probe without a stream, because it may come from another store.
+        """
         probe, position = self._unreached, None if self._is_delivering else self._after
-        if self._freshness and probe and position is not None and position >= probe.json["revision"]:
+        if self._freshness and self._stream and probe and position is not None and position >= probe.json["revision"]:
             self._unreached = None
             self._freshness.confirm(probe.sent)
 
@@ -149,6 +184,7 @@ class Follower:
         lagged_at = None
         while True:
             await asyncio.sleep(PROBE_INTERVAL)
+            reached = self._reached
             try:
                 async with time_limit(PROBE_TIMEOUT):
                     probe = await self._transport.send(self._probe_request, ONE_ROUND)
@@ -158,6 +194,8 @@ class Follower:
                     self._freshness.record_outage(str(error) or "timed out")
             else:
                 revision = probe.json["revision"]
+                if revision < min(reached, self._reached):
+                    raise StoreReplaced
                 if not self._unreached or revision <= self._unreached.json["revision"]:
                     self._unreached = probe
                 self._confirm_if_reached()

@@ -8,7 +8,7 @@ import { Held, Unavailable } from '../errors.js';
 import type { ElectOptions, SemaphoreOptions } from '../options.js';
 import { type Answer, type Cluster, ONE_ROUND, parseAnswer, type Patience, patienceFor } from './cluster.js';
 import { percentEncode, randomHex, toBytes } from './encoding.js';
-import { hasKind, isTransient, problemOf, toPublicError } from './failure.js';
+import { hasKind, isGone, isTransient, problemOf, toPublicError } from './failure.js';
 import { platform } from './platform.js';
 import { namedRequest, type Query, type Request } from './request.js';
 import {
@@ -62,6 +62,7 @@ export class Claim {
     private readonly kind: ClaimKind,
     private readonly name: string,
     private readonly options: ClaimOptions,
+    private readonly onQueued: () => void = ignore,
   ) {
     this.#ttl = parseTtl(options.ttl);
     this.#wait = parseDuration('wait', options.wait ?? Infinity);
@@ -151,6 +152,7 @@ export class Claim {
       await this.#delete(ONE_ROUND).catch(ignore);
       await this.#createByPost();
     }
+    this.onQueued();
     while (!this.#isHeld) {
       const left = until - now();
       if (left < 1) return false;
@@ -195,7 +197,7 @@ export class Claim {
         try {
           await this.#renew(deadline.signal, this.#patienceUntil(this.#safeUntil));
         } catch (error) {
-          if (hasKind(error, 'not-found') || problemOf(error)?.code === 'claim-lost') return;
+          if (isGone(error) || problemOf(error)?.code === 'claim-lost') return;
           this.#nextRenewal = now() + this.#ttl / 10;
         }
       } while (deadline.extend(beforeExpiry(this.#safeUntil, this.#ttl)));

@@ -16,6 +16,8 @@ import { abortable, ignore, Notifier, now, runTask, schedule, Task, TIMED_OUT } 
 import { createTransport } from './tls.js';
 
 const HEDGE_DELAY_MS = 1000;
+/** One endpoint may be a load balancer, so a slow request is hedged as if there were at least this many. */
+const MEMBERS_ASSUMED = 3;
 /** The pause after every endpoint has failed once. It doubles up to the hedge delay. */
 const ROUND_PAUSE_MS = 50;
 /** Extra time after the timeout, so that the member's more precise error can arrive first. */
@@ -26,7 +28,7 @@ const TEXT_LENGTH_MAX = 385 << 20;
 export interface Patience {
   /** How long an attempt may take, on top of the request's `wait`, before the next one starts. */
   hedgeAfter: number;
-  /** When to give up. Without it, each endpoint is tried once. */
+  /** When to give up. Without it, each endpoint is tried once, apart from hedging. */
   until?: number;
 }
 
@@ -67,6 +69,7 @@ export class Stream {
   #unfinished = '';
 
   constructor(
+    readonly endpoint: string,
     readonly head: Incoming,
     private readonly fail: (why: string) => Failure,
   ) {}
@@ -139,6 +142,8 @@ export class Cluster {
   readonly #closing = new AbortController();
   readonly #background = new Set<Promise<unknown>>();
   readonly #warnedEndpoints = new Set<string>();
+  /** Their next request gets a new connection, so that a load balancer can choose another member. */
+  readonly #suspectEndpoints = new Set<string>();
   #closed: Promise<void> | undefined;
   /** The endpoint to try first, normally the last one that responded. */
   #current = 0;
@@ -162,6 +167,10 @@ export class Cluster {
 
   get hasTokenFunction(): boolean {
     return typeof this.#authorization === 'function';
+  }
+
+  get hasFixedToken(): boolean {
+    return typeof this.#authorization === 'string' && this.#authorization.startsWith('Bearer ');
   }
 
   /** `extra` is the argument after the options, for calls that a program might expect to take a callback there. */
@@ -205,6 +214,7 @@ export class Cluster {
   }
 
   switchToNextEndpoint(): void {
+    this.#suspectEndpoints.add(this.#endpoint(this.#current));
     this.#current = (this.#current + 1) % this.#endpoints.length;
   }
 
@@ -248,11 +258,12 @@ export class Cluster {
           }
           continue;
         }
-        // One more than there are endpoints, so that a single proxy in front of several members is asked again.
-        const mayStart = running <= count && (until !== undefined || started < count);
+        const members = running > 0 ? Math.max(count, MEMBERS_ASSUMED) : count;
+        const mayStart = running <= members && (until !== undefined || started < members);
         if (task.signal.aborted || now() >= (until ?? Infinity) || (!mayStart && running === 0)) break;
         if (mayStart && now() >= nextStart) {
           const index = (first + started++) % count;
+          if (running > 0 && started > count) this.#suspectEndpoints.add(this.#endpoint(index));
           running += 1;
           nextStart = now() + (request.wait ?? 0) + hedgeAfter;
           void this.#exchange(index, request, task.signal)
@@ -289,9 +300,10 @@ export class Cluster {
     return this.#failOver(request, signal, (index) => this.#exchange(index, request, signal));
   }
 
-  /** Like `sendOnce`, for a response without an end. The caller must abort the signal. */
-  openStream(request: Request, signal: AbortSignal): Promise<Stream> {
-    return this.#failOver(request, signal, (index) => this.#open(index, { ...request, wait: Infinity }, signal));
+  /** Like `sendOnce`, for a response without an end, or only at `endpoint`. The caller must abort the signal. */
+  openStream(request: Request, signal: AbortSignal, endpoint?: string): Promise<Stream> {
+    const open = (index: number) => this.#open(index, { ...request, wait: Infinity }, signal);
+    return endpoint ? open(this.#endpoints.indexOf(endpoint)) : this.#failOver(request, signal, open);
   }
 
   async #failOver<T>(
@@ -362,12 +374,14 @@ export class Cluster {
         body,
         signal,
         isLong: Boolean(request.wait),
+        needsNewConnection: this.#suspectEndpoints.delete(endpoint),
       });
     } catch (error) {
       if (error instanceof NotSent) throw new Failure('unavailable', `cannot reach ${endpoint}: ${error.message}`);
       throw fail(describeError(error));
     }
-    const stream = new Stream(head, fail);
+    const stream = new Stream(endpoint, head, fail);
+    if (head.status === 503) this.#suspectEndpoints.add(endpoint);
     if ((head.status >= 200 && head.status < 300) || (head.status === 304 && 'if-none-match' in headers)) return stream;
     // The status already gives the outcome. A truncated body only loses the explanation.
     const text = await runTask([], now() + GRACE_MS, (limit) => abortable(stream.readAll(), limit)).catch(() => '');

@@ -121,6 +121,11 @@ export function problemOf(error: unknown): Problem | undefined {
   return error instanceof Failure ? error.problem : undefined;
 }
 
+/** Whether a member says that the thing does not exist. A proxy that has lost its routes also answers 404. */
+export function isGone(error: unknown): boolean {
+  return hasKind(error, 'not-found') && Boolean(error.problem?.code);
+}
+
 /** Whether the same request may succeed later. */
 export function isTransient(error: unknown): boolean {
   return hasKind(error, 'unavailable') || hasKind(error, 'unknown') || (problemOf(error)?.status ?? 0) >= 500;

@@ -16,6 +16,8 @@ export interface Outgoing {
   body: Uint8Array | undefined;
   /** The member may keep the connection busy for long. */
   isLong: boolean;
+  /** The endpoint's idle connections may lead to a member that cannot serve. `fetch` has no way to avoid them. */
+  needsNewConnection: boolean;
   /** Ends the exchange. The caller always aborts it in the end. */
   signal: AbortSignal;
 }
@@ -23,6 +25,8 @@ export interface Outgoing {
 export interface Incoming {
   status: number;
   header(name: string): string | undefined;
+  /** Returns the socket's own `IP:PORT`. `fetch` does not tell it. */
+  localAddress?(): string;
   /** Returns the next chunk, or `undefined` at the end. */
   read(): Promise<Uint8Array | undefined>;
 }

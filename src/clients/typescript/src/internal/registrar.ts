@@ -1,19 +1,18 @@
 // Keeps a service instance in the store.
 //
-// Invariants: its key is attached to a lease that this process renews, and that a member revokes when our stream closes.
-// So the key disappears however this process ends. It is written only if it is free, is ours, or belongs to a process
-// that is known to be dead.
+// Invariants: its key is attached to a lease that is tied to this process, so it disappears however this process ends.
+// It is written only if it is free, is ours, or belongs to a process that is known to be dead.
 
 import { Held } from '../errors.js';
 import { decodeInstance, instanceKey, parseAddress } from '../instance.js';
 import type { JsonEntry } from '../keys.js';
 import type { RegisterOptions } from '../options.js';
-import { type Cluster, ONE_ROUND, parseAnswer, patienceFor, type Stream } from './cluster.js';
-import { Failure, hasKind, isTransient, problemOf, Redirected } from './failure.js';
+import { type Cluster, ONE_ROUND, parseAnswer } from './cluster.js';
+import { hasKind, isGone, isTransient, problemOf, Redirected } from './failure.js';
+import { Holder, RETRY_DELAY_MAX_MS, RETRY_DELAY_MS } from './holder.js';
 import { platform } from './platform.js';
 import { asWrite, keyRequest, type Request, withJsonBody } from './request.js';
 import {
-  abortable,
   beforeExpiry,
   Deadline,
   formatDuration,
@@ -25,14 +24,12 @@ import {
   runTask,
   sleep,
   Task,
-  TIMED_OUT,
 } from './time.js';
 
 /** A member notices within this time that the host of a lease's holder has vanished. */
 const DEAD_HOST_MS = 15_000;
-const LONG_POLL_MS = 60_000;
-const RETRY_DELAY_MS = 200;
-const RETRY_DELAY_MAX_MS = 2000;
+/** A member that is cut off hides a change of the key for this long. */
+const LONG_POLL_MS = 10_000;
 const REVOKE_TIMEOUT_MS = 2000;
 /** How many of our leases to remember, since the key may still be attached to one of them. */
 const OWN_LEASES_MAX = 16;
@@ -44,9 +41,8 @@ export interface Presence {
 }
 
 interface RegisteredKey {
-  lease: string;
+  holder: Holder;
   revision: number;
-  createRevision: number;
 }
 
 export class Registrar {
@@ -57,6 +53,9 @@ export class Registrar {
   readonly #ttl: number;
   readonly #wait: number | undefined;
   readonly #ownLeases: string[] = [];
+  /** This is unset while the key is not known to be ours, so that a renewal does not end the gap. */
+  #createRevision: number | undefined;
+  #lastWarning = '';
 
   constructor(
     private readonly cluster: Cluster,
@@ -96,7 +95,7 @@ export class Registrar {
       try {
         const result = (await this.#fetchForeignEntry(signal)) ?? (await this.#grantAndPut(signal));
         signal.throwIfAborted();
-        if ('createRevision' in result) return result;
+        if ('holder' in result) return result;
         await this.#waitForName(result, began, signal);
         lastWaitEnded = now();
       } catch (error) {
@@ -175,21 +174,28 @@ export class Registrar {
       signal,
     )) as { id: string };
     if (this.#ownLeases.push(lease) > OWN_LEASES_MAX) this.#ownLeases.shift();
+    const holder = new Holder(this.cluster, lease, this.#ttl, sent);
+    holder.onRenewal = () => this.#recordPresence(holder);
+    holder.onFailure = (error) => this.#warnOnce(error);
+    return this.#put(holder, signal);
+  }
+
+  async #put(holder: Holder, signal: AbortSignal): Promise<RegisteredKey | JsonEntry> {
+    const { lease } = holder;
     let replaced: JsonEntry | null | undefined;
     for (;;) {
       const put = keyRequest('PUT', '/v1/kv/', this.key, { lease, cas: replaced?.mod_revision ?? 0 });
       try {
         const { revision } = (await this.#send(withJsonBody(put, this.value), signal)) as { revision: number };
-        const createRevision = replaced?.create_revision ?? revision;
-        this.#recordPresence(createRevision, sent);
-        return { lease, revision, createRevision };
+        signal.throwIfAborted();
+        this.#createRevision = replaced?.create_revision ?? revision;
+        this.#recordPresence(holder);
+        return { holder, revision };
       } catch (error) {
         const problem = problemOf(error);
         if (problem?.code !== 'precondition-failed') throw error;
         replaced = problem.current;
-        if (replaced && this.#owns(replaced)) continue;
-        this.presence.deadline.end();
-        if (replaced) {
+        if (replaced && !this.#owns(replaced)) {
           await this.#revoke(lease);
           return replaced;
         }
@@ -197,9 +203,20 @@ export class Registrar {
     }
   }
 
-  #recordPresence(createRevision: number, renewed: number): void {
-    const until = beforeExpiry(renewed + this.#ttl, this.#ttl);
-    if (this.presence.createRevision === createRevision && this.presence.deadline.extend(until)) return;
+  #warnOnce(error: unknown): void {
+    if (String(error) !== this.#lastWarning) this.cluster.warn(`${this.name} cannot be registered for now`, error);
+    this.#lastWarning = String(error);
+  }
+
+  #beginGap(): void {
+    this.#createRevision = undefined;
+    this.presence.deadline.end();
+  }
+
+  #recordPresence({ renewedAt }: Holder): void {
+    this.#lastWarning = '';
+    const [createRevision, until] = [this.#createRevision, beforeExpiry(renewedAt + this.#ttl, this.#ttl)];
+    if (createRevision === undefined || this.presence.deadline.extend(until)) return;
     this.presence.deadline.end();
     this.presence = { createRevision, deadline: new Deadline(until) };
     this.changes.notify();
@@ -213,7 +230,7 @@ export class Registrar {
       try {
         if ((await this.cluster.sendOnce(request, signal)).status !== 304) return;
       } catch (error) {
-        if (hasKind(error, 'not-found')) return;
+        if (isGone(error)) return;
         await sleep(RETRY_DELAY_MAX_MS, signal);
       }
     }
@@ -221,22 +238,18 @@ export class Registrar {
 
   async #keepRegistered(first: RegisteredKey, signal: AbortSignal): Promise<never> {
     let pause = RETRY_DELAY_MS;
-    let lastWarning = '';
     for (let key: RegisteredKey | undefined = first; ; key = undefined) {
       const began = now();
       try {
         const result = key ?? (await this.#grantAndPut(signal));
-        if ('createRevision' in result) {
-          await this.#hold(result, signal);
-          lastWarning = '';
-        } else if (!result.lease || (await this.#checkHolder(result.lease, signal)).isAlive !== false) {
+        const other = 'holder' in result ? await this.#hold(result, signal) : result;
+        if (other && (!other.lease || (await this.#checkHolder(other.lease, signal)).isAlive !== false)) {
           this.cluster.warn(`${this.name} is not registered`, 'another instance has the name');
-          await this.#waitForChange(result.mod_revision, signal);
+          await this.#waitForChange(other.mod_revision, signal);
         }
       } catch (error) {
         signal.throwIfAborted();
-        if (String(error) !== lastWarning) this.cluster.warn(`${this.name} cannot be registered for now`, error);
-        lastWarning = String(error);
+        if (problemOf(error)?.code !== 'lease-not-found') this.#warnOnce(error);
       }
       // Retry at once after a long-lived attempt. Otherwise back off.
       const wasShort = now() - began <= RETRY_DELAY_MAX_MS;
@@ -245,79 +258,28 @@ export class Registrar {
     }
   }
 
-  /** Keeps the key's lease until the key has to be written again. */
-  async #hold(key: RegisteredKey, parent: AbortSignal): Promise<void> {
-    const isGone = await runTask([parent], Infinity, (signal) =>
-      Promise.race([this.#holdLease(key, signal), this.#waitForChange(key.revision, signal).then(() => true)]),
-    );
-    if (isGone) this.presence.deadline.end();
+  /** Returns when the lease is gone, or with the entry of another instance that has taken the name. */
+  #hold(key: RegisteredKey, parent: AbortSignal): Promise<JsonEntry | undefined> {
+    return runTask([parent], Infinity, (signal) =>
+      Promise.race([key.holder.tieToProcess(signal).then(ignore), this.#keepKey(key, signal)]),
+    ).finally(() => this.#beginGap());
   }
 
-  /** Returns true if the lease has ended, and false if only its renewals have stopped. */
-  async #holdLease(key: RegisteredKey, signal: AbortSignal): Promise<boolean> {
-    const hold: Request = { method: 'POST', path: `/v1/leases/${key.lease}/hold` };
-    let renewsItself = false;
-    const open = async () => {
-      try {
-        return await this.cluster.openStream({ ...hold, query: { renew: 'false' } }, signal);
-      } catch (error) {
-        if (problemOf(error)?.parameter !== 'renew') throw error;
-        // A member of release 0.2.0 always renews the lease itself.
-        renewsItself = true;
-        return this.cluster.openStream(hold, signal);
-      }
-    };
-    let stream: Stream | undefined;
-    try {
-      const opened = (stream = await runTask([signal], now() + this.#ttl / 3, (limit) => abortable(open(), limit)));
-      return await ((renewsItself as boolean)
-        ? this.#readHold(opened, key, signal)
-        : Promise.race([this.#readHold(opened, undefined, signal), this.#keepRenewing(key, signal)]));
-    } catch (error) {
-      if (error === TIMED_OUT) this.cluster.switchToNextEndpoint();
-      else if (hasKind(error, 'not-found')) return true;
-      else if (!stream || !(error instanceof Failure)) throw error;
-      return false;
-    }
-  }
-
-  /** Reads the stream until it reports an end. With `key`, its lines count as renewals. */
-  async #readHold(stream: Stream, key: RegisteredKey | undefined, signal: AbortSignal): Promise<boolean> {
-    let previous = now();
+  /** Writes the key again, with the same lease, whenever somebody has changed or deleted it. */
+  async #keepKey({ holder, revision }: RegisteredKey, signal: AbortSignal): Promise<JsonEntry> {
     for (;;) {
-      // The last third of the TTL is left for switching to another member.
-      const until = key ? previous + (this.#ttl * 2) / 3 : Infinity;
-      const line = (await runTask([signal], until, (limit) => abortable(stream.readLine(), limit))) as {
-        code?: string;
-        ttl_ms?: number;
-      };
-      if (line.code) return line.code === 'lease-not-found';
-      if (key && line.ttl_ms) {
-        // The member has renewed at some time since its last line.
-        this.#recordPresence(key.createRevision, previous);
-        previous = now();
-      }
-    }
-  }
-
-  /** The end of the lease is left for the stream to report. Renewals switch members by themselves. */
-  async #keepRenewing(key: RegisteredKey, parent: AbortSignal): Promise<never> {
-    const request: Request = { method: 'POST', path: `/v1/leases/${key.lease}/keepalive`, isRead: true };
-    const interval = this.#ttl / 3;
-    for (;;) {
-      const { sent } = await runTask([parent], now() + this.#ttl, async (signal) => {
-        for (let pause = interval; ;) {
-          await sleep(pause, signal);
-          try {
-            return await this.cluster.sendRepeatedly(request, signal, patienceFor(Math.max(interval, 1000)));
-          } catch (error) {
-            if (hasKind(error, 'denied')) throw error;
-            pause = hasKind(error, 'not-found') ? interval : RETRY_DELAY_MS;
-          }
+      await this.#waitForChange(revision, signal);
+      this.#beginGap();
+      while (this.#createRevision === undefined) {
+        await sleep(RETRY_DELAY_MS, signal);
+        try {
+          const result = await this.#put(holder, signal);
+          if (!('holder' in result)) return result;
+          revision = result.revision;
+        } catch (error) {
+          if (!isTransient(error)) throw error;
         }
-      });
-      parent.throwIfAborted();
-      this.#recordPresence(key.createRevision, sent);
+      }
     }
   }
 }

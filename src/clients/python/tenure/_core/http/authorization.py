@@ -22,6 +22,10 @@ class Authorization:
         """Whether a token was refused that the program's function may yet replace."""
         return failure.status == 401 and callable(self._source)
 
+    @property
+    def is_fixed_token(self) -> bool:
+        return isinstance(self._source, str) and self._source.startswith("Bearer ")
+
     async def headers(self) -> dict[str, str]:
         if not callable(source := self._source):
             return {"Authorization": source} if source else {}

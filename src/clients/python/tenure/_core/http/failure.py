@@ -82,6 +82,11 @@ class Failure(Exception):
         return self.kind in (Kind.UNAVAILABLE, Kind.OUTCOME_UNKNOWN) or self.status >= 500
 
     @property
+    def is_gone(self) -> bool:
+        """Whether a member says that the thing does not exist. A proxy that has lost its routes also answers 404."""
+        return self.kind is Kind.NOT_FOUND and bool(self.code)
+
+    @property
     def is_result_of_write(self) -> bool:
         """Other refusals say nothing about an earlier attempt of the same write."""
         return self.kind in (Kind.NOT_FOUND, Kind.REJECTED)

@@ -1,4 +1,4 @@
-"""Sends requests, and decides when to fail over. This is the only module that knows the HTTP library.
+"""Sends requests, and decides when to fail over. Only this module and its pool know the HTTP library.
 
 A slow attempt is not cancelled. Another one starts beside it, and the first answer wins. So a paused member costs only
 a short delay, and a cluster that is slow everywhere still gets its time.
@@ -28,11 +28,14 @@ from ..native import get_original
 from ..timing import cancel, now, time_limit
 from .authorization import Authorization
 from .failure import Failure, Kind, Redirected
+from .pool import Pool
 from .request import Request
 from .settings import Settings
 from .tls import TlsFiles
 
 HEDGE_DELAY = 1.0
+# One endpoint may be a load balancer, so a slow request is hedged as if there were at least this many.
+MEMBERS_ASSUMED = 3
 # The pause after every endpoint has failed once. It doubles up to the hedge delay.
 ROUND_PAUSE = 0.05
 # No endpoint is tried again with less time left. An attempt that the timeout cuts off makes a write's outcome unknown.
@@ -40,6 +43,7 @@ RETRY_TIME_MIN = 0.1
 # Extra time after the timeout, so that the member's more precise error can arrive first.
 GRACE = 1.0
 CONNECT_TIMEOUT = 2.0
+KEEPALIVE_IDLE = 30
 # aiohttp warns about larger bodies unless they come as a file.
 INLINE_BYTES_MAX = 1 << 20
 # An entry of the largest request (64 MiB) with every byte escaped, plus its field names.
@@ -50,7 +54,7 @@ LINE_BYTES_MAX = 385 << 20
 class Patience:
     # How long an attempt may take, on top of the request's `wait`, before the next one starts.
     hedge_after: float = HEDGE_DELAY
-    # When to give up. Infinity tries each endpoint once.
+    # When to give up. Infinity tries each endpoint once, apart from hedging.
     until: float = math.inf
 
 
@@ -95,9 +99,19 @@ class Stream:
     """An answer of one JSON object per line."""
 
     def __init__(self, endpoint: str, response: aiohttp.ClientResponse) -> None:
-        self._endpoint, self._response, self._buffer = endpoint, response, bytearray()
+        self.endpoint, self._response, self._buffer = endpoint, response, bytearray()
         revision = response.headers.get("Tenure-Revision", "")
         self.revision = int(revision) if revision.isdecimal() else None
+        self.store = response.headers.get("Tenure-Store")
+        self.client_address = response.headers.get("Tenure-Client-Address")
+
+    def is_direct(self) -> bool:
+        """Whether the member sees this very socket as its peer."""
+        connection = self._response.connection
+        if not (connection and connection.transport and (local := connection.transport.get_extra_info("sockname"))):
+            return False
+        host = local[0].partition("%")[0].removeprefix("::ffff:")
+        return self.client_address in (f"{host}:{local[1]}", f"[{host}]:{local[1]}")
 
     async def read_line(self) -> Json:
         """Raises a failure at the end too, because these streams end only when their member goes away."""
@@ -108,13 +122,13 @@ class Stream:
                 continue
             searched = len(self._buffer)
             if searched > LINE_BYTES_MAX:
-                raise Failure(Kind.OTHER, f"{self._endpoint} has sent a line of more than {LINE_BYTES_MAX} bytes")
-            with classifying_errors(self._endpoint, True):
+                raise Failure(Kind.OTHER, f"{self.endpoint} has sent a line of more than {LINE_BYTES_MAX} bytes")
+            with classifying_errors(self.endpoint, True):
                 chunk = b"" if self._response.content.at_eof() else await self._response.content.readany()
             if not chunk:
-                raise Failure.from_silence(self._endpoint, True, "the stream has ended")
+                raise Failure.from_silence(self.endpoint, True, "the stream has ended")
             self._buffer += chunk
-        line = parse_answer(self._endpoint, self._buffer[:end])
+        line = parse_answer(self.endpoint, self._buffer[:end])
         del self._buffer[: end + 1]
         if line.get("type") == "problem":
             raise Failure.from_problem(line.get("problem", line), True)
@@ -129,6 +143,10 @@ class Transport:
         def create_socket(address: Any) -> socket.socket:
             created: socket.socket = get_original("socket", "socket")(*address[:3])
             on_socket(created)
+            # A stream without a time limit would otherwise never notice that its member's host has vanished.
+            with contextlib.suppress(OSError, AttributeError):
+                created.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+                created.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE)
             return created
 
         self.timeout, self._settings, self._endpoints = settings.timeout, settings, settings.endpoints
@@ -136,9 +154,9 @@ class Transport:
         self.current = 0
         self._warned_endpoints: set[str] = set()
         self.authorization = Authorization(settings.authorization)
-        connector = aiohttp.TCPConnector(limit=0, socket_factory=create_socket, resolver=aiohttp.ThreadedResolver())
+        self._pool = Pool(limit=0, socket_factory=create_socket, resolver=aiohttp.ThreadedResolver())
         self._session = aiohttp.ClientSession(
-            connector=connector,
+            connector=self._pool,
             skip_auto_headers=("Content-Type", "Accept-Encoding"),
             cookie_jar=aiohttp.DummyCookieJar(),
             timeout=aiohttp.ClientTimeout(connect=min(self.timeout, CONNECT_TIMEOUT)),
@@ -150,6 +168,7 @@ class Transport:
 
     def leave(self, index: int) -> None:
         """Starts later requests elsewhere, unless another endpoint has answered since."""
+        self._pool.retire(self._endpoints[index])
         if self.current == index:
             self.current = (index + 1) % len(self._endpoints)
 
@@ -184,6 +203,8 @@ class Transport:
                 self._warned_endpoints.add(endpoint)
                 logging.getLogger("tenure").warning("%s", message)
             raise Redirected(message)
+        if response.status == 503:
+            self._pool.retire(endpoint)
         failure = await read_refusal(endpoint, request, response)
         if request.legacy_path and failure.refuses_parameter("name_encoding"):
             legacy = replace(request.with_query(name_encoding=None), path=request.legacy_path, legacy_path=None)
@@ -220,14 +241,17 @@ class Transport:
         assert failure
         raise failure
 
-    async def open_stream(self, request: Request, timeout: float) -> Stream:
+    async def open_stream_at(self, endpoint: str, request: Request) -> Stream:
+        return Stream(endpoint, await self._open(endpoint, request))
+
+    async def open_stream(self, request: Request, timeout: float | None) -> Stream:
         """Tries each endpoint once. It gives up after one has been silent for `timeout`, and leaves that one."""
         failure = None
         for index in self._round():
             endpoint = self._endpoints[index]
             try:
                 async with time_limit(timeout):
-                    response = await self._open(endpoint, request)
+                    stream = await self.open_stream_at(endpoint, request)
             except asyncio.TimeoutError:
                 self.leave(index)
                 raise Failure.from_silence(endpoint, True, "timed out") from None
@@ -237,7 +261,7 @@ class Transport:
                 failure = more_telling(failure, error)
             else:
                 self.current = index
-                return Stream(endpoint, response)
+                return stream
         assert failure
         raise failure
 
@@ -280,12 +304,15 @@ class Transport:
                         pause = min(pause * 2, max(patience.hedge_after, ROUND_PAUSE))
                     continue
                 may_retry = max(next_start, now()) + RETRY_TIME_MIN < patience.until < math.inf
-                # One more than there are endpoints, so that a single proxy in front of several members is asked again.
-                may_start = len(running) <= len(order) and (started < len(order) or may_retry)
+                may_hedge = bool(running) and started < MEMBERS_ASSUMED and patience.until == math.inf
+                has_room = len(running) <= max(len(order), MEMBERS_ASSUMED)
+                may_start = has_room and (started < len(order) or may_retry or may_hedge)
                 if now() >= patience.until or not (may_start or running or patience.until < math.inf):
                     break
                 if may_start and now() >= next_start:
                     index = order[started % len(order)]
+                    if index in running.values():
+                        self._pool.retire(self._endpoints[index])
                     running[asyncio.ensure_future(self._attempt(index, request))] = index
                     started, next_start = started + 1, now() + request.wait + patience.hedge_after
                 left = min(patience.until, next_start if may_start else now() + HEDGE_DELAY) - now()

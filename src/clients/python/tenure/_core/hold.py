@@ -1,0 +1,120 @@
+"""Renews one lease, and can tie it to this process. It must not know which keys are attached.
+
+A member revokes the lease when an *armed* stream closes and no renewal follows. Only a direct connection is armed,
+because a proxy that restarts closes the stream and also keeps the renewals out.
+
+Invariants: only a member's word that the lease is gone ends the holding. An armed stream is never closed while the
+lease is wanted, even before its answer: its member could notice that much later, between two ordinary renewals.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+from typing import Callable
+
+from .engine import log
+from .http.failure import Failure
+from .http.request import Request
+from .http.transport import HEDGE_DELAY, Patience, Stream, Transport
+from .timing import Signal, now, race, sleep_until, time_limit
+
+# A member sends a line every five seconds.
+SILENCE_MAX = 6.0
+# A member waits 1.5 seconds for a renewal after it has lost an armed stream.
+URGENT_INTERVAL, URGENT_PERIOD = 0.4, 2.0
+RETRY_DELAY, RETRY_DELAY_MAX = 0.2, 2.0
+
+
+class Holder:
+    def __init__(
+        self, transport: Transport, lease: str, ttl: float, renewed: float, on_renewal: Callable[[float], object]
+    ) -> None:
+        self._transport, self.lease, self._ttl, self._on_renewal = transport, lease, ttl, on_renewal
+        # When the last acknowledged renewal was sent.
+        self.renewed = renewed
+        # When the armed stream was last heard, and when one last broke.
+        self._heard_at, self._broke_at = math.inf, -math.inf
+        self._breaks = Signal()
+
+    async def renew(self, patience: Patience) -> None:
+        request = Request("POST", f"/v1/leases/{self.lease}/keepalive", is_like_read=True)
+        answer = await self._transport.send(request, patience)
+        self.renewed = max(self.renewed, answer.sent)
+        self._on_renewal(self.renewed)
+
+    async def keep_renewing(self) -> None:
+        """Returns when the lease is gone."""
+        while True:
+            await sleep_until(self.renewed + self._ttl / 3)
+            try:
+                await self.renew(Patience(min(HEDGE_DELAY, self._ttl / 10), now() + self._ttl))
+            except Failure as failure:
+                if failure.is_gone:
+                    return
+                log.info("cannot renew the lease %s for now: %s", self.lease, failure)
+                await asyncio.sleep(min(self._ttl / 10, RETRY_DELAY_MAX))
+
+    async def tie_to_process(self) -> None:
+        """Like `keep_renewing`, but a member also revokes the lease if it can tell that this process has died."""
+        await race(self.keep_renewing(), self._keep_stream_open(), self._renew_while_urgent())
+
+    def _is_urgent(self) -> bool:
+        return now() > self._heard_at + SILENCE_MAX or now() < self._broke_at + URGENT_PERIOD
+
+    async def _renew_while_urgent(self) -> None:
+        while await self._breaks.wait_async(self._is_urgent):
+            began = now()
+            with contextlib.suppress(Failure):
+                await self.renew(Patience(URGENT_INTERVAL, began + URGENT_PERIOD))
+            await sleep_until(began + URGENT_INTERVAL)
+
+    async def _keep_stream_open(self) -> None:
+        pause = RETRY_DELAY
+        while True:
+            try:
+                with contextlib.closing(await self._open_stream()) as stream:
+                    pause = RETRY_DELAY
+                    if await self._read_end_code(stream) == "lease-not-found":
+                        return
+            except (Failure, asyncio.TimeoutError) as error:
+                if isinstance(error, Failure) and error.is_gone:
+                    return
+            if self._is_armed():
+                self._heard_at, self._broke_at = math.inf, now()
+                self._breaks.notify()
+            await asyncio.sleep(pause)
+            pause = min(pause * 2, RETRY_DELAY_MAX)
+
+    def _is_armed(self) -> bool:
+        return self._heard_at < math.inf
+
+    async def _open_stream(self) -> Stream:
+        request = Request("POST", f"/v1/leases/{self.lease}/hold", {"renew": "false"}, is_like_read=True)
+        try:
+            stream = await self._transport.open_stream(request.with_query(revoke_on_disconnect="false"), SILENCE_MAX)
+            if stream.client_address and not stream.is_direct():
+                return stream
+            stream.close()
+            self._heard_at = now()
+            # A member before 0.6.0 names no address, and revokes as soon as the stream closes.
+            armed = request.with_query(unless_renewed="true" if stream.client_address else None)
+            return await self._transport.open_stream_at(stream.endpoint, armed)
+        except Failure as failure:
+            if failure.refuses_parameter("renew"):
+                # A member of release 0.2.0 always renews by itself.
+                request = request.with_query(renew=None)
+            elif not failure.refuses_parameter("unless_renewed"):
+                raise
+        self._heard_at = now()
+        return await self._transport.open_stream(request, None)
+
+    async def _read_end_code(self, stream: Stream) -> str:
+        while True:
+            async with time_limit(None if self._is_armed() else 2 * SILENCE_MAX):
+                line = await stream.read_line()
+            if line.get("code"):
+                return str(line["code"])
+            if self._is_armed():
+                self._heard_at = now()

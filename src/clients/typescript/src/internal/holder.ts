@@ -1,0 +1,144 @@
+// Renews one lease, and can tie it to this process. It must not know which keys are attached.
+//
+// A member revokes the lease when an *armed* stream closes and no renewal follows. Only a direct connection is armed,
+// because a proxy that restarts closes the stream and also keeps the renewals out.
+//
+// Invariants: only a member's word that the lease is gone ends the holding. An armed stream is never closed while the
+// lease is wanted, even before its answer: its member could notice that much later, between two ordinary renewals.
+
+import { type Cluster, ONE_ROUND, type Patience, type Stream } from './cluster.js';
+import { isGone, problemOf } from './failure.js';
+import type { Query, Request } from './request.js';
+import { abortable, ignore, Notifier, now, runTask, sleep } from './time.js';
+
+/** A member sends a line every five seconds. */
+const SILENCE_MAX_MS = 6000;
+/** A member waits 1.5 seconds for a renewal after it has lost an armed stream. */
+const URGENT_INTERVAL_MS = 400;
+const URGENT_PERIOD_MS = 2000;
+export const RETRY_DELAY_MS = 200;
+export const RETRY_DELAY_MAX_MS = 2000;
+
+export class Holder {
+  onRenewal: () => void = ignore;
+  onFailure: (error: unknown) => void = ignore;
+  /** When the armed stream was last heard. It is infinite without one. */
+  #heardAt = Infinity;
+  #brokeAt = -Infinity;
+  readonly #breaks = new Notifier();
+
+  constructor(
+    private readonly cluster: Cluster,
+    readonly lease: string,
+    private readonly ttl: number,
+    /** When the last acknowledged renewal was sent. */
+    public renewedAt: number,
+  ) {}
+
+  async renew(signal: AbortSignal, patience?: Patience): Promise<void> {
+    const { sent } = await this.cluster.sendRepeatedly(this.#request('keepalive'), signal, patience);
+    signal.throwIfAborted();
+    this.renewedAt = Math.max(this.renewedAt, sent);
+    this.onRenewal();
+  }
+
+  /** Returns when the lease is gone. */
+  async keepRenewing(signal: AbortSignal): Promise<void> {
+    const hedgeAfter = Math.min(ONE_ROUND.hedgeAfter, this.ttl / 10);
+    for (;;) {
+      await sleep(this.renewedAt + this.ttl / 3 - now(), signal);
+      try {
+        await this.renew(signal, { hedgeAfter, until: now() + this.ttl });
+      } catch (error) {
+        signal.throwIfAborted();
+        if (isGone(error)) return;
+        this.onFailure(error);
+        await sleep(Math.min(this.ttl / 10, RETRY_DELAY_MAX_MS), signal);
+      }
+    }
+  }
+
+  /** Like `keepRenewing`, but a member also revokes the lease if it can tell that this process has died. */
+  tieToProcess(parent: AbortSignal): Promise<void> {
+    return runTask([parent], Infinity, (signal) =>
+      Promise.race([this.keepRenewing(signal), this.#keepStreamOpen(signal), this.#renewWhileUrgent(signal)]),
+    );
+  }
+
+  async #renewWhileUrgent(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      const began = now();
+      const silentAt = Math.min(this.#heardAt, began) + SILENCE_MAX_MS;
+      if (began >= silentAt || began < this.#brokeAt + URGENT_PERIOD_MS) {
+        await this.renew(signal, { hedgeAfter: URGENT_INTERVAL_MS, until: began + URGENT_PERIOD_MS }).catch(ignore);
+        await sleep(began + URGENT_INTERVAL_MS - now(), signal);
+      } else {
+        await runTask([signal], silentAt, (limit) => this.#breaks.wait(limit)).catch(ignore);
+      }
+    }
+  }
+
+  async #keepStreamOpen(parent: AbortSignal): Promise<void> {
+    for (let pause = RETRY_DELAY_MS; ; pause = Math.min(pause * 2, RETRY_DELAY_MAX_MS)) {
+      const began = now();
+      try {
+        if ((await runTask([parent], Infinity, (signal) => this.#holdStream(signal))) === 'lease-not-found') return;
+      } catch (error) {
+        if (isGone(error)) return;
+      }
+      if (this.#isArmed) {
+        [this.#heardAt, this.#brokeAt] = [Infinity, now()];
+        this.#breaks.notify();
+      }
+      if (now() > began + RETRY_DELAY_MAX_MS) pause = RETRY_DELAY_MS;
+      await sleep(pause, parent);
+    }
+  }
+
+  get #isArmed(): boolean {
+    return this.#heardAt < Infinity;
+  }
+
+  /** Returns the code with which the member has ended the stream. */
+  async #holdStream(signal: AbortSignal): Promise<string> {
+    const holdArmed = async (query: Query, endpoint?: string) => {
+      this.#heardAt = now();
+      return this.#readEndCode(await this.cluster.openStream(this.#request('hold', query), signal, endpoint), signal);
+    };
+    try {
+      const outcome = await runTask([signal], Infinity, async (unarmed) => {
+        const request = this.#request('hold', { renew: 'false', revoke_on_disconnect: 'false' });
+        const stream = await this.#limitUnlessArmed(() => this.cluster.openStream(request, unarmed), unarmed);
+        const address = stream.head.header('tenure-client-address');
+        if (address && address !== stream.head.localAddress?.()) return this.#readEndCode(stream, unarmed);
+        return { endpoint: stream.endpoint, address };
+      });
+      if (typeof outcome === 'string') return outcome;
+      // A member before 0.6.0 names no address, and revokes as soon as the stream closes.
+      return await holdArmed({ renew: 'false', unless_renewed: outcome.address && 'true' }, outcome.endpoint);
+    } catch (error) {
+      const refused = problemOf(error)?.parameter;
+      if (refused === 'unless_renewed') return holdArmed({ renew: 'false' });
+      // A member of release 0.2.0 always renews the lease itself.
+      if (refused === 'renew') return holdArmed({});
+      throw error;
+    }
+  }
+
+  async #readEndCode(stream: Stream, signal: AbortSignal): Promise<string> {
+    for (;;) {
+      const { code } = (await this.#limitUnlessArmed(() => stream.readLine(), signal)) as { code?: string };
+      if (code) return code;
+      if (this.#isArmed) this.#heardAt = now();
+    }
+  }
+
+  #limitUnlessArmed<T>(step: () => Promise<T>, signal: AbortSignal): Promise<T> {
+    const until = this.#isArmed ? Infinity : now() + 2 * SILENCE_MAX_MS;
+    return runTask([signal], until, (limit) => abortable(step(), limit));
+  }
+
+  #request(action: string, query: Query = {}): Request {
+    return { method: 'POST', path: `/v1/leases/${this.lease}/${action}`, query, isRead: true };
+  }
+}
