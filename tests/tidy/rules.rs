@@ -87,7 +87,7 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("tower", &["src/server/api/", "src/server/net/"]),
     ("tower_http", &["src/server/api/"]),
     ("hyper", &["src/server/net/", "src/server/api/"]),
-    ("hyper_util", &["src/server/net/"]),
+    ("hyper_util", &["src/server/net/", "src/clients/rust/src/internal/http/transport/mod.rs"]),
     ("http_body_util", &["src/server/net/", "src/server/api/"]),
     ("flate2", &["src/server/api/console/mod.rs"]),
     ("socket2", &["src/server/net/"]),

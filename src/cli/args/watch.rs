@@ -31,7 +31,10 @@ pub(crate) struct Watch {
     /// Include the key's previous value with each change
     #[arg(long)]
     pub(crate) prev: bool,
-    /// Save the last revision seen in this file, and resume after it on the next run
+    /// Save the last revision seen in this file, and resume after it on the next run; it moves past a change even if
+    /// COMMAND fails
+    ///
+    /// FILE.store records which store the revision is from.
     #[arg(long, value_name = "FILE")]
     pub(crate) checkpoint: Option<PathBuf>,
     /// How to run COMMAND: `each` (once per change), `latest` (for the newest change only), `restart` (keep it running

@@ -9,6 +9,7 @@ mod dev;
 mod doctor_and_top;
 mod documents;
 mod everyday;
+mod following;
 mod imports;
 mod limits;
 mod members;

@@ -23,6 +23,7 @@ struct WatchProcess {
 
 impl WatchProcess {
     fn start(url: &str, args: &[&str]) -> Self {
+        super::wrappers::enable_signals_for_children();
         let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
         command.env_clear().env("PATH", "/usr/bin:/bin").env("TENURE_ENDPOINTS", url);
         command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
@@ -83,7 +84,7 @@ impl RestClient {
 
 /// Starts a TCP proxy whose port stays the same across member restarts. Returns its URL and its changeable target
 /// address.
-async fn start_proxy(member: &Node) -> (String, Arc<Mutex<String>>) {
+pub(super) async fn start_proxy(member: &Node) -> (String, Arc<Mutex<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let target = Arc::new(Mutex::new(member.address().to_owned()));

@@ -1,12 +1,13 @@
-//! Tells `run` and the templates when to read their keys again: after a burst of changes has ended, when an outage
-//! begins, or after a timeout.
+//! How commands follow the store. `Feed` is for those that handle each change. `run` and the templates only learn
+//! when to read their keys again: after a burst of changes has ended, when an outage begins, or after a timeout.
 //!
 //! This module must not know what the keys are used for.
 
-use crate::client::{Client, Error, Method, Request};
+use crate::client::{Client, Error, Method, Request, WatchUpdate};
+use crate::session::print_note;
 use serde_json::Value;
 use std::time::Duration;
-use tenure_client::internal::follow::{Follower, Step};
+use tenure_client::internal::follow::{Follower, Position, Step, Update};
 use tokio::time::{sleep, timeout};
 
 /// The keys are read this often even without an event, because local files may have changed too.
@@ -14,6 +15,54 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 pub(in crate::commands) const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Changes that keep coming delay the next read by at most this many debounce periods.
 const DEBOUNCE_PERIODS_MAX: u32 = 10;
+
+/// A follower that says on standard error when it is not current, and when it is again.
+pub(in crate::commands) struct Feed {
+    follower: Box<Follower>,
+    /// The command's name, which begins each message.
+    label: &'static str,
+    is_current: bool,
+}
+
+impl Feed {
+    pub(in crate::commands) fn new(label: &'static str, follower: Follower) -> Self {
+        Self { follower: Box::new(follower), label, is_current: true }
+    }
+
+    pub(in crate::commands) fn position(&self) -> Option<Position> {
+        self.follower.position()
+    }
+
+    /// Cancel safe.
+    pub(in crate::commands) async fn next(&mut self) -> Result<WatchUpdate, Error> {
+        let label = self.label;
+        let update = loop {
+            match self.follower.next_update().await? {
+                Update::Watched(update) => break update,
+                Update::Probed(result) => match (std::mem::replace(&mut self.is_current, result.is_ok()), result) {
+                    (true, Err(error)) => print_note(&format!("{label}: not current; still trying: {error}")),
+                    (false, Ok(())) => print_note(&format!("{label}: current again")),
+                    _ => {}
+                },
+            }
+        };
+        if let Some(error) = self.follower.take_disconnect_error().filter(|_| self.is_current) {
+            print_note(&match &error {
+                Error::NoAnswer { endpoint, .. } => {
+                    format!("{label}: lost the connection to {endpoint} and reconnected")
+                }
+                _ => format!("{label}: reconnected after an interruption ({error})"),
+            });
+        }
+        if let WatchUpdate::Reset(revision) = &update {
+            print_note(&format!(
+                "{label}: the missed changes were compacted, or the store was replaced; continuing with the state \
+                 as of revision {revision}"
+            ));
+        }
+        Ok(update)
+    }
+}
 
 /// A key or a prefix to follow.
 #[derive(Debug, Clone, Copy)]
@@ -24,33 +73,43 @@ pub(in crate::commands) struct Followed<'a> {
 }
 
 /// Returns when the keys should be read again. `revision` is that of the last read, if there was one.
+///
+/// Returns the error if an outage has begun, because the next read may take long to fail.
 pub(in crate::commands) async fn wait_for_changes_to_settle(
     client: &Client,
     targets: &[Followed<'_>],
     revision: Option<i64>,
     debounce: Duration,
-) {
+) -> Option<Error> {
     // Without a watch, this falls back to polling. If the cause is an outage, the next read reports it.
-    let Some((revision, first)) = revision.zip(targets.first()) else { return sleep(RETRY_DELAY).await };
+    let Some((revision, first)) = revision.zip(targets.first()) else {
+        sleep(RETRY_DELAY).await;
+        return None;
+    };
     let request = Request::new(Method::Get, "/v1/watch").with("values", "false");
     let request = targets.iter().fold(request, |request, target| request.append_param(target.parameter, target.name));
-    let Ok(mut watch) = Follower::from_request(client.clone(), request, first.name, revision).await else {
-        return sleep(RETRY_DELAY).await;
+    let mut watch = Follower::from_position(client.clone(), request, first.name, Position { revision, store: None });
+    let outage = match timeout(RECHECK_INTERVAL, wait_for_news(&mut watch)).await.ok()? {
+        Ok(Step::Probed(result)) => result.err().filter(Error::is_transient),
+        Err(_) => None,
+        Ok(_) => {
+            let settle =
+                async { while let Ok(Ok(Step::Changes(..))) = timeout(debounce, wait_for_news(&mut watch)).await {} };
+            timeout(debounce.saturating_mul(DEBOUNCE_PERIODS_MAX), settle).await.ok();
+            return None;
+        }
     };
-    match timeout(RECHECK_INTERVAL, wait_for_event(&mut watch)).await {
-        Ok(Ok(())) => {}
-        Ok(Err(_)) => return sleep(RETRY_DELAY).await,
-        Err(_) => return,
-    }
-    let settle = async { while let Ok(Ok(())) = timeout(debounce, wait_for_event(&mut watch)).await {} };
-    timeout(debounce.saturating_mul(DEBOUNCE_PERIODS_MAX), settle).await.ok();
+    sleep(RETRY_DELAY).await;
+    outage
 }
 
-async fn wait_for_event(watch: &mut Follower) -> Result<(), Error> {
-    while let Step::Probed(contact) = watch.next().await? {
-        contact?;
+async fn wait_for_news(watch: &mut Follower) -> Result<Step, Error> {
+    loop {
+        match watch.next().await? {
+            Step::Probed(Ok(())) => {}
+            step => return Ok(step),
+        }
     }
-    Ok(())
 }
 
 /// Returns the newest revision up to `revision` that wrote or deleted one of the keys, if the history still has one.

@@ -1,11 +1,10 @@
 //! `get` and `ls`.
 
+use super::follow::Feed;
 use super::pages::{Page, Pager};
 use super::watch::format_event;
 use crate::args::{Get, Ls, RawBytes, ReadFrom};
-use crate::client::{
-    Answer, Client, Entry, Error, Kind, Method, ReconnectingWatch, Request, WatchUpdate, format_api_duration, quote,
-};
+use crate::client::{Answer, Client, Entry, Error, Kind, Method, Request, WatchUpdate, format_api_duration, quote};
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
 use crate::commands::exclusions::warn_about_secrets;
 use crate::commands::folder_hints::folder_hint;
@@ -16,7 +15,6 @@ use crate::env::host_time;
 use crate::exit::{CliError, NOT_FOUND};
 use crate::formats::nested::{Nested, is_folder_marker};
 use crate::formats::render::{self, Pair};
-use crate::model::limits::WAIT_MAX_MS;
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, with_read_options};
@@ -24,6 +22,7 @@ use owo_colors::Style;
 use serde::Serialize;
 use serde_json::json;
 use std::time::Duration;
+use tenure_client::internal::follow::{Follower, Position};
 
 /// A whole listing, in the format of a single page.
 #[derive(Debug, Serialize)]
@@ -41,6 +40,8 @@ const REDRAW_AFTER: Duration = Duration::from_millis(200);
 const RECONNECT_AFTER: Duration = Duration::from_millis(200);
 /// Extra time allowed for the response after a wait ends.
 const WAIT_MARGIN: Duration = Duration::from_secs(1);
+/// `--wait` asks again this often, because a member that is cut off or hangs would miss the key.
+const WAIT_STEP: Duration = Duration::from_secs(8);
 
 pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliError> {
     if !args.tree && !args.exclusions.exclude.is_empty() {
@@ -93,13 +94,13 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
     }
 }
 
-/// Waits for the whole time, across broken connections and beyond the longest wait that a member allows.
+/// Waits for the whole time, across broken connections.
 async fn wait_for_key(client: &Client, request: &Request, wait: Duration) -> Result<Answer, Error> {
-    let (deadline, longest) = (host_time().saturating_add(wait), Duration::from_millis(WAIT_MAX_MS));
+    let deadline = host_time().saturating_add(wait);
     let mut was_connected = false;
     loop {
         let began = host_time();
-        let step = deadline.saturating_sub(began).min(longest);
+        let step = deadline.saturating_sub(began).min(WAIT_STEP);
         let request = request.clone().with("wait", format_api_duration(step)).with_wait(step);
         if step.is_zero() {
             return client.send(&request).await;
@@ -114,7 +115,7 @@ async fn wait_for_key(client: &Client, request: &Request, wait: Duration) -> Res
         was_connected |= waited > WAIT_MARGIN || !matches!(error, Error::Unreachable { .. } | Error::Insecure { .. });
         match error.kind() {
             Kind::Unavailable if was_connected => tokio::time::sleep(RECONNECT_AFTER).await,
-            Kind::NotFound if waited + WAIT_MARGIN > longest => {}
+            Kind::NotFound if waited + WAIT_MARGIN > WAIT_STEP => {}
             _ => return Err(error),
         }
     }
@@ -317,7 +318,8 @@ async fn watch_listing_changes(
     redraws: bool,
 ) -> Result<(), CliError> {
     let request = Request::new(Method::Get, "/v1/watch").with("prefix", prefix).with("values", "false");
-    let mut follow = ReconnectingWatch::new(&session.client, request, Some(revision));
+    let position = Position { revision, store: None };
+    let mut follow = Feed::new("ls", Follower::from_position(session.client.clone(), request, prefix, position));
     loop {
         let mut events = match follow.next().await? {
             WatchUpdate::Events(events) => events,

@@ -114,11 +114,11 @@ impl Updater<'_> {
             }
             if let Err(error) = self.target.reload_if_due().await {
                 print_note(&format!("{}: {}; retrying", self.template.label, error.message()));
-                tokio::time::timeout(backoff.next_pause(), self.renderer.wait_for_change()).await.ok();
+                tokio::time::timeout(backoff.next_pause(), self.wait_for_change()).await.ok();
             } else {
                 self.target.forget_former();
                 backoff.reset();
-                self.renderer.wait_for_change().await;
+                self.wait_for_change().await;
             }
         }
     }
@@ -136,7 +136,7 @@ impl Updater<'_> {
                     return first;
                 }
             }
-            self.renderer.wait_for_change().await;
+            self.wait_for_change().await;
         }
     }
 }
@@ -153,7 +153,9 @@ impl Source<Vec<u8>> for Updater<'_> {
     }
 
     async fn wait_for_change(&mut self) {
-        self.renderer.wait_for_change().await;
+        if let Some(outage) = self.renderer.wait_for_change().await {
+            self.report(Some(&outage));
+        }
     }
 
     fn is_in_effect(&self, contents: &Vec<u8>) -> bool {

@@ -116,6 +116,8 @@ impl<'a> Renderer<'a> {
         // From here on, a failure lasts until the keys change, so they must be watched.
         self.reading.revision = Some(page.revision);
         self.reading.targets.insert((parameter, name));
+        // A revision that the store has not reached is from one that was replaced.
+        self.changed_at.take_if(|changed_at| *changed_at > page.revision);
         self.changed_at = self.changed_at.max(page.items.iter().map(|entry| entry.mod_revision).max());
         let secrets = page.items.iter().filter(|entry| page.secret_keys.contains(&entry.key_bytes()));
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
@@ -196,13 +198,15 @@ impl<'a> Renderer<'a> {
         Ok(self.changed_at)
     }
 
-    pub(super) async fn wait_for_change(&self) {
+    /// Returns the error if an outage ends the wait.
+    pub(super) async fn wait_for_change(&self) -> Option<CliError> {
         wait_for_changes_to_settle(
             &self.session.client,
             &self.list_targets(),
             self.reading.revision,
             self.args.debounce,
         )
-        .await;
+        .await
+        .map(CliError::from)
     }
 }

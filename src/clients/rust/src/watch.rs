@@ -106,8 +106,8 @@ impl WatchBuilder {
         self
     }
 
-    /// Starts with a snapshot of the watched keys. If the watch later misses changes because they were compacted, it
-    /// delivers a new snapshot instead of [`Error::Compacted`].
+    /// Starts with a snapshot of the watched keys. If the watch later misses changes because they were compacted or the
+    /// store was replaced, it delivers a new snapshot instead of [`Error::Compacted`].
     pub fn initial(mut self) -> Self {
         self.plan.initial = true;
         self
@@ -132,7 +132,7 @@ impl IntoFuture for WatchBuilder {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let follower = Follower::open(self.tenure.http, self.plan, Some(self.tenure.timeout)).await?;
+            let follower = Follower::open(self.tenure.http, self.plan, self.tenure.timeout).await?;
             Ok(Watch(stream::try_unfold(follower, next_revision).fuse().boxed()))
         })
     }

@@ -10,7 +10,7 @@ use crate::commands::access::tokens::fetch_or_null;
 use crate::commands::listing::array_items;
 use crate::exit::{self, CliError};
 use crate::output::Mode;
-use crate::session::Session;
+use crate::session::{Session, print_note};
 use futures_util::future::join_all;
 use rustix::termios::tcgetwinsize;
 use serde_json::Value;
@@ -20,6 +20,7 @@ use sum::{Report, Seen};
 
 /// Time allowed for a member's response, in addition to the sampling period.
 const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 const ROWS: usize = 10;
 const ROWS_MIN: usize = 3;
 const PERMISSION_HINT: &str =
@@ -32,10 +33,19 @@ pub(crate) async fn top(session: &mut Session, args: &Top) -> Result<(), CliErro
         return Ok(());
     }
     let goes_on = mode == Mode::Human && session.out.is_terminal() && !args.once;
+    let (mut has_reported, mut is_current) = (false, false);
     loop {
-        let report = Box::pin(collect_report(session, args))
-            .await
-            .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;
+        let report = match Box::pin(collect_report(session, args)).await {
+            Err(error) if has_reported && error.exit_code() == exit::UNAVAILABLE => {
+                if std::mem::take(&mut is_current) {
+                    print_note(&format!("top: not current; still trying: {}", error.message()));
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
+                continue;
+            }
+            report => report.map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?,
+        };
+        (has_reported, is_current) = (true, true);
         match mode {
             Mode::Human => {
                 if goes_on {

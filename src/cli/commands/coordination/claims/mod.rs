@@ -2,10 +2,10 @@
 
 mod holder;
 mod mistaken_name;
+mod observe;
 
-use super::lease::RESUME_PAUSE;
 use crate::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
-use crate::client::{Body, Lines, Method, Request};
+use crate::client::{Body, Method, Request};
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{CliError, NOT_FOUND};
 use crate::output::units::format_duration_ms;
@@ -61,7 +61,7 @@ pub(crate) async fn run_election(session: &mut Session, args: Elect) -> Result<(
     }
     let name = args.hold.name.clone().unwrap_or_default();
     if args.observe {
-        return observe_election(session, &name).await;
+        return observe::observe_election(session, &name).await;
     }
     if args.leader {
         return print_election_leader(session, &name).await;
@@ -247,47 +247,4 @@ async fn print_election_leader(session: &mut Session, name: &str) -> Result<(), 
         Mode::Json | Mode::Ndjson => session.out.print_raw_json(&answer.body),
         _ => session.out.print_value_line(leader.value.unwrap_or_default()),
     }
-}
-
-/// Prints leader changes, through one member after another. It fails once none responds, because the observer must learn
-/// that it gets no more updates.
-async fn observe_election(session: &mut Session, name: &str) -> Result<(), CliError> {
-    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    let request = ClaimKind::Election.request(Method::Get, name, "/observe").streaming();
-    if session.print_if_curl(&request)? {
-        return Ok(());
-    }
-    let (mut lines, mut printed) = (Lines::new(session.open_stream(&request).await?), None);
-    loop {
-        let ended = match lines.next().await {
-            Ok(Some(line)) => {
-                let said: Value = serde_json::from_slice(&line).map_err(|error| CliError::other(error.to_string()))?;
-                let state = Some(["type", "token", "value"].map(|field| said[field].clone()));
-                // Each stream starts with the current state.
-                if said["type"] != "bookmark" && std::mem::replace(&mut printed, state.clone()) != state {
-                    print_election_change(session, mode, name, &said)?;
-                }
-                continue;
-            }
-            Ok(None) => CliError::other("the member closed the stream"),
-            Err(error) if error.is_transient() => error.into(),
-            Err(error) => return Err(error.into()),
-        };
-        tokio::time::sleep(RESUME_PAUSE).await;
-        lines = Lines::new(session.open_stream(&request).await.map_err(|_| ended)?);
-    }
-}
-
-fn print_election_change(session: &mut Session, mode: Mode, name: &str, said: &Value) -> Result<(), CliError> {
-    let (is_vacant, value) = (said["type"] == "vacant", said["value"].as_str().unwrap_or_default());
-    match mode {
-        Mode::Json | Mode::Ndjson => session.out.print_json_line(said)?,
-        Mode::Value => session.out.print_value_line(value)?,
-        _ if is_vacant && session.out.is_terminal() => {
-            session.out.print_line(format!("election '{name}' has no leader"))?
-        }
-        _ if is_vacant => session.out.print_line("vacant")?,
-        _ => session.out.print_line(format!("leader {value} (token {})", said["token"]))?,
-    }
-    session.out.flush()
 }

@@ -81,6 +81,15 @@ impl<'a> Keys<'a> {
         }
     }
 
+    fn report(&mut self, problem: Option<String>) {
+        match &problem {
+            _ if problem == self.reported => {}
+            Some(problem) => print_note(&format!("run: {problem}; the command keeps its current environment")),
+            None => print_note("run: the keys can be used again"),
+        }
+        self.reported = problem;
+    }
+
     /// Reads all prefixes at one revision.
     async fn try_read(&mut self) -> Result<Version<Environment>, CliError> {
         let (mut environment, mut revision) = (Environment::default(), None);
@@ -91,6 +100,8 @@ impl<'a> Keys<'a> {
             let mut layer = environment.add_layer(&prefix.0, self.args.keep_case);
             while let Some(page) = pager.next_page(self.session).await? {
                 revision = Some(page.revision);
+                // A revision that the store has not reached is from one that was replaced.
+                self.changed_at.take_if(|changed_at| *changed_at > page.revision);
                 self.changed_at = self.changed_at.max(page.items.iter().map(|entry| entry.mod_revision).max());
                 let mut settings = page.items.iter().filter(|entry| !is_folder_marker(entry));
                 if let Err(error) = settings.try_for_each(|entry| layer.add(entry)) {
@@ -128,17 +139,14 @@ impl<'a> Keys<'a> {
 impl Source<Environment> for Keys<'_> {
     async fn read(&mut self) -> Option<Version<Environment>> {
         let read = self.try_read().await;
-        let problem = read.as_ref().err().map(CliError::message);
-        match &problem {
-            _ if problem == self.reported => {}
-            Some(problem) => print_note(&format!("run: {problem}; the command keeps its current environment")),
-            None => print_note("run: the keys can be used again"),
-        }
-        self.reported = problem;
+        self.report(read.as_ref().err().map(CliError::message));
         read.ok()
     }
 
     async fn wait_for_change(&mut self) {
-        wait_for_changes_to_settle(&self.session.client, &self.list_targets(), self.revision, self.args.debounce).await;
+        let (client, targets) = (&self.session.client, self.list_targets());
+        if let Some(outage) = wait_for_changes_to_settle(client, &targets, self.revision, self.args.debounce).await {
+            self.report(Some(CliError::from(outage).message()));
+        }
     }
 }

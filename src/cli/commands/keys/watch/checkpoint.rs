@@ -1,4 +1,5 @@
-//! The file in which a watch records its position.
+//! The file in which a watch records its position. It holds only the revision, which is all that releases up to 0.5.0
+//! accept. The store's name is in `FILE.store`.
 //!
 //! Invariant: the file never holds a revision whose changes have not been handled. After a crash it may hold an earlier
 //! one, so some changes are seen again.
@@ -8,6 +9,7 @@ use crate::exit::CliError;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tenure_client::internal::follow::Position;
 
 /// Minimum interval between writes, so that a busy watch does not write the file for every change.
 const WRITE_EVERY: Duration = Duration::from_millis(200);
@@ -15,8 +17,8 @@ const WRITE_EVERY: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(super) struct Checkpoint {
     path: PathBuf,
-    revision: Option<i64>,
-    written_revision: Option<i64>,
+    position: Option<Position>,
+    written: Option<Position>,
     clock: SystemClock,
     written_at: Option<Duration>,
 }
@@ -31,17 +33,24 @@ impl Checkpoint {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(CliError::io(&path.display().to_string(), &error)),
         };
-        let clock = SystemClock::new();
-        Ok(Self { path: path.to_owned(), revision, written_revision: revision, clock, written_at: None })
+        let store = crate::env::read_small_text(&store_path(path)).ok().map(|text| text.trim().into());
+        let position = revision.map(|revision| Position { revision, store });
+        Ok(Self {
+            path: path.to_owned(),
+            written: position.clone(),
+            position,
+            clock: SystemClock::new(),
+            written_at: None,
+        })
     }
 
-    pub(super) fn revision(&self) -> Option<i64> {
-        self.revision
+    pub(super) fn position(&self) -> Option<Position> {
+        self.position.clone()
     }
 
-    /// Records that all changes up to `revision` have been handled.
-    pub(super) fn advance_to(&mut self, revision: i64) -> Result<(), CliError> {
-        self.revision = Some(revision);
+    /// Records that all changes up to `position` have been handled.
+    pub(super) fn advance_to(&mut self, position: Position) -> Result<(), CliError> {
+        self.position = Some(position);
         let now = self.clock.monotonic();
         if self.written_at.is_none_or(|at| now.saturating_sub(at) >= WRITE_EVERY) {
             self.written_at = Some(now);
@@ -51,22 +60,33 @@ impl Checkpoint {
     }
 
     pub(super) fn flush(&mut self) -> Result<(), CliError> {
-        let Some(revision) = self.revision.filter(|_| self.revision != self.written_revision) else { return Ok(()) };
-        let context = self.path.display().to_string();
-        self.write_atomically(revision).map_err(|error| CliError::io(&context, &error))?;
-        self.written_revision = Some(revision);
+        let Some(position) = self.position.as_ref().filter(|_| self.position != self.written) else { return Ok(()) };
+        // The revision comes first. After a crash in between, an old revision must not pass for one of the new store.
+        write_atomically(&self.path, &position.revision.to_string())?;
+        if self.written.as_ref().is_none_or(|written| written.store != position.store) {
+            match &position.store {
+                Some(store) => write_atomically(&store_path(&self.path), store)?,
+                None => drop(std::fs::remove_file(store_path(&self.path))),
+            }
+        }
+        self.written.clone_from(&self.position);
         Ok(())
     }
+}
 
-    /// Writes the file atomically: a reader sees either the old revision or the new one.
-    fn write_atomically(&self, revision: i64) -> std::io::Result<()> {
-        let mut name = self.path.as_os_str().to_owned();
-        name.push(".tmp");
-        let mut file = std::fs::File::create(&name)?;
-        writeln!(file, "{revision}")?;
+fn store_path(path: &Path) -> PathBuf {
+    path.with_added_extension("store")
+}
+
+/// A reader sees either the old line or the new one.
+fn write_atomically(path: &Path, line: &str) -> Result<(), CliError> {
+    let temporary = path.with_added_extension("tmp");
+    let written = std::fs::File::create(&temporary).and_then(|mut file| {
+        writeln!(file, "{line}")?;
         file.sync_data()?;
-        std::fs::rename(&name, &self.path)
-    }
+        std::fs::rename(&temporary, path)
+    });
+    written.map_err(|error| CliError::io(&path.display().to_string(), &error))
 }
 
 #[cfg(test)]
@@ -78,12 +98,13 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("position");
         let mut checkpoint = Checkpoint::open(&path).unwrap();
-        assert_eq!(checkpoint.revision(), None);
+        assert_eq!(checkpoint.position(), None);
+        let at = |revision| Position { revision, store: Some("a".into()) };
         for revision in [3, 4, 9] {
-            checkpoint.advance_to(revision).unwrap();
+            checkpoint.advance_to(at(revision)).unwrap();
         }
         checkpoint.flush().unwrap();
-        assert_eq!(Checkpoint::open(&path).unwrap().revision(), Some(9));
+        assert_eq!(Checkpoint::open(&path).unwrap().position(), Some(at(9)));
         std::fs::write(&path, "nine").unwrap();
         assert_eq!(Checkpoint::open(&path).unwrap_err().exit_code(), 2);
     }

@@ -5,26 +5,29 @@ mod child;
 mod run;
 mod show;
 
+use super::follow::Feed;
 use crate::args::{RawBytes, Watch};
-use crate::client::{Method, ReconnectingWatch, Request};
+use crate::client::{Method, Request};
 use crate::commands::folder_hints::note_folder_hint;
-use crate::exit::CliError;
+use crate::exit::{COMPACTED, CliError};
 use crate::output::Mode;
 use crate::parse_time::RevisionOrTime;
 use crate::session::Session;
 use crate::signals::Signals;
 use checkpoint::Checkpoint;
 pub(in crate::commands) use show::format_event;
+use tenure_client::internal::follow::Follower;
 
 pub(crate) async fn watch(session: &mut Session, args: &Watch) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let mut checkpoint = args.checkpoint.as_deref().map(Checkpoint::open).transpose()?;
     // A saved checkpoint takes precedence over `--after`.
-    let reached = checkpoint.as_ref().and_then(Checkpoint::revision);
-    let after = reached.or(args.after.as_ref().and_then(RevisionOrTime::revision));
+    let reached = checkpoint.as_ref().and_then(Checkpoint::position);
+    let after =
+        reached.as_ref().map(|reached| reached.revision).or(args.after.as_ref().and_then(RevisionOrTime::revision));
     let request =
         build_watch_request(args).with_optional_param("after", args.after.as_ref().filter(|_| after.is_none()));
-    if session.print_if_curl(&ReconnectingWatch::new(&session.client, request.clone(), after).reconnect_request())? {
+    if session.print_if_curl(&request.clone().with_optional_param("after", after).streaming())? {
         return Ok(());
     }
     if !has_bare_prefix(args) {
@@ -32,14 +35,26 @@ pub(crate) async fn watch(session: &mut Session, args: &Watch) -> Result<(), Cli
             note_folder_hint(&key.0, "watch --prefix", "follows");
         }
     }
-    let mut follow = ReconnectingWatch::new(&session.client, request, after);
+    let target = args.keys.iter().chain(&args.prefixes).next().map_or(&[][..], |target| &target.0);
+    let follower = match reached {
+        Some(position) => Follower::from_position(session.client.clone(), request, target, position),
+        None => Follower::from_request(session.client.clone(), request, target, after),
+    };
+    let mut follow = Feed::new("watch", follower);
     let ended = if args.command.is_empty() {
         show::print_events(&mut follow, &mut session.out, mode, &mut checkpoint, &mut Signals::listen_for_stop()?).await
     } else {
-        run::run(&mut follow, args, &mut checkpoint, &mut Signals::listen_respecting_nohup()?).await
+        run::run(&mut follow, args, &mut checkpoint, &mut Signals::listen()?).await
     };
     let saved = checkpoint.map_or(Ok(()), |mut checkpoint| checkpoint.flush());
-    ended.and(saved)
+    ended.and(saved).map_err(|error| match (&error, args.checkpoint.as_deref().filter(|path| path.exists())) {
+        (CliError::Client(_), Some(path)) if error.exit_code() == COMPACTED => error.with_hint(format!(
+            "the position is saved in {}: add --initial to continue with the current keys, or delete the file to skip \
+             the missed changes",
+            path.display()
+        )),
+        _ => error,
+    })
 }
 
 /// Whether the keys are prefixes: `watch a/ --prefix` is `watch --prefix a/`, as with the other commands.

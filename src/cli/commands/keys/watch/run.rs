@@ -5,19 +5,20 @@
 
 use super::checkpoint::Checkpoint;
 use super::child::Running;
-use super::show::next_change;
 use crate::args::{RunMode, Watch};
-use crate::client::{ReconnectingWatch, WatchEvent, WatchUpdate};
+use crate::client::{WatchEvent, WatchUpdate};
+use crate::commands::keys::follow::Feed;
 use crate::exit::{CliError, status_to_exit_code};
 use crate::session::print_note;
 use crate::signals::{Signals, signal_exit_code};
 use rustix::process::Signal;
 use std::pin::Pin;
 use std::process::ExitStatus;
+use tenure_client::internal::follow::Position;
 use tokio::time::Sleep;
 
 pub(super) async fn run(
-    follow: &mut ReconnectingWatch<'_>,
+    follow: &mut Feed,
     args: &Watch,
     checkpoint: &mut Option<Checkpoint>,
     signals: &mut Signals,
@@ -30,7 +31,7 @@ pub(super) async fn run(
     }
 }
 
-fn advance_checkpoint(checkpoint: &mut Option<Checkpoint>, position: Option<i64>) -> Result<(), CliError> {
+fn advance_checkpoint(checkpoint: &mut Option<Checkpoint>, position: Option<Position>) -> Result<(), CliError> {
     match (checkpoint, position) {
         (Some(checkpoint), Some(position)) => checkpoint.advance_to(position),
         _ => Ok(()),
@@ -38,7 +39,7 @@ fn advance_checkpoint(checkpoint: &mut Option<Checkpoint>, position: Option<i64>
 }
 
 async fn run_for_each_event(
-    follow: &mut ReconnectingWatch<'_>,
+    follow: &mut Feed,
     args: &Watch,
     checkpoint: &mut Option<Checkpoint>,
     signals: &mut Signals,
@@ -46,14 +47,14 @@ async fn run_for_each_event(
     loop {
         let followed = tokio::select! {
             stop = signals.next() => return Err(CliError::SilentExit(signal_exit_code(stop))),
-            followed = next_change(follow) => followed?,
+            followed = follow.next() => followed?,
         };
         if let WatchUpdate::Events(events) = followed {
             for event in &events {
                 let mut child = Running::start(args, Some(event)).await?;
                 let stop = tokio::select! {
                     status = child.wait_for_exit() => {
-                        report_if_failed(status?);
+                        report_if_failed(status?, args);
                         continue;
                     }
                     stop = signals.next() => stop,
@@ -62,14 +63,15 @@ async fn run_for_each_event(
                 return Err(CliError::SilentExit(signal_exit_code(stop)));
             }
         }
-        advance_checkpoint(checkpoint, follow.resume_revision())?;
+        advance_checkpoint(checkpoint, follow.position())?;
     }
 }
 
 /// Reports a failed command. The watch continues.
-fn report_if_failed(status: ExitStatus) {
+fn report_if_failed(status: ExitStatus, args: &Watch) {
     if !status.success() {
-        print_note(&format!("watch: the command failed: {status}"));
+        let consequence = args.checkpoint.as_ref().map_or("", |_| "; the checkpoint moves past this change anyway");
+        print_note(&format!("watch: the command failed: {status}{consequence}"));
     }
 }
 
@@ -84,8 +86,8 @@ struct CoalescingRunner<'a> {
     debounce_timer: Option<Pin<Box<Sleep>>>,
     /// The watch's current position. `delivered_position` is its position when the command was last started or
     /// signalled.
-    position: Option<i64>,
-    delivered_position: Option<i64>,
+    position: Option<Position>,
+    delivered_position: Option<Position>,
 }
 
 enum RunnerEvent {
@@ -111,7 +113,7 @@ impl<'a> CoalescingRunner<'a> {
         })
     }
 
-    async fn run(mut self, follow: &mut ReconnectingWatch<'_>, signals: &mut Signals) -> Result<(), CliError> {
+    async fn run(mut self, follow: &mut Feed, signals: &mut Signals) -> Result<(), CliError> {
         loop {
             let happened = match self.wait_for_event(follow, signals).await {
                 Ok(happened) => happened,
@@ -132,9 +134,9 @@ impl<'a> CoalescingRunner<'a> {
                         self.pending_event = Some(newest);
                         self.debounce_timer = Some(Box::pin(tokio::time::sleep(self.args.debounce)));
                     }
-                    self.position = follow.resume_revision();
+                    self.position = follow.position();
                     if self.pending_event.is_none() && self.can_advance_checkpoint() {
-                        advance_checkpoint(self.checkpoint, self.position)?;
+                        advance_checkpoint(self.checkpoint, self.position.clone())?;
                     }
                 }
                 RunnerEvent::ChildExited(status) => self.handle_child_exit(status)?,
@@ -148,11 +150,7 @@ impl<'a> CoalescingRunner<'a> {
         self.args.mode != RunMode::Latest || self.child.is_none()
     }
 
-    async fn wait_for_event(
-        &mut self,
-        follow: &mut ReconnectingWatch<'_>,
-        signals: &mut Signals,
-    ) -> Result<RunnerEvent, CliError> {
+    async fn wait_for_event(&mut self, follow: &mut Feed, signals: &mut Signals) -> Result<RunnerEvent, CliError> {
         // In mode `latest`, a change waits until the previous run has finished.
         let waits = self.args.mode == RunMode::Latest && self.child.is_some();
         let quiet = async {
@@ -171,7 +169,7 @@ impl<'a> CoalescingRunner<'a> {
             stop = signals.next() => RunnerEvent::StopSignal(stop),
             status = ended => RunnerEvent::ChildExited(status?),
             () = quiet => RunnerEvent::DebounceElapsed,
-            followed = next_change(follow) => RunnerEvent::WatchUpdate(followed?),
+            followed = follow.next() => RunnerEvent::WatchUpdate(followed?),
         })
     }
 
@@ -182,9 +180,9 @@ impl<'a> CoalescingRunner<'a> {
             RunMode::Signal(_) if status.success() => Err(CliError::SilentExit(0)),
             RunMode::Signal(_) => Err(CliError::SilentExit(status_to_exit_code(status))),
             RunMode::Each | RunMode::Latest | RunMode::Restart => {
-                report_if_failed(status);
+                report_if_failed(status, self.args);
                 if self.args.mode == RunMode::Latest {
-                    advance_checkpoint(self.checkpoint, self.delivered_position)
+                    advance_checkpoint(self.checkpoint, self.delivered_position.clone())
                 } else {
                     Ok(())
                 }
@@ -196,7 +194,7 @@ impl<'a> CoalescingRunner<'a> {
     async fn deliver_pending_event(&mut self) -> Result<(), CliError> {
         self.debounce_timer = None;
         let Some(event) = self.pending_event.take() else { return Ok(()) };
-        self.delivered_position = self.position;
+        self.delivered_position.clone_from(&self.position);
         match self.args.mode {
             RunMode::Signal(signal) => {
                 if let Some(child) = &self.child {
@@ -211,7 +209,7 @@ impl<'a> CoalescingRunner<'a> {
         if self.args.mode == RunMode::Latest {
             Ok(())
         } else {
-            advance_checkpoint(self.checkpoint, self.delivered_position)
+            advance_checkpoint(self.checkpoint, self.delivered_position.clone())
         }
     }
 

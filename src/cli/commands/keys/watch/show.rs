@@ -1,15 +1,15 @@
 //! Prints each change as a line on standard output as soon as it arrives.
 
 use super::checkpoint::Checkpoint;
-use crate::client::{Error, ReconnectingWatch, WatchEvent, WatchUpdate};
+use crate::client::{WatchEvent, WatchUpdate};
+use crate::commands::keys::follow::Feed;
 use crate::exit::CliError;
 use crate::output::{Mode, Printer, escape_bytes};
-use crate::session::print_note;
 use crate::signals::{Signals, signal_exit_code};
 use owo_colors::Style;
 
 pub(super) async fn print_events(
-    follow: &mut ReconnectingWatch<'_>,
+    follow: &mut Feed,
     out: &mut Printer,
     mode: Mode,
     checkpoint: &mut Option<Checkpoint>,
@@ -18,7 +18,7 @@ pub(super) async fn print_events(
     loop {
         let followed = tokio::select! {
             stop = signals.next() => return Err(CliError::SilentExit(signal_exit_code(stop))),
-            followed = next_change(follow) => followed?,
+            followed = follow.next() => followed?,
         };
         if let WatchUpdate::Events(events) = &followed {
             for event in events {
@@ -26,27 +26,10 @@ pub(super) async fn print_events(
             }
             out.flush()?;
         }
-        if let (Some(checkpoint), Some(position)) = (checkpoint.as_mut(), follow.resume_revision()) {
+        if let (Some(checkpoint), Some(position)) = (checkpoint.as_mut(), follow.position()) {
             checkpoint.advance_to(position)?;
         }
     }
-}
-
-/// Waits for the next change. Reports reconnections and resets on standard error.
-pub(super) async fn next_change(follow: &mut ReconnectingWatch<'_>) -> Result<WatchUpdate, CliError> {
-    let followed = follow.next().await?;
-    if let Some(error) = follow.take_disconnect_error() {
-        print_note(&match &error {
-            Error::NoAnswer { endpoint, .. } => format!("watch: lost the connection to {endpoint} and reconnected"),
-            _ => format!("watch: reconnected after an interruption ({error})"),
-        });
-    }
-    if let WatchUpdate::Reset(revision) = &followed {
-        print_note(&format!(
-            "watch: the missed changes were compacted; continuing with the keys as of revision {revision}"
-        ));
-    }
-    Ok(followed)
 }
 
 fn print_event(out: &mut Printer, mode: Mode, event: &WatchEvent) -> Result<(), CliError> {

@@ -10,9 +10,6 @@ use super::instance::{Instance, SERVICES_PREFIX};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::time::Duration;
-
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Something that the user should hear of, but that does not end the discovery.
 #[derive(Debug)]
@@ -102,37 +99,20 @@ impl ServiceQuery<'_> {
     ) -> Result<Infallible, Error> {
         let targets = service_key_prefixes(self.names).into_iter().map(String::into_bytes).collect();
         let plan = FollowPlan { parameter: "prefix", targets, initial: true, after: None, freshness };
-        let (mut follower, mut roster) = (None, None::<InstanceList>);
-        let mut is_away = false;
+        let mut follower = Follower::from_plan(self.client.clone(), plan);
+        let (mut roster, mut is_away) = (None, false);
         loop {
-            let step = match &mut follower {
-                Some(follower) => Follower::next(follower).await,
-                None => Follower::open(self.client.clone(), plan.clone(), None).await.map(|opened| {
-                    follower = Some(opened);
-                    Step::Probed(Ok(()))
-                }),
-            };
-            let contact = match step {
-                Ok(Step::Probed(contact)) => contact,
-                Ok(step) => {
+            match follower.next().await? {
+                Step::Probed(contact) => match (&contact, std::mem::replace(&mut is_away, contact.is_err())) {
+                    (Ok(()), true) => (self.on_notice)(Notice::Reachable),
+                    (Err(error), false) => (self.on_notice)(Notice::Unreachable(error)),
+                    _ => {}
+                },
+                step => {
                     if let Some(changed) = self.apply_step(&mut roster, step) {
                         publish(changed);
                     }
-                    continue;
                 }
-                Err(error) if error.is_transient() => {
-                    follower = None;
-                    Err(error)
-                }
-                Err(error) => return Err(error),
-            };
-            match (&contact, std::mem::replace(&mut is_away, contact.is_err())) {
-                (Ok(()), true) => (self.on_notice)(Notice::Reachable),
-                (Err(error), false) => (self.on_notice)(Notice::Unreachable(error)),
-                _ => {}
-            }
-            if follower.is_none() {
-                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }

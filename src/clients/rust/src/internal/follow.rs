@@ -1,21 +1,29 @@
-//! Follows keys through whichever member is in touch with the cluster, and delivers whole revisions.
+//! Follows keys or an election through whichever member is in touch with the cluster, and delivers whole revisions.
 //!
 //! A member serves watches from its own state, even while it is cut off. So this also asks the cluster for its revision
-//! every few seconds, and leaves a member that does not get there.
+//! every few seconds, and leaves a member that falls silent or does not get there. A revision that goes back
+//! reveals another store.
 //!
-//! Invariants: a watch starts no earlier than the cluster's revision when it was opened. A listing is delivered whole,
-//! or not at all.
+//! Invariants: a watch starts no earlier than the cluster's revision when it was opened, or else reports that it is not
+//! current. A `Step` has a whole listing, or nothing of it.
 
+use super::claim::ClaimKind;
 use super::freshness::Freshness;
 use super::http::{Client, Error, Method, Patience, ReconnectingWatch, Request, WatchEvent, WatchUpdate};
 use super::time::Instant;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The time between checks of the cluster's revision. A member sends a bookmark twice in that time.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// An outage is reported after this long, however long the client's timeout is.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
+/// A member is left if it sends nothing during this many probes. A listing gets more, because it must start over.
+const SILENT_PROBES_MAX: u32 = 2;
+const SILENT_PROBES_MAX_IN_LISTING: u32 = 5;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone)]
@@ -41,99 +49,153 @@ pub enum Step {
     /// All keys as they are at this revision. It replaces everything that was delivered before.
     Listing(i64, Vec<WatchEvent>),
     Changes(i64, Vec<WatchEvent>),
-    /// The result of a check whether the cluster can be reached.
+    /// The result of a check whether everything has been delivered.
     Probed(Result<(), Error>),
+}
+
+/// Like `Step`, but a listing comes entry by entry, so it need not fit into memory.
+#[derive(Debug)]
+pub enum Update {
+    Watched(WatchUpdate),
+    Probed(Result<(), Error>),
+}
+
+/// A revision that a store has had.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Position {
+    pub revision: i64,
+    pub store: Option<Arc<str>>,
+}
+
+/// What the stream had done by the last successful probe.
+#[derive(Debug, Default)]
+struct Progress {
+    received_bytes: Option<u64>,
+    silent_probes: u32,
+    /// Where the watch stood, if that was behind the cluster.
+    lagged_at: Option<i64>,
 }
 
 pub struct Follower {
     client: Client,
     watch: ReconnectingWatch<'static>,
+    /// Whether to wait for a cluster that was never reached, instead of failing.
+    is_patient: bool,
+    /// False while the stream waits for a probe.
+    can_connect: bool,
     /// The part of a listing that has arrived, and the connection that it came from.
     listing: Vec<WatchEvent>,
     listing_connection: u64,
     probe_request: Request,
     probe: BoxFuture<'static, Result<Probe, Error>>,
+    has_probe_failed: bool,
     /// The oldest probe whose revision the watch has not reached.
     unreached: Option<Probe>,
+    /// The caller's `after`, for as long as it may lie in the future.
+    unproven_start: Option<i64>,
+    /// The highest position in this store before the running probe was sent.
+    floor: Option<i64>,
+    progress: Progress,
+    /// When the last update was returned, and how long the caller has kept the running probe from being polled.
+    returned_at: Option<Instant>,
+    paused: Duration,
     freshness: Freshness,
-    /// Where the watch stood at the last probe, if that was behind the cluster.
-    lagged_at: Option<i64>,
 }
 
 impl Follower {
-    /// Opens the watch. It keeps trying for `timeout`, or tries each endpoint once if there is none.
-    pub(crate) async fn open(client: Client, plan: FollowPlan, timeout: Option<Duration>) -> Result<Self, Error> {
+    fn new(client: Client, request: Request, probe_request: Request, after: Option<i64>) -> Self {
+        Self {
+            watch: ReconnectingWatch::with_client(Cow::Owned(client.clone()), request.with("bookmarks", "1s"), after),
+            probe: fetch_revision(client.clone(), probe_request.clone(), Patience::ONE_ROUND).boxed(),
+            client,
+            probe_request,
+            is_patient: false,
+            can_connect: false,
+            listing: Vec::new(),
+            listing_connection: 0,
+            has_probe_failed: false,
+            unreached: None,
+            unproven_start: after,
+            floor: None,
+            progress: Progress::default(),
+            returned_at: None,
+            paused: Duration::ZERO,
+            freshness: Freshness::default(),
+        }
+    }
+
+    /// Follows any watch. `target` is one of its keys or prefixes. The first step fails if no member responds.
+    #[must_use]
+    pub fn from_request(client: Client, request: Request, target: &[u8], after: Option<i64>) -> Self {
+        Self::new(client, request, revision_request(target), after)
+    }
+
+    /// Like `from_request`, but a store that has not reached the position is another one, and is not waited for.
+    #[must_use]
+    pub fn from_position(client: Client, request: Request, target: &[u8], position: Position) -> Self {
+        let mut follower = Self::from_request(client, request, target, Some(position.revision));
+        follower.watch.set_store(position.store);
+        Self { unproven_start: None, floor: Some(position.revision), ..follower }
+    }
+
+    /// Follows an election. The line of each event is its state, which is repeated after a reconnect.
+    #[must_use]
+    pub fn from_election(client: Client, name: &str) -> Self {
+        let request = |rest| ClaimKind::Election.request(Method::Get, name, rest);
+        Self::new(client, request("/observe"), request(""), None)
+    }
+
+    /// Follows keys, and waits for as long as it takes to reach the cluster.
+    pub(crate) fn from_plan(client: Client, plan: FollowPlan) -> Self {
         let request = Request::new(Method::Get, "/v1/watch").flag("initial", plan.initial);
         let request = plan.targets.iter().fold(request, |request, key| request.append_param(plan.parameter, key));
-        let patience = timeout.map_or(Patience::ONE_ROUND, Patience::for_timeout);
         let target = plan.targets.first().map_or(&[][..], Vec::as_slice);
-        let opened = Self::connect(client, request, target, plan.after, patience).await;
-        if opened.as_ref().err().is_none_or(Error::is_transient) {
-            plan.freshness.record_attempt(opened.as_ref().err());
+        Self { is_patient: true, freshness: plan.freshness, ..Self::from_request(client, request, target, plan.after) }
+    }
+
+    /// Returns once the stream is open, or fails after `timeout`.
+    pub(crate) async fn open(client: Client, plan: FollowPlan, timeout: Duration) -> Result<Self, Error> {
+        let mut follower = Self::from_plan(client, plan);
+        let opened = follower.connect(Patience::for_timeout(timeout)).await;
+        if let Some(error) = opened.as_ref().err().filter(|error| error.is_transient()) {
+            follower.freshness.record_attempt(Some(error));
         }
-        opened.map(|follower| Self { freshness: plan.freshness, ..follower })
+        opened.map(|()| follower)
     }
 
-    /// Opens any watch, and tries each endpoint once. `target` is one of its keys or prefixes.
-    pub async fn from_request(client: Client, request: Request, target: &[u8], after: i64) -> Result<Self, Error> {
-        Self::connect(client, request, target, Some(after), Patience::ONE_ROUND).await
-    }
-
-    async fn connect(
-        client: Client,
-        request: Request,
-        target: &[u8],
-        after: Option<i64>,
-        patience: Patience,
-    ) -> Result<Self, Error> {
-        let probe_request = revision_request(target);
+    async fn connect(&mut self, patience: Patience) -> Result<(), Error> {
         loop {
-            let first = fetch_revision(&client, &probe_request, patience).await?;
-            let request = request.clone().with("bookmarks", "1s").with("min_revision", first.revision.to_string());
-            let mut watch = ReconnectingWatch::with_client(Cow::Owned(client.clone()), request, after);
-            match watch.connect().await {
-                Ok(()) if watch.connection_count() > 0 => {
-                    let probe = probe_later(client.clone(), probe_request.clone()).boxed();
-                    let listing = Vec::new();
-                    return Ok(Self {
-                        client,
-                        watch,
-                        listing,
-                        listing_connection: 1,
-                        probe_request,
-                        probe,
-                        lagged_at: None,
-                        unreached: Some(first),
-                        freshness: Freshness::default(),
-                    });
-                }
-                Err(error) if !error.is_transient() => return Err(error),
-                Err(error) if patience.until.is_none_or(|until| until <= Instant::now()) => {
-                    return Err(error);
-                }
+            let probe = fetch_revision(self.client.clone(), self.probe_request.clone(), patience).await?;
+            self.record_probe(probe)?;
+            self.schedule_probe(PROBE_INTERVAL);
+            let connected = self.watch.connect().await;
+            let is_late = patience.until.is_none_or(|until| until <= Instant::now());
+            match connected {
+                Ok(()) if self.watch.connection_count() > 0 => return Ok(()),
+                Err(error) if is_late || !error.is_transient() => return Err(error),
                 _ => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
     }
 
+    /// Returns the position up to which everything has been delivered. There is none during a listing.
+    #[must_use]
+    pub fn position(&self) -> Option<Position> {
+        let revision = self.watch.resume_revision().filter(|revision| Some(*revision) != self.unproven_start)?;
+        Some(Position { revision, store: self.watch.store() })
+    }
+
+    /// Takes the error that last broke the connection.
+    pub fn take_disconnect_error(&mut self) -> Option<Error> {
+        self.watch.take_disconnect_error()
+    }
+
     /// Returns the next step. It retries forever, except after an error that a retry cannot fix. Cancel safe.
     pub async fn next(&mut self) -> Result<Step, Error> {
         loop {
-            // The caller has handled all earlier steps by now.
-            if let Some(reached) = self.unreached.take_if(|probe| self.watch.resume_revision() >= Some(probe.revision))
-            {
-                self.freshness.confirm(reached.sent);
-            }
-            let update = tokio::select! {
-                // What has arrived comes first. Otherwise a slow reader would look like a lagging member.
-                biased;
-                update = self.watch.next() => update?,
-                probed = &mut self.probe => {
-                    self.probe = probe_later(self.client.clone(), self.probe_request.clone()).boxed();
-                    self.freshness.record_attempt(probed.as_ref().err());
-                    self.unreached = self.unreached.or(probed.as_ref().ok().copied());
-                    return Ok(Step::Probed(probed.map(|probe| self.leave_if_stuck(probe.revision))));
-                }
+            let update = match self.next_update().await? {
+                Update::Watched(update) => update,
+                Update::Probed(result) => return Ok(Step::Probed(result)),
             };
             if self.listing_connection != self.watch.connection_count() {
                 self.listing_connection = self.watch.connection_count();
@@ -151,13 +213,131 @@ impl Follower {
         }
     }
 
-    /// Reconnects if the watch was behind the cluster at the last probe, and has not moved since.
-    fn leave_if_stuck(&mut self, cluster_revision: i64) {
-        let position = self.watch.resume_revision();
-        if position.is_some() && position == self.lagged_at {
+    /// Like `next`, without collecting listings.
+    pub async fn next_update(&mut self) -> Result<Update, Error> {
+        self.paused += self.returned_at.take().map_or(Duration::ZERO, Instant::elapsed);
+        let update = self.wait_for_update().await?;
+        match &update {
+            Update::Probed(result) => {
+                self.unreached = None;
+                self.freshness.record_attempt(result.as_ref().err());
+            }
+            Update::Watched(WatchUpdate::Reset(_)) => {
+                (self.unreached, self.unproven_start, self.floor) = (None, None, None);
+                self.freshness.record_reset();
+                self.schedule_probe(Duration::ZERO);
+            }
+            Update::Watched(_) => {}
+        }
+        self.returned_at = Some(Instant::now());
+        Ok(update)
+    }
+
+    async fn wait_for_update(&mut self) -> Result<Update, Error> {
+        loop {
+            // The caller has handled all earlier updates by now.
+            if let Some(probe) = self.unreached.filter(|probe| self.has_reached(probe.revision)) {
+                self.freshness.confirm(probe.sent);
+                return Ok(Update::Probed(Ok(())));
+            }
+            let probed = tokio::select! {
+                // What has arrived comes first. Otherwise a slow reader would look like a lagging member.
+                biased;
+                update = self.watch.next(), if self.can_connect => return match update {
+                    Err(error) if self.is_patient && error.is_transient() => {
+                        self.can_connect = false;
+                        Ok(Update::Probed(Err(error)))
+                    }
+                    update => update.map(Update::Watched),
+                },
+                probed = &mut self.probe => probed,
+            };
+            let problem = match probed {
+                Ok(probe) => self.record_probe(probe).map(|()| self.leave_if_stalled(probe.revision)),
+                Err(error) => self.record_failed_probe(error),
+            };
+            self.schedule_probe(if self.has_probe_failed { PROBE_INTERVAL / 2 } else { PROBE_INTERVAL });
+            if let Some(error) = problem? {
+                return Ok(Update::Probed(Err(error)));
+            }
+        }
+    }
+
+    /// A position counts only on a stream that has delivered something, because it may be from another store.
+    fn has_reached(&self, revision: i64) -> bool {
+        let is_live = self.watch.received_bytes().is_some_and(|bytes| bytes > 0 || self.unproven_start.is_some());
+        is_live && self.watch.resume_revision() >= Some(revision)
+    }
+
+    fn schedule_probe(&mut self, delay: Duration) {
+        self.floor = self.floor.max(self.position().map(|position| position.revision));
+        self.paused = Duration::ZERO;
+        let probe = fetch_revision(self.client.clone(), self.probe_request.clone(), Patience::ONE_ROUND);
+        self.probe = Box::pin(async move {
+            tokio::time::sleep(delay).await;
+            let timed_out = |_| Error::NoAnswer { endpoint: "the cluster".to_owned(), message: "timed out".to_owned() };
+            tokio::time::timeout(PROBE_TIMEOUT, probe).await.map_err(timed_out)?
+        });
+    }
+
+    fn record_probe(&mut self, probe: Probe) -> Result<(), Error> {
+        if Some(probe.revision) < self.floor {
+            self.watch.start_over(probe.revision)?;
+        }
+        // The end of an outage cuts the pause between two attempts short.
+        if std::mem::take(&mut self.has_probe_failed) && self.watch.received_bytes().is_none() {
             self.watch.reconnect();
         }
-        self.lagged_at = position.filter(|position| *position < cluster_revision);
+        if self.watch.connection_count() == 0 {
+            self.freshness.record_attempt(None);
+        }
+        self.can_connect = true;
+        self.watch.set_min_revision(probe.revision);
+        self.unproven_start.take_if(|start| *start <= probe.revision);
+        self.unreached = self.unreached.filter(|older| older.revision <= probe.revision).or(Some(probe));
+        Ok(())
+    }
+
+    /// Returns the error to report, if any, or fails if the watch cannot start.
+    fn record_failed_probe(&mut self, error: Error) -> Result<Option<Error>, Error> {
+        self.has_probe_failed = true;
+        if self.can_connect || (self.is_patient && error.is_transient()) {
+            // A probe also times out if the caller is too busy to poll it.
+            let may_be_own_fault = self.paused > PROBE_INTERVAL / 2 && matches!(error, Error::NoAnswer { .. });
+            return Ok((!may_be_own_fault).then_some(error));
+        }
+        if error.problem().is_none_or(|problem| problem.status == 401) {
+            return Err(error);
+        }
+        // A member without a leader still serves a watch, and the watch's own refusal is clearer than the probe's.
+        self.can_connect = true;
+        Ok(error.is_transient().then_some(error))
+    }
+
+    /// Reconnects if the stream is silent, or was behind the cluster at the last probe and has not moved since.
+    fn leave_if_stalled(&mut self, cluster_revision: i64) -> Option<Error> {
+        let (position, received_bytes) = (self.watch.resume_revision(), self.watch.received_bytes());
+        let before = std::mem::take(&mut self.progress);
+        // A watch that waits for a future revision gets no bookmarks.
+        let is_silent = received_bytes == before.received_bytes && self.unproven_start.is_none();
+        let silent_probes = if is_silent { before.silent_probes + 1 } else { 0 };
+        let limit = if position.is_some() { SILENT_PROBES_MAX } else { SILENT_PROBES_MAX_IN_LISTING };
+        let is_stuck = position.is_some() && position == before.lagged_at && !self.watch.has_partial_revision();
+        if silent_probes < limit && !is_stuck {
+            let lagged_at = position.filter(|position| *position < cluster_revision && received_bytes.is_some());
+            self.progress = Progress { received_bytes, silent_probes, lagged_at };
+            return None;
+        }
+        if received_bytes.is_some() {
+            self.watch.reconnect();
+        }
+        let (endpoint, message) = ("the watched member".to_owned(), "its stream has stalled".to_owned());
+        Some(
+            self.watch
+                .take_disconnect_error()
+                .filter(|_| received_bytes.is_none())
+                .unwrap_or(Error::NoAnswer { endpoint, message }),
+        )
     }
 }
 
@@ -170,16 +350,15 @@ fn revision_request(target: &[u8]) -> Request {
         .flag("count_only", true)
 }
 
-async fn fetch_revision(client: &Client, request: &Request, patience: Patience) -> Result<Probe, Error> {
+async fn fetch_revision(client: Client, request: Request, patience: Patience) -> Result<Probe, Error> {
     #[derive(serde::Deserialize)]
     struct Counted {
         revision: i64,
     }
-    let timed = client.send_repeatedly(request, patience).await?;
-    Ok(Probe { revision: timed.answer.json::<Counted>()?.revision, sent: timed.sent })
-}
-
-async fn probe_later(client: Client, request: Request) -> Result<Probe, Error> {
-    tokio::time::sleep(PROBE_INTERVAL).await;
-    fetch_revision(&client, &request, Patience::ONE_ROUND).await
+    let timed = Box::pin(client.send_repeatedly(&request, patience)).await?;
+    let revision = match timed.answer.header("tenure-revision").and_then(|revision| revision.parse().ok()) {
+        Some(revision) => revision,
+        None => timed.answer.json::<Counted>()?.revision,
+    };
+    Ok(Probe { revision, sent: timed.sent })
 }

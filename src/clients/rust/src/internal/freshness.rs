@@ -33,6 +33,11 @@ impl Freshness {
         self.change(|contact| (contact.is_connected, contact.is_in_outage) = (failure.is_none(), failure.is_some()));
     }
 
+    /// Records that the reader's value is invalid until a new listing is confirmed.
+    pub(crate) fn record_reset(&self) {
+        self.change(|contact| contact.is_connected = false);
+    }
+
     pub(crate) fn confirm(&self, at: Instant) {
         self.change(|contact| contact.confirmed_at = contact.confirmed_at.max((!contact.is_rejecting).then_some(at)));
     }

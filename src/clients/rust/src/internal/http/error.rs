@@ -145,6 +145,14 @@ impl Error {
             || self.problem().is_some_and(|problem| problem.status >= 500)
     }
 
+    /// Whether the member may be cut off or hung, so that another one behind the same address could do better.
+    pub(super) fn is_member_failure(&self) -> bool {
+        match self {
+            Self::Refused(problem) => matches!(problem.status, 503 | 504),
+            _ => matches!(self, Self::NoAnswer { .. } | Self::Lost { .. }),
+        }
+    }
+
     /// Whether this is a write's own result. Other refusals say nothing about an earlier attempt of the same write.
     pub(super) fn is_result_of_write(&self) -> bool {
         matches!(self.kind(), Kind::NotFound | Kind::ConditionFailed | Kind::Held)

@@ -13,6 +13,7 @@ pub struct Lines {
     stream: Stream,
     buffer: BytesMut,
     searched_bytes: usize,
+    received_bytes: u64,
     ended: bool,
     /// Lines that the member announced and that have not arrived yet.
     remaining_lines: u64,
@@ -22,7 +23,22 @@ impl Lines {
     #[must_use]
     pub fn new(stream: Stream) -> Self {
         let missing = stream.header("tenure-count").and_then(|count| count.parse().ok()).unwrap_or(0);
-        Self { stream, buffer: BytesMut::new(), searched_bytes: 0, ended: false, remaining_lines: missing }
+        Self {
+            stream,
+            buffer: BytesMut::new(),
+            searched_bytes: 0,
+            received_bytes: 0,
+            ended: false,
+            remaining_lines: missing,
+        }
+    }
+
+    pub(super) fn received_bytes(&self) -> u64 {
+        self.received_bytes
+    }
+
+    pub(super) fn has_unread_bytes(&self) -> bool {
+        !self.buffer.is_empty()
     }
 
     /// Returns the next non-empty line without its newline, or `None` at a clean end. A stream that is truncated or
@@ -68,7 +84,10 @@ impl Lines {
                 });
             }
             match self.stream.next_chunk().await? {
-                Some(chunk) => self.buffer.extend_from_slice(&chunk),
+                Some(chunk) => {
+                    self.received_bytes += chunk.len() as u64;
+                    self.buffer.extend_from_slice(&chunk);
+                }
                 None => self.ended = true,
             }
         }

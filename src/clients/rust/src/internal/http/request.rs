@@ -129,9 +129,7 @@ impl Request {
     /// Returns the request to send instead, if `error` shows that the member is too old for this one.
     pub(super) fn fallback_for_old_member(&self, error: &super::Error) -> Option<Self> {
         let path = self.legacy_path.clone().filter(|_| error.refuses_parameter(NAME_ENCODING))?;
-        let mut request = Self { path, legacy_path: None, ..self.clone() };
-        request.query.retain(|(name, _)| *name != NAME_ENCODING);
-        Some(request)
+        Some(Self { path, legacy_path: None, ..self.clone() }.without_param(NAME_ENCODING))
     }
 
     /// Adds a new `Idempotency-Key`, so that the write is applied once however often it is sent.
@@ -146,6 +144,11 @@ impl Request {
             Some(fence) => self.header("Tenure-Fence", fence),
             None => self,
         }
+    }
+
+    /// Whether a member writes the whole response to its disk before it sends the headers.
+    pub(super) fn is_slow_to_prepare(&self) -> bool {
+        self.path == "/v1/snapshot"
     }
 
     /// Whether this write has the same effect when it arrives twice.
@@ -190,6 +193,11 @@ impl Request {
     #[must_use]
     pub fn flag(self, name: &'static str, on: bool) -> Self {
         if on { self.replace_param(name, None) } else { self }
+    }
+
+    pub(super) fn without_param(mut self, name: &str) -> Self {
+        self.query.retain(|(known, _)| *known != name);
+        self
     }
 
     fn replace_param(mut self, name: &'static str, value: Option<String>) -> Self {

@@ -1,12 +1,16 @@
 //! Follows a watch indefinitely across reconnects, and delivers whole revisions in order.
 //!
 //! Invariants: each revision is delivered exactly once and whole, however often the connection breaks. If revisions
-//! were compacted in the meantime, the result is an error or an explicit `Reset`, never a silent gap.
+//! were compacted in the meantime, or another store answers, the result is an error or an explicit `Reset`, never a
+//! silent gap. It does not notice a member that lags: `internal::follow` adds that.
 
-use super::{Client, Entry, Error, Kind, Lines, Request, TextOrBase64};
+use super::{Client, Entry, Error, Kind, Lines, Problem, Request, Stream, TextOrBase64};
 use bytes::Bytes;
+use futures_util::future::{BoxFuture, OptionFuture};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
 
@@ -86,14 +90,31 @@ impl Line {
     }
 }
 
+/// A pause and an attempt to connect, which outlast a cancelled `next`. The result is `None` after a timeout. The mutex
+/// keeps the watch `Sync`.
+struct Opening(Mutex<BoxFuture<'static, Option<Result<Stream, Error>>>>);
+
+impl std::fmt::Debug for Opening {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Opening")
+    }
+}
+
 /// A watch that reconnects after every interruption.
 #[derive(Debug)]
 pub struct ReconnectingWatch<'a> {
     client: Cow<'a, Client>,
-    /// The `GET /v1/watch` request, without `after`.
+    /// The `GET /v1/watch` request without `after`, or the request that observes an election.
     request: Request,
     /// The revision up to which everything has been delivered.
     after: Option<i64>,
+    /// The store that `after` belongs to. Members up to 0.5.0 do not name it.
+    store: Option<Arc<str>>,
+    /// A stream that does not resume starts no earlier than this.
+    min_revision: Option<i64>,
+    /// The revision of a `Reset` that has not been delivered yet.
+    pending_reset: Option<i64>,
+    opening: Option<Opening>,
     lines: Option<Lines>,
     /// The events of a revision that is still incomplete.
     partial: Vec<WatchEvent>,
@@ -115,6 +136,10 @@ impl<'a> ReconnectingWatch<'a> {
             client,
             request: request.streaming(),
             after,
+            store: None,
+            min_revision: None,
+            pending_reset: None,
+            opening: None,
             lines: None,
             partial: Vec::new(),
             backoff: Backoff::new(PAUSE_FIRST, PAUSE_MAX),
@@ -126,7 +151,59 @@ impl<'a> ReconnectingWatch<'a> {
     /// Returns the request for the next connection.
     #[must_use]
     pub fn reconnect_request(&self) -> Request {
-        self.request.clone().with_optional_param("after", self.after)
+        if self.is_election() {
+            return self.request.clone();
+        }
+        let min_revision = self.min_revision.filter(|_| self.after.is_none() || self.connection_count == 0);
+        self.request.clone().with_optional_param("after", self.after).with_optional_param("min_revision", min_revision)
+    }
+
+    /// An election's stream does not resume, because each one starts with the current leader.
+    fn is_election(&self) -> bool {
+        self.request.path.ends_with("/observe")
+    }
+
+    pub(crate) fn store(&self) -> Option<Arc<str>> {
+        self.store.clone()
+    }
+
+    pub(crate) fn set_store(&mut self, store: Option<Arc<str>>) {
+        self.store = store;
+    }
+
+    pub(crate) fn set_min_revision(&mut self, revision: i64) {
+        self.min_revision = Some(revision);
+    }
+
+    /// Returns how much the current connection has received, if there is one.
+    pub(crate) fn received_bytes(&self) -> Option<u64> {
+        self.lines.as_ref().map(Lines::received_bytes)
+    }
+
+    pub(crate) fn has_partial_revision(&self) -> bool {
+        !self.partial.is_empty() || self.lines.as_ref().is_some_and(Lines::has_unread_bytes)
+    }
+
+    /// Treats another store, which is at `revision`, like a compaction: lists again, or fails without `initial`.
+    pub(crate) fn start_over(&mut self, revision: i64) -> Result<(), Error> {
+        self.reconnect();
+        if !self.request.has_param("initial") && !self.is_election() {
+            let after = self.after.unwrap_or_default();
+            let detail = format!("the store was replaced, so the changes after revision {after} are not available");
+            let problem = serde_json::json!({
+                "code": "compacted", "title": "Store replaced", "status": 410, "detail": detail, "retryable": false,
+            });
+            return Err(Error::Refused(Box::new(Problem::decode(410, problem.to_string().as_bytes()))));
+        }
+        self.forget_position();
+        (self.store, self.pending_reset) = (None, Some(revision));
+        Ok(())
+    }
+
+    /// There is no revision to resume from until the next listing is complete.
+    fn forget_position(&mut self) {
+        (self.after, self.min_revision) = (None, None);
+        self.request = self.request.clone().without_param("after").without_param("min_revision");
     }
 
     /// Returns the revision after which a new watch can resume.
@@ -157,6 +234,9 @@ impl<'a> ReconnectingWatch<'a> {
     /// The first connection fails, or the watch is refused with an error that a retry cannot fix.
     pub async fn next(&mut self) -> Result<WatchUpdate, Error> {
         loop {
+            if let Some(revision) = self.pending_reset.take() {
+                return Ok(WatchUpdate::Reset(revision));
+            }
             let Some(lines) = &mut self.lines else {
                 self.connect().await?;
                 continue;
@@ -165,6 +245,10 @@ impl<'a> ReconnectingWatch<'a> {
                 Ok(Ok(Some(line))) => line,
                 // A member ends its streams when it shuts down, so reconnect.
                 Ok(Ok(None)) => {
+                    self.reset_connection();
+                    continue;
+                }
+                Ok(Err(error)) if self.may_be_from_restore(&error) => {
                     self.reset_connection();
                     continue;
                 }
@@ -187,30 +271,46 @@ impl<'a> ReconnectingWatch<'a> {
 
     /// Tries to connect once. A timeout is not an error: the next try goes to another endpoint.
     pub(crate) async fn connect(&mut self) -> Result<(), Error> {
-        if self.connection_count > 0 {
-            tokio::time::sleep(self.backoff.next_pause()).await;
+        if self.opening.is_none() {
+            let pause = (self.connection_count > 0).then(|| self.backoff.next_pause());
+            let (client, request) = (Client::clone(&self.client), self.reconnect_request());
+            self.opening = Some(Opening(Mutex::new(Box::pin(async move {
+                OptionFuture::from(pause.map(tokio::time::sleep)).await;
+                tokio::time::timeout(OPEN_TIMEOUT, client.open_stream(&request)).await.ok()
+            }))));
         }
-        let request = self.reconnect_request();
-        match tokio::time::timeout(OPEN_TIMEOUT, self.client.open_stream(&request)).await {
-            Ok(Ok(stream)) => {
+        let opened = OptionFuture::from(self.opening.as_mut().map(|opening| opening.0.get_mut())).await;
+        self.opening = None;
+        match opened.flatten() {
+            Some(Ok(stream)) => {
+                self.connection_count += 1;
                 let start = stream.header("tenure-revision").and_then(|revision| revision.parse().ok());
+                if let Some(store) = stream.header("tenure-store")
+                    && **self.store.get_or_insert_with(|| store.into()) != *store
+                {
+                    return self.start_over(start.unwrap_or_default());
+                }
                 // Without an initial listing, resume from where the first stream started, even if that stream breaks
                 // before it sends anything.
                 if !self.request.has_param("initial") {
                     self.after = self.after.or(start);
                 }
                 self.lines = Some(Lines::new(stream));
-                self.connection_count += 1;
             }
-            Ok(Err(error)) if self.connection_count == 0 => return Err(error),
-            Ok(Err(error)) => self.handle_error(error)?,
-            Err(_) => self.client.switch_to_next_endpoint(),
+            Some(Err(error)) if self.connection_count == 0 => return Err(error),
+            Some(Err(error)) => self.handle_error(error)?,
+            None => self.client.switch_to_next_endpoint(),
         }
         Ok(())
     }
 
+    /// A restore ends open streams as if their credentials were revoked. Only a new request shows whether they are.
+    fn may_be_from_restore(&self, error: &Error) -> bool {
+        error.problem().is_some_and(|problem| problem.status == 401 || (problem.status == 410 && self.is_election()))
+    }
+
     fn reset_connection(&mut self) {
-        self.lines = None;
+        (self.lines, self.opening) = (None, None);
         self.partial.clear();
     }
 
@@ -237,7 +337,7 @@ impl<'a> ReconnectingWatch<'a> {
         let revision = line.revision;
         Ok(match line.r#type.as_str() {
             "put" | "delete" if line.initial => Some(WatchUpdate::Events(vec![line.into_event(text)])),
-            "put" | "delete" => {
+            "put" | "delete" | "leader" | "vacant" => {
                 let whole = !line.partial;
                 self.partial.push(line.into_event(text));
                 whole.then(|| {
@@ -254,8 +354,7 @@ impl<'a> ReconnectingWatch<'a> {
                 Some(WatchUpdate::Bookmark(revision))
             }
             "reset" => {
-                // There is no revision to resume from until the listing is complete.
-                self.after = None;
+                self.forget_position();
                 self.request = self.request.clone().flag("initial", true);
                 Some(WatchUpdate::Reset(revision))
             }

@@ -1,16 +1,21 @@
 //! Sends requests, and decides when to fail over to another endpoint.
 
+mod hang;
 mod pool;
 mod repeat;
 
 use super::{Applied, Body, Credentials, Endpoint, Error, Kind, Method, Problem, Request};
+use crate::internal::time::Instant;
 use bytes::Bytes;
+use hang::{HangDetector, wait_unless_hung};
+use hyper_util::client::legacy::connect::HttpInfo;
 use parking_lot::Mutex;
 use pool::Pool;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde::de::DeserializeOwned;
 use std::collections::VecDeque;
 use std::io::Read;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -30,6 +35,8 @@ const DEADLINE_GRACE: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(2);
 /// A stream that is silent for longer than this is considered dead.
 const STREAM_SILENCE_MAX: Duration = Duration::from_secs(60);
+/// How long a member that does not hang may take to prepare a download, on top of the timeout.
+const PREPARATION_MAX: Duration = Duration::from_secs(600);
 /// The largest value or transaction that is read into memory. The server's own limit is lower.
 const BODY_BYTES_MAX: u64 = 64 << 20;
 const UPLOAD_CHUNK_BYTES: usize = 64 << 10;
@@ -200,6 +207,13 @@ impl Client {
         Err(uncertain.or(failure).unwrap_or_else(|| Error::Usage("no endpoint is configured".to_owned())))
     }
 
+    /// Like `open_stream`, but only at the endpoint that `Stream::endpoint` has named.
+    pub(crate) async fn open_stream_at(&self, endpoint: &str, request: &Request) -> Result<Stream, Error> {
+        let known = self.endpoints().iter().find(|known| known.to_string() == endpoint);
+        let known = known.ok_or_else(|| Error::Usage(format!("{endpoint} is not among the endpoints")))?;
+        self.send_with_legacy_fallback(known, &self.prepare_request(request), load_body(&request.body)?).await
+    }
+
     async fn send_with_legacy_fallback(
         &self,
         endpoint: &Endpoint,
@@ -231,7 +245,11 @@ impl Client {
         body: Option<reqwest::Body>,
     ) -> Result<Stream, Error> {
         Box::pin(self.probe_fallback_password(endpoint)).await;
+        let sent = Instant::now();
         let outcome = self.send_and_check_status(endpoint, request, body).await;
+        if outcome.as_ref().is_err_and(Error::is_member_failure) {
+            self.pool.lock().discard_connections(sent);
+        }
         let (text, request_id) = match &outcome {
             Ok(stream) => (format!("status {}", stream.head.status), stream.header("x-request-id").map(str::to_owned)),
             // A schema's refusal quotes values, and only the caller knows whether it has copied them from secrets.
@@ -291,20 +309,31 @@ impl Client {
         if let Some(authorization) = authorization {
             builder = builder.header(AUTHORIZATION, authorization);
         }
+        let limit = match self.options.timeout + request.wait + DEADLINE_GRACE {
+            // An upload is answered only when it is complete.
+            _ if request.streams && body.is_some() => Duration::MAX,
+            limit if request.is_slow_to_prepare() => limit + PREPARATION_MAX,
+            limit => limit,
+        };
         if let Some(body) = body {
             builder = builder.body(body);
         }
         if let Some(deadline) = self.request_timeout(request) {
             builder = builder.timeout(deadline);
         }
-        let response =
-            builder.send().await.map_err(|error| classify_transport_error(endpoint, request.read_only, &error))?;
+        let detector = request.streams.then(|| Box::new(HangDetector::new(http, endpoint, self.options.timeout)));
+        let while_preparing = detector.as_deref().filter(|_| request.is_slow_to_prepare());
+        let response = wait_unless_hung(while_preparing, limit, Box::pin(builder.send()))
+            .await
+            .ok_or_else(|| no_response_error(endpoint.to_string(), request.read_only, "timed out".to_owned()))?
+            .map_err(|error| classify_transport_error(endpoint, request.read_only, &error))?;
         let head = ResponseHead {
             status: response.status().as_u16(),
             headers: response.headers().clone(),
             endpoint: endpoint.to_string(),
         };
-        Ok(Stream { head, response, read_only: request.read_only })
+        let is_download = response.content_length().is_some() || head.header("tenure-count").is_some();
+        Ok(Stream { head, response, read_only: request.read_only, detector: detector.filter(|_| is_download) })
     }
 
     async fn send_and_check_status(
@@ -367,6 +396,11 @@ fn classify_transport_error(endpoint: &Endpoint, read_only: bool, error: &reqwes
         return Error::Unreachable { endpoint, message };
     }
     let message = if error.is_timeout() { "timed out".to_owned() } else { root_cause(error) };
+    no_response_error(endpoint, read_only, message)
+}
+
+/// A read without a whole response can be retried, but a write's outcome is unknown.
+fn no_response_error(endpoint: String, read_only: bool, message: String) -> Error {
     if read_only { Error::NoAnswer { endpoint, message } } else { Error::Lost { endpoint, message } }
 }
 
@@ -418,10 +452,8 @@ impl ResponseHead {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 
-    /// Returns the error for a truncated response. A read can be retried, but a write's outcome is unknown.
     fn truncated_response_error(&self, read_only: bool, message: String) -> Error {
-        let endpoint = self.endpoint.clone();
-        if read_only { Error::NoAnswer { endpoint, message } } else { Error::Lost { endpoint, message } }
+        no_response_error(self.endpoint.clone(), read_only, message)
     }
 }
 
@@ -431,6 +463,8 @@ pub struct Stream {
     head: ResponseHead,
     response: reqwest::Response,
     read_only: bool,
+    /// Only for a download. Other streams are silent between their events.
+    detector: Option<Box<HangDetector>>,
 }
 
 impl Stream {
@@ -449,12 +483,16 @@ impl Stream {
         self.response.content_length()
     }
 
+    pub(crate) fn local_address(&self) -> Option<SocketAddr> {
+        self.response.extensions().get::<HttpInfo>().map(HttpInfo::local_addr)
+    }
+
     /// Returns the next chunk, or `None` at a clean end.
     pub async fn next_chunk(&mut self) -> Result<Option<Bytes>, Error> {
-        match tokio::time::timeout(STREAM_SILENCE_MAX, self.response.chunk()).await {
-            Ok(Ok(chunk)) => Ok(chunk),
-            Ok(Err(error)) => Err(self.broken_stream_error(root_cause(&error))),
-            Err(_) => Err(self.broken_stream_error(format!("silent for {} s", STREAM_SILENCE_MAX.as_secs()))),
+        let began = Instant::now();
+        match wait_unless_hung(self.detector.as_deref(), STREAM_SILENCE_MAX, self.response.chunk()).await {
+            Some(chunk) => chunk.map_err(|error| self.broken_stream_error(root_cause(&error))),
+            None => Err(self.broken_stream_error(format!("silent for {} s", began.elapsed().as_secs()))),
         }
     }
 
@@ -471,7 +509,7 @@ impl Stream {
     }
 
     async fn read_whole_body(self, deadline: Option<Duration>) -> Result<Answer, Error> {
-        let Self { head, response, read_only } = self;
+        let Self { head, response, read_only, .. } = self;
         let body = match deadline {
             None => response.bytes().await,
             Some(deadline) => match tokio::time::timeout(deadline, response.bytes()).await {

@@ -1,4 +1,5 @@
-//! The pool of connections. It is replaced when the TLS files are renewed. It must not know what is sent.
+//! The pool of connections. It is replaced when the TLS files are renewed, and when its connections may lead to a
+//! member that cannot serve. It must not know what is sent.
 
 use super::Error;
 use crate::internal::time::Instant;
@@ -10,6 +11,8 @@ const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Pool {
     http: reqwest::Client,
+    built_at: Instant,
+    tls: ClientTls,
     connect_timeout: Duration,
     files: ClientFiles,
     file_versions: Vec<Option<(SystemTime, u64)>>,
@@ -19,7 +22,18 @@ pub(super) struct Pool {
 impl Pool {
     pub(super) fn new(tls: &ClientTls, connect_timeout: Duration) -> Result<Self, Error> {
         let (http, files) = (build_http_client(tls, connect_timeout)?, ClientFiles::default());
-        Ok(Self { http, connect_timeout, files, file_versions: Vec::new(), checked_at: Instant::now() })
+        let (tls, now) = (tls.clone(), Instant::now());
+        Ok(Self { http, built_at: now, tls, connect_timeout, files, file_versions: Vec::new(), checked_at: now })
+    }
+
+    /// Makes later requests use new connections, so that a load balancer can choose another member. Running requests go
+    /// on. `sent` is when the failed request began, so requests that fail together replace the pool only once.
+    pub(super) fn discard_connections(&mut self, sent: Instant) {
+        if self.built_at <= sent
+            && let Ok(http) = build_http_client(&self.tls, self.connect_timeout)
+        {
+            (self.http, self.built_at) = (http, Instant::now());
+        }
     }
 
     pub(super) fn follow_files(&mut self, files: ClientFiles) {
@@ -40,9 +54,9 @@ impl Pool {
     /// This fails if only the certificate or only its key is new yet. The other one then causes another reload.
     fn reload(&mut self) {
         let tls = ClientTls::load(&self.files).map_err(|error| Error::from_local_error("TLS", &error));
-        match tls.and_then(|tls| build_http_client(&tls, self.connect_timeout)) {
-            Ok(http) => {
-                self.http = http;
+        match tls.and_then(|tls| Ok((build_http_client(&tls, self.connect_timeout)?, tls))) {
+            Ok(loaded) => {
+                (self.http, self.tls) = loaded;
                 tracing::info!("loaded the renewed TLS files");
             }
             Err(error) => tracing::warn!(%error, "cannot load the changed TLS files; keeping the previous ones"),

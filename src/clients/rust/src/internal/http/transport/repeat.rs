@@ -18,13 +18,15 @@ const HEDGE_DELAY: Duration = Duration::from_secs(1);
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
 /// No endpoint is tried again with less time left. An attempt that the timeout cuts off makes a write's outcome unknown.
 const RETRY_TIME_MIN: Duration = Duration::from_millis(100);
+/// One endpoint may be a load balancer, so it gets as many attempts at a time as this many members.
+const ASSUMED_MEMBERS: usize = 3;
 
 /// How long to keep trying.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Patience {
     /// How long an attempt may take, on top of the request's `wait`, before the next one starts.
     pub(crate) hedge_after: Duration,
-    /// When to give up. `None` tries each endpoint once.
+    /// When to give up. `None` tries each endpoint once, and a single endpoint twice if it is silent.
     pub(crate) until: Option<Instant>,
 }
 
@@ -62,13 +64,15 @@ impl Client {
         };
         let (first, count) = (self.current.load(Ordering::Relaxed), self.options.endpoints.len());
         let mut running = FuturesUnordered::new();
-        let (mut started, mut next_start) = (0, Instant::now());
+        let (mut started, mut last_start, mut next_start) = (0, Instant::now(), Instant::now());
         let mut backoff = Backoff::new(ROUND_PAUSE, patience.hedge_after);
         let (mut failure, mut uncertain) = (None, None);
         loop {
-            // One more than there are endpoints, so that a single proxy in front of several members is asked again.
-            let may_retry = patience.until.is_some_and(|until| next_start + RETRY_TIME_MIN < until);
-            let may_start = running.len() <= count && (started < count || may_retry);
+            let may_retry = match patience.until {
+                Some(until) => next_start + RETRY_TIME_MIN < until,
+                None => started == 1 && !running.is_empty(),
+            };
+            let may_start = running.len() <= count.max(ASSUMED_MEMBERS) && (started < count || may_retry);
             if !may_start && running.is_empty() && patience.until.is_none() {
                 break;
             }
@@ -77,9 +81,13 @@ impl Client {
                 Some(ended) = running.next() => ended,
                 () = sleep_until(patience.until.unwrap_or(next_start)), if patience.until.is_some() => break,
                 () = sleep_until(next_start), if may_start => {
+                    if started >= count && !running.is_empty() {
+                        self.pool.lock().discard_connections(last_start);
+                    }
+                    last_start = Instant::now();
                     running.push(attempt((first + started) % count));
                     started += 1;
-                    next_start = Instant::now() + request.wait + patience.hedge_after;
+                    next_start = last_start + request.wait + patience.hedge_after;
                     continue;
                 }
             };

@@ -1,0 +1,44 @@
+//! `elect --observe`: prints each change of an election's leader, and outlasts every outage. It must not hold a claim.
+
+use crate::client::{Method, WatchUpdate};
+use crate::commands::keys::follow::Feed;
+use crate::exit::CliError;
+use crate::output::Mode;
+use crate::session::Session;
+use serde_json::Value;
+use tenure_client::internal::claim::ClaimKind;
+use tenure_client::internal::follow::Follower;
+
+pub(super) async fn observe_election(session: &mut Session, name: &str) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    if session.print_if_curl(&ClaimKind::Election.request(Method::Get, name, "/observe").streaming())? {
+        return Ok(());
+    }
+    let (mut feed, mut printed) = (Feed::new("elect", Follower::from_election(session.client.clone(), name)), None);
+    loop {
+        let WatchUpdate::Events(events) = feed.next().await? else { continue };
+        for event in events {
+            let said: Value =
+                serde_json::from_slice(&event.line).map_err(|error| CliError::other(error.to_string()))?;
+            let state = Some(["type", "token", "value"].map(|field| said[field].clone()));
+            // Each stream starts with the current state.
+            if std::mem::replace(&mut printed, state.clone()) != state {
+                print_election_change(session, mode, name, &said)?;
+            }
+        }
+    }
+}
+
+fn print_election_change(session: &mut Session, mode: Mode, name: &str, said: &Value) -> Result<(), CliError> {
+    let (is_vacant, value) = (said["type"] == "vacant", said["value"].as_str().unwrap_or_default());
+    match mode {
+        Mode::Json | Mode::Ndjson => session.out.print_json_line(said)?,
+        Mode::Value => session.out.print_value_line(value)?,
+        _ if is_vacant && session.out.is_terminal() => {
+            session.out.print_line(format!("election '{name}' has no leader"))?
+        }
+        _ if is_vacant => session.out.print_line("vacant")?,
+        _ => session.out.print_line(format!("leader {value} (token {})", said["token"]))?,
+    }
+    session.out.flush()
+}
