@@ -12,7 +12,7 @@ use crate::output::{errors, hints};
 use crate::runtime::block_on;
 use crate::session::precedence;
 use crate::session::{Session, print_note};
-use crate::{args, bench, commands, completion, exit, guard, server_flags, temp_dir};
+use crate::{args, bench, commands, completion, exit, guard, revoker, server_flags, temp_dir};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
 
@@ -22,7 +22,7 @@ pub fn run() -> ExitCode {
     if let Some(arguments) = guard::arguments_if_guard() {
         return guard::run(&arguments);
     }
-    if let Some(code) = temp_dir::run_if_cleaner() {
+    if let Some(code) = run_if_companion() {
         return code;
     }
     completion::complete_if_requested(Cli::build_command);
@@ -49,6 +49,17 @@ pub fn run() -> ExitCode {
         Ok(()) => ExitCode::from(exit::DONE),
         Err(error) => reporter.print_error(&error),
     }
+}
+
+/// If this process was started as a companion, does that work and returns the exit code.
+fn run_if_companion() -> Option<ExitCode> {
+    let outcome = match std::env::args_os().nth(1)?.to_str()? {
+        temp_dir::CLEANER_ARGUMENT => block_on(async { temp_dir::run_cleaner() }),
+        revoker::REVOKER_ARGUMENT => block_on(revoker::run_revoker()),
+        guard::WITNESS_ARGUMENT => block_on(guard::run_witness()),
+        _ => return None,
+    };
+    Some(if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn dispatch(cli: Cli) -> Result<(), CliError> {

@@ -4,17 +4,15 @@
 //! that also works after SIGKILL, and cannot race with threads that are still writing. This module must not know what the
 //! files hold.
 
+use crate::companion;
 use crate::env::{Entropy as _, SystemEntropy};
 use crate::exit::CliError;
-use crate::guard::current_binary_path;
-use crate::runtime::block_on;
-use crate::signals::Signals;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitCode, Stdio};
+use std::process::Child;
 
-const CLEANER_ARGUMENT: &str = "__clean-up";
+pub(crate) const CLEANER_ARGUMENT: &str = "__clean-up";
 
 #[derive(Debug)]
 pub(crate) struct TempDir {
@@ -56,22 +54,13 @@ fn build_path(name: &str) -> PathBuf {
 
 /// The cleaner has its own process group, so that a signal to ours does not reach it.
 fn start_cleaner(name: &str) -> std::io::Result<Child> {
-    let mut command = Command::new(current_binary_path()?);
-    command.arg0("tenure-cleaner").args([CLEANER_ARGUMENT, name]).process_group(0);
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
+    companion::build_command("tenure-cleaner", CLEANER_ARGUMENT)?.arg(name).process_group(0).spawn()
 }
 
-/// If this process was started as a cleaner, does that work and returns the exit code.
-pub(crate) fn run_if_cleaner() -> Option<ExitCode> {
-    let mut arguments = std::env::args_os().skip(1);
-    arguments.next().filter(|first| first == CLEANER_ARGUMENT)?;
-    let name = arguments.next()?.into_string().ok().filter(|name| !name.contains('/'))?;
-    let cleaned = block_on(async {
-        // systemd sends SIGTERM to all processes of a unit.
-        let _ignored = Signals::listen()?;
-        std::io::copy(&mut std::io::stdin(), &mut std::io::sink())
-            .and_then(|_| std::fs::remove_dir_all(build_path(&name)))
-            .map_err(|error| CliError::io(&name, &error))
-    });
-    Some(if cleaned.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+/// The companion's work.
+pub(crate) fn run_cleaner() -> Result<(), CliError> {
+    let name = std::env::args_os().nth(2).and_then(|name| name.into_string().ok()).filter(|name| !name.contains('/'));
+    let name = name.ok_or_else(|| CliError::other("expected the name of a temporary directory"))?;
+    companion::wait_for_parent_exit()?;
+    std::fs::remove_dir_all(build_path(&name)).map_err(|error| CliError::io(&name, &error))
 }

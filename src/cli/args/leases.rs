@@ -96,8 +96,8 @@ pub(crate) struct LeaseRevoke {
 
 const HOLD_HELP: &str = "\
 With COMMAND, the lease is renewed while COMMAND runs. Without ID, a new lease is granted. COMMAND gets the lease \
-id in TENURE_LEASE and can attach keys with `tenure put --lease`. If the cluster is unreachable for longer than the \
-TTL, the lease is granted again with its --put keys. If tenure is killed, COMMAND is stopped.
+id in TENURE_LEASE and can attach keys with `tenure put --lease`. If the lease expires or is revoked, \
+it is granted again with its --put keys. If tenure is killed, COMMAND is stopped.
 
   tenure lease hold --put workers/7=busy -- ./worker
 

@@ -58,7 +58,7 @@ pub(crate) struct Register {
     /// as long as a crashed instance takes to expire]
     #[arg(short, long, value_name = "DURATION", value_parser = parse::duration)]
     pub(crate) wait: Option<Duration>,
-    /// On a termination signal, deregister immediately but wait this long before passing the signal to COMMAND
+    /// On SIGTERM or SIGINT, deregister immediately but wait this long before passing the signal to COMMAND
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse::duration, requires = "command")]
     pub(crate) drain: Duration,
     /// If tenure itself dies, such as by `kill -9`, a helper process sends COMMAND SIGTERM, and SIGKILL after this long

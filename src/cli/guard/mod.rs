@@ -13,9 +13,11 @@ mod process;
 mod protocol;
 mod tracker;
 mod tree;
+mod witness;
 
 use super::exit::{CliError, WRAPPER_FAILED, status_to_exit_code};
-use super::signals::{Signals, is_from_terminal};
+use super::signals::Signals;
+use crate::companion::{self, current_binary_path};
 use crate::session::destination;
 use protocol::{Channel, GUARD_ARGUMENT, GUARD_PROCESS_NAME, NEW_GROUP, Order, Report};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
@@ -26,15 +28,12 @@ use std::mem::MaybeUninit;
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
 pub(crate) use process::{arguments_if_guard, run};
-
-/// Any sleep will do: it makes the runtime deliver the signals that have already arrived.
-const SIGNAL_DELIVERY: Duration = Duration::from_millis(1);
+pub(crate) use witness::{WITNESS_ARGUMENT, run_witness};
 
 /// The deadline for a command that depends only on this process: a hundred years, which still fits as a number of
 /// milliseconds.
@@ -49,6 +48,8 @@ pub(crate) struct GuardedCommand {
     last_report: Option<Report>,
     /// Signals since the start, if the command shares our process group. Those sent to the group bypass the guard.
     signals: Option<Signals>,
+    /// Present if the command shares our process group.
+    witness: Option<Child>,
 }
 
 /// How a command ended.
@@ -98,7 +99,10 @@ impl GuardedCommand {
         let signals = Some(Signals::listen().map_err(std::io::Error::other)?);
         let mut guard = build_guard_command(words, getpgrp().as_raw_pid(), grace)?;
         guard.envs(environment.iter().map(|(name, value)| (*name, value)));
-        Ok(Self { signals, ..Self::spawn(guard, std::io::stdin().as_fd(), gone_by)? })
+        let (to_witness, theirs) = UnixStream::pair()?;
+        let witness = companion::build_command("signal-witness", WITNESS_ARGUMENT)?;
+        let witness = Some(Command::from(witness).stdin(OwnedFd::from(theirs)).spawn()?);
+        Ok(Self { signals, witness, ..Self::spawn(guard, &[std::io::stdin().as_fd(), to_witness.as_fd()], gone_by)? })
     }
 
     /// Starts a command in a new process group, which gets forwarded signals as a whole, and waits until it runs.
@@ -117,7 +121,7 @@ impl GuardedCommand {
                 None => guard.env_remove(name),
             };
         }
-        let mut command = Self::spawn(guard, stdin.as_fd(), NO_DEADLINE).map_err(failed)?;
+        let mut command = Self::spawn(guard, &[stdin.as_fd()], NO_DEADLINE).map_err(failed)?;
         command.last_report = command.channel.receive().await;
         if let Some(Report::NotStarted { .. }) = command.last_report {
             command.wait_for_exit().await?;
@@ -125,18 +129,18 @@ impl GuardedCommand {
         Ok(command)
     }
 
-    fn spawn(mut guard: Command, stdin: BorrowedFd<'_>, gone_by: Duration) -> std::io::Result<Self> {
+    /// `fds` are the command's standard input, and the socket to the witness if there is one.
+    fn spawn(mut guard: Command, fds: &[BorrowedFd<'_>], gone_by: Duration) -> std::io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
         // The guard gets its own process group, so that signals from the terminal or to the command's group do not
         // reach it.
         let guard = guard.process_group(NEW_GROUP).stdin(OwnedFd::from(theirs)).spawn()?;
         // The guard's standard input is the socket, so the command's standard input is passed over it.
-        let fds = [stdin];
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
         let mut beside = SendAncillaryBuffer::new(&mut space);
-        beside.push(SendAncillaryMessage::ScmRights(&fds));
+        beside.push(SendAncillaryMessage::ScmRights(fds));
         sendmsg(&socket, &[IoSlice::new(b"\n")], &mut beside, SendFlags::empty())?;
-        let started = Self { guard, channel: Channel::new(socket)?, last_report: None, signals: None };
+        let started = Self { guard, channel: Channel::new(socket)?, last_report: None, signals: None, witness: None };
         started.set_deadline(gone_by);
         Ok(started)
     }
@@ -146,9 +150,13 @@ impl GuardedCommand {
         self.channel.send(&Order::GoneBy(at));
     }
 
-    /// Asks the guard to forward a signal to the command.
+    /// Asks the guard to forward a signal to the command, unless the command has received it too.
     pub(crate) fn forward_signal(&self, signal: Signal) {
-        self.channel.send(&Order::Signal(signal.as_raw()));
+        self.forward_signal_after(signal, Duration::ZERO);
+    }
+
+    pub(crate) fn forward_signal_after(&self, signal: Signal, delay: Duration) {
+        self.channel.send(&Order::Signal { number: signal.as_raw(), delay });
     }
 
     /// Sends `signal` to the whole process tree, and SIGKILL after the grace period.
@@ -162,9 +170,7 @@ impl GuardedCommand {
         loop {
             tokio::select! {
                 end = self.wait_for_exit() => return end,
-                signal = signals.next() => if !is_from_terminal(signal) {
-                    self.forward_signal(signal);
-                },
+                signal = signals.next() => self.forward_signal(signal),
             }
         }
     }
@@ -182,6 +188,9 @@ impl GuardedCommand {
             self.last_report = Some(report);
         }
         let status = self.guard.wait().await.map_err(|error| CliError::io("wait for the command", &error))?;
+        if let Some(witness) = &mut self.witness {
+            witness.kill().await.ok();
+        }
         match self.last_report.take() {
             Some(Report::Exited(status)) => Ok(CommandEnd::Exited(ExitStatus::from_raw(status))),
             Some(Report::Stopped) => Ok(CommandEnd::Stopped),
@@ -194,7 +203,7 @@ impl GuardedCommand {
 
     async fn was_interrupted(&mut self) -> bool {
         let Some(signals) = &mut self.signals else { return false };
-        tokio::time::timeout(SIGNAL_DELIVERY, signals.next()).await.is_ok()
+        signals.take_pending().await.is_some()
     }
 }
 
@@ -208,10 +217,4 @@ fn build_guard_command(words: &[OsString], group: i32, grace: Duration) -> std::
         .args(words);
     destination::pass_to_child(command.as_std_mut());
     Ok(command)
-}
-
-/// Returns a path to the running binary, even if its file has been replaced since.
-pub(crate) fn current_binary_path() -> std::io::Result<PathBuf> {
-    let running = Path::new("/proc/self/exe");
-    if running.exists() { Ok(running.to_owned()) } else { std::env::current_exe() }
 }

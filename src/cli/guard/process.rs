@@ -7,10 +7,12 @@
 use super::protocol::{Channel, GUARD_ARGUMENT, NEW_GROUP, Order, Report};
 use super::tracker::Tracker;
 use super::tree;
+use super::witness::{Received, Witness};
 use crate::env::host_time;
 use crate::exit::{CliError, USAGE};
 use crate::session::print_note;
 use crate::signals::Signals;
+use futures_util::StreamExt as _;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, setpgid, setsid, wait};
@@ -25,9 +27,12 @@ use std::process::{Command, ExitCode, ExitStatus};
 use std::str::FromStr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc;
 
 /// Timers stop while the machine is suspended, so the guard looks at the clock this often.
 const WAKE_INTERVAL: Duration = Duration::from_millis(250);
+/// Further signals are dropped while this many wait to be forwarded.
+const QUEUED_SIGNALS_MAX: usize = 256;
 
 /// Returns the guard's arguments if this process was started as a guard.
 pub(crate) fn arguments_if_guard() -> Option<Vec<OsString>> {
@@ -54,7 +59,9 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
     };
     let grace = Duration::from_millis(grace_ms);
     let socket = UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned()?);
-    let stdin = receive_stdin_fd(&socket)?;
+    let mut fds = receive_fds(&socket)?.into_iter();
+    let stdin = fds.next().ok_or(ErrorKind::InvalidInput)?;
+    let witness = Witness::connect(fds.next().map(|socket| Channel::new(socket.into())).transpose()?).await;
     #[cfg(target_os = "linux")]
     {
         let name = std::ffi::CString::new(super::protocol::GUARD_PROCESS_NAME)?;
@@ -75,9 +82,16 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
                 channel.send(&Report::Started);
                 let (command, leads_group) = (Pid::from_child(&child), group == NEW_GROUP);
                 let tracker = cfg!(not(target_os = "linux")).then(|| Tracker::new(leads_group.then_some(command)));
-                let guard =
-                    Guard { command, leads_group, grace, signals, child_signals: children, status: None, tracker };
-                guard.supervise(&mut channel, gone_by).await
+                let guard = Guard {
+                    command,
+                    shared_group: Pid::from_raw(group),
+                    grace,
+                    signals,
+                    child_signals: children,
+                    status: None,
+                    tracker,
+                };
+                guard.supervise(&mut channel, witness, gone_by).await
             }
             Err(error) => {
                 let error = CliError::from_spawn_error(program, &error);
@@ -104,23 +118,22 @@ fn parse_argument<T: FromStr>(arguments: &[OsString], at: usize) -> Option<T> {
     arguments.get(at)?.to_str()?.parse().ok()
 }
 
-/// Receives the file descriptor for the command's standard input.
-fn receive_stdin_fd(socket: &UnixStream) -> std::io::Result<OwnedFd> {
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+/// Receives the file descriptors that `GuardedCommand::spawn` sends.
+fn receive_fds(socket: &UnixStream) -> std::io::Result<Vec<OwnedFd>> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
     let mut beside = RecvAncillaryBuffer::new(&mut space);
     recvmsg(socket, &mut [IoSliceMut::new(&mut [0])], &mut beside, RecvFlags::empty())?;
     let fds = beside.drain().filter_map(|message| match message {
         RecvAncillaryMessage::ScmRights(fds) => Some(fds),
         _ => None,
     });
-    let stdin = fds.flatten().next().ok_or(ErrorKind::InvalidInput)?;
-    fcntl_setfd(&stdin, FdFlags::CLOEXEC)?;
-    Ok(stdin)
+    Ok(fds.flatten().map(|fd| fcntl_setfd(&fd, FdFlags::CLOEXEC).map(|()| fd)).collect::<Result<_, _>>()?)
 }
 
 struct Guard {
     command: Pid,
-    leads_group: bool,
+    /// The wrapper's process group, or `None` if the command leads its own.
+    shared_group: Option<Pid>,
     grace: Duration,
     signals: Signals,
     child_signals: tokio::signal::unix::Signal,
@@ -133,7 +146,9 @@ struct Guard {
 impl Guard {
     /// Returns when the whole process tree has ended. The exception is a command that exits without an interruption:
     /// a daemon that it started runs on.
-    async fn supervise(mut self, channel: &mut Channel, mut gone_by: Duration) -> Report {
+    async fn supervise(mut self, channel: &mut Channel, witness: Witness, mut gone_by: Duration) -> Report {
+        let (queue, received) = mpsc::channel(QUEUED_SIGNALS_MAX);
+        let mut due_signals = std::pin::pin!(witness.filter_signals(received, self.command, self.shared_group));
         let (mut is_interrupted, mut is_wrapper_gone) = (false, false);
         let stop_with = loop {
             if self.status.is_some_and(|status| is_interrupted || status.signal().is_some()) {
@@ -144,8 +159,9 @@ impl Guard {
                 biased;
                 signal = self.signals.next() => {
                     is_interrupted = true;
-                    self.forward_signal(signal);
+                    queue.try_send(Received { signal, is_from_wrapper: false, delay: Duration::ZERO }).ok();
                 }
+                Some(signal) = due_signals.next() => self.forward_signal(signal),
                 _ = self.child_signals.recv(), if self.status.is_none() => {
                     if !self.reap_children() {
                         return self.final_report();
@@ -156,7 +172,9 @@ impl Guard {
                 }
                 order = channel.receive() => match order {
                     Some(Order::GoneBy(at)) => gone_by = at,
-                    Some(Order::Signal(signal)) => self.forward_signal(to_signal(signal)),
+                    Some(Order::Signal { number, delay }) => {
+                        queue.try_send(Received { signal: to_signal(number), is_from_wrapper: true, delay }).ok();
+                    }
                     Some(Order::Stop(signal)) => break to_signal(signal),
                     Some(Order::Detach) => return self.final_report(),
                     None => {
@@ -192,7 +210,7 @@ impl Guard {
     fn signal_command(&self, signal: Signal) {
         // Once the command is reaped, its id may belong to another process.
         if self.status.is_none() {
-            let kill = if self.leads_group { kill_process_group } else { kill_process };
+            let kill = if self.shared_group.is_none() { kill_process_group } else { kill_process };
             kill(self.command, signal).ok();
         }
     }

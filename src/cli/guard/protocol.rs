@@ -22,8 +22,8 @@ pub(super) const NEW_GROUP: i32 = 0;
 pub(super) enum Order {
     /// The command must have ended by this `host_time`.
     GoneBy(Duration),
-    /// Forward this signal.
-    Signal(i32),
+    /// Forward this signal after the delay, unless the command has received it too.
+    Signal { number: i32, delay: Duration },
     /// Stop the whole process tree, first with this signal.
     Stop(i32),
     /// The command was not interrupted, so the processes that it left may run on.

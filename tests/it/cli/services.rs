@@ -67,6 +67,7 @@ struct RunningCommand {
 
 impl RunningCommand {
     fn start(endpoints: &str, arguments: &[&str], said: &Path) -> Self {
+        super::wrappers::enable_signals_for_children();
         let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
         command.args(["--endpoints", endpoints]).args(arguments);
         let log = std::fs::File::options().create(true).append(true).open(said).unwrap();
@@ -304,12 +305,7 @@ async fn instance_stays_registered_when_members_fail() {
     let first = lease().await.unwrap();
     // Kill the member that holds the lease. Another member takes over before the TTL expires.
     cluster.kill(0);
-    let mut second = String::new();
-    eventually("another member holds it", TIMEOUT, async || {
-        second = lease().await.unwrap_or_default();
-        !second.is_empty() && second != first
-    })
-    .await;
+    eventually("the others serve", TIMEOUT, async || lease().await.is_some()).await;
     cluster.restart(0).await;
     cluster.wait_until_ready(&[0, 1, 2]).await;
     // The command's renewals fail over from a paused member, so it outlives a key that gets the same TTL afterwards.
@@ -325,7 +321,8 @@ async fn instance_stays_registered_when_members_fail() {
     let history: Value = client.request("GET", &format!("/v1/history/{key}"), "").await.json().await.unwrap();
     let kinds: Vec<&str> =
         history["items"].as_array().unwrap().iter().filter_map(|item| item["type"].as_str()).collect();
-    assert!(kinds.len() >= 2 && kinds.iter().all(|kind| *kind == "put"), "it was away: {history}");
+    assert_eq!(kinds, ["put"], "it was away or written again: {history}");
+    assert_eq!(lease().await, Some(first));
 }
 
 #[tokio::test(flavor = "multi_thread")]

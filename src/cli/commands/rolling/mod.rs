@@ -130,7 +130,7 @@ impl<'a> Fleet<'a> {
             ended = Box::pin(follow) => ended,
             never = Box::pin(self.registry.keep_registered()) => match never {},
         };
-        turn.release().await;
+        tokio::join!(turn.release(), self.registry.deregister());
         setback.into()
     }
 

@@ -3,14 +3,16 @@
 //! Invariant: a status has no configuration values, nor a hash of them. This module must not know what a state leads to.
 
 use crate::client::{Body, Client, Error, Method, Request};
+use crate::revoker::Revoker;
 use crate::session::print_note;
 use serde_json::{Map, Value, json};
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::time::Duration;
 use tenure_client::internal::discover::ServiceQuery;
 use tenure_client::internal::host_name;
 use tenure_client::internal::instance::{Instance, InstanceName};
-use tenure_client::internal::lease::{HoldEnd, HoldPlan, Lease, grant_request, hold_until_lost};
+use tenure_client::internal::lease::{HoldPlan, Lease, grant_request, revoke_best_effort};
 use tokio::sync::watch;
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -79,6 +81,8 @@ pub(super) struct Registry {
     name: InstanceName,
     ttl: Duration,
     label: &'static str,
+    revoker: Revoker,
+    lease: Cell<Option<String>>,
     wanted: watch::Sender<Option<Status>>,
     stored: watch::Sender<Option<Status>>,
 }
@@ -87,7 +91,17 @@ impl Registry {
     pub(super) fn new(client: Client, service: String, ttl: Duration, label: &'static str) -> Self {
         let host = host_name().replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "-");
         let name = InstanceName { service, instance: format!("{host:.HOST_NAME_CHARS_MAX$}:{}", std::process::id()) };
-        Self { client, name, ttl, label, wanted: watch::Sender::new(None), stored: watch::Sender::new(None) }
+        let (revoker, lease) = (Revoker::start(&client), Cell::new(None));
+        Self {
+            client,
+            name,
+            ttl,
+            label,
+            revoker,
+            lease,
+            wanted: watch::Sender::new(None),
+            stored: watch::Sender::new(None),
+        }
     }
 
     pub(super) fn service(&self) -> &str {
@@ -121,7 +135,7 @@ impl Registry {
         others.find(|other| has(other, "failed", &revision)).map(|other| other.instance.clone())
     }
 
-    /// Keeps the newest status registered. The registration ends with this process.
+    /// Keeps the newest status registered.
     pub(super) async fn keep_registered(&self) -> Infallible {
         let mut is_reported = false;
         loop {
@@ -133,37 +147,45 @@ impl Registry {
                 print_note(&format!("{}: cannot register as {}: {error}", self.label, self.name));
             }
             self.stored.send_replace(None);
+            self.deregister().await;
             tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    pub(super) async fn deregister(&self) {
+        if let Some(lease) = self.lease.take() {
+            revoke_best_effort(&self.client, &lease).await;
         }
     }
 
     async fn register_until_lost(&self) -> Result<(), Error> {
         let key = self.name.store_key();
         let lease: Lease = self.client.send(&grant_request(self.ttl, Some(&key), None, None)).await?.json()?;
+        self.revoker.set_lease(&lease.id);
+        self.lease.set(Some(lease.id.clone()));
         let put = Request::for_key(Method::Put, "/v1/kv/", key.as_bytes()).with("lease", &lease.id);
         let (put, mut wanted) = (put.header("Content-Type", "application/json"), self.wanted.subscribe());
         let store_changes = async {
             loop {
                 let status = wanted.borrow_and_update().clone();
                 if let Some(status) = status {
-                    self.client
-                        .send(&put.clone().body(Body::Inline(status.to_registration().to_string().into())))
-                        .await?;
+                    let put = put.clone().body(Body::Inline(status.to_registration().to_string().into()));
+                    match self.client.send(&put).await {
+                        Err(error) if error.is_transient() => {
+                            tokio::time::sleep(RETRY_DELAY).await;
+                            continue;
+                        }
+                        stored => drop(stored?),
+                    }
                     self.stored.send_replace(Some(status));
                 }
                 wanted.changed().await.ok();
             }
         };
-        let hold = async {
-            let plan = HoldPlan { id: &lease.id, every: None, keep: false };
-            // Holding the same lease at another member leaves no moment without the registration.
-            while let HoldEnd::RenewalStopped = hold_until_lost(&self.client, plan, self.ttl, drop).await {
-                tokio::time::sleep(RETRY_DELAY.min(self.ttl / 10)).await;
-            }
-        };
+        let plan = HoldPlan { id: &lease.id, every: None, keep: false };
         tokio::select! {
             failed = store_changes => failed,
-            () = hold => Ok(()),
+            () = plan.hold(&self.client, self.ttl, drop) => Ok(()),
         }
     }
 }

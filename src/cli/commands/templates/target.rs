@@ -162,5 +162,5 @@ async fn start_command(words: &[OsString]) -> Result<GuardedCommand, CliError> {
 
 /// Starting a command in our process group installs handlers for signals such as SIGHUP, which must still end us.
 pub(super) fn listen_for_stop() -> Result<Signals, CliError> {
-    if File::open("/dev/tty").is_ok() { Signals::listen_respecting_nohup() } else { Signals::listen_for_stop() }
+    if File::open("/dev/tty").is_ok() { Signals::listen() } else { Signals::listen_for_stop() }
 }

@@ -3,8 +3,10 @@
 //! This module must not know which keys are attached.
 
 use crate::internal::http::{Kind, Method, Patience, Request, format_api_duration};
-use crate::internal::lease::{self, LEASES, grant_request, revoke_best_effort};
-use crate::internal::time::{Instant, sleep_until};
+use crate::internal::lease::{
+    self, HoldEvent, LEASES, grant_request, keep_renewing, renew_request, revoke_best_effort,
+};
+use crate::internal::time::Instant;
 use crate::scope::{Deadline, before_expiry, spawn};
 use crate::{Error, Result, Tenure};
 use serde_json::Value;
@@ -46,17 +48,23 @@ impl Tenure {
         let mut renewed_at = Instant::now();
         let grant = grant_request(ttl, None, None, None).with_new_idempotency_key()?;
         let lease::Lease { id, .. } = self.read(&grant).await?.json()?;
-        let renewal = Request::new(Method::Post, format!("{LEASES}/{id}/keepalive"));
         // A late answer leaves too little time to use the lease.
         if renewed_at.elapsed() > ttl / 3 {
-            renewed_at = self.http.send_repeatedly(&renewal, Patience::for_timeout(self.timeout)).await?.sent;
+            renewed_at =
+                self.http.send_repeatedly(&renew_request(&id), Patience::for_timeout(self.timeout)).await?.sent;
         }
         let (tenure, deadline) = (self.clone(), Deadline::new(before_expiry(renewed_at + ttl, ttl)));
         let (in_use, dropped) = oneshot::channel();
         let lease = Lease { tenure: self.clone(), id: id.clone(), deadline: deadline.clone(), _in_use: in_use.into() };
         spawn(async move {
             let renewals = async {
-                deadline.run(tenure.keep_renewing(&renewal, ttl, renewed_at, &deadline)).await.ok();
+                let extend = |event| {
+                    if let HoldEvent::Renewed { sent } = event {
+                        deadline.extend(before_expiry(sent + ttl, ttl));
+                    }
+                };
+                deadline.run(keep_renewing(&tenure.http, &id, ttl / 3, renewed_at, extend)).await.ok();
+                deadline.end();
                 std::future::pending().await
             };
             tokio::select! {
@@ -65,21 +73,6 @@ impl Tenure {
             }
         });
         Ok(lease)
-    }
-
-    async fn keep_renewing(&self, renewal: &Request, ttl: Duration, renewed_at: Instant, deadline: &Deadline) {
-        let mut next = renewed_at + ttl / 3;
-        loop {
-            sleep_until(next).await;
-            next = match self.http.send_repeatedly(renewal, Patience::for_timeout(ttl / 2)).await {
-                Ok(renewed) => {
-                    deadline.extend(before_expiry(renewed.sent + ttl, ttl));
-                    renewed.sent + ttl / 3
-                }
-                Err(error) if error.kind() == Kind::NotFound => return deadline.end(),
-                Err(_) => Instant::now() + ttl / 10,
-            };
-        }
     }
 }
 

@@ -128,6 +128,7 @@ impl RegisterBuilder {
             Event::Present { create_revision, safe_until } => {
                 record_presence(&publisher, create_revision, before_expiry(safe_until, ttl));
             }
+            Event::Granted(_) => {}
             Event::Absent => publisher.send_replace(None).iter().for_each(|old| old.deadline.end()),
             Event::Status(status) => tracing::info!(instance = name, status, "registration"),
         });
@@ -207,8 +208,8 @@ async fn register_within(registrar: &mut Registrar, timeout: Duration) -> Result
 
 /// A registered instance. It is renewed in the background, and registered again after an outage or a delete.
 ///
-/// The instance disappears at once when you drop this, or when the process exits or is killed. If the process is paused
-/// or cut off, it disappears after its TTL.
+/// The instance disappears at once when you drop this, and within 3 seconds when the process exits or is killed. It
+/// disappears after its TTL if the process is paused or cut off, or if it is killed behind a proxy.
 #[derive(Debug)]
 #[must_use = "the instance is deregistered when this is dropped"]
 pub struct Registration {
@@ -228,8 +229,8 @@ impl Registration {
 
     /// Runs `work` until the registration has a gap. Then `work` is dropped, and the result is [`Error::Fenced`].
     ///
-    /// If renewals fail, that happens before the instance can expire. If a member removes the instance because its
-    /// connection broke, it happens a moment afterwards. Use a [`Lock`](crate::Lock) for work that must never overlap.
+    /// If renewals fail, that happens before the instance can expire. If somebody removes the instance, it happens a
+    /// moment afterwards. Use a [`Lock`](crate::Lock) for work that must never overlap.
     pub async fn run<T>(&self, work: impl IntoFuture<Output = T>) -> Result<T> {
         self.current_presence()?.deadline.run(work).await
     }

@@ -1,7 +1,9 @@
 //! The commands that wrap another command or wait for something, run with the real binary. Covers signals, exit codes,
 //! lost claims, and that a command ends before the next holder's begins.
 
+mod outages;
 mod process_trees;
+mod signals;
 
 use crate::support::{Node, eventually, http_client};
 use rustix::process::{Pid, Signal, kill_process};
@@ -26,6 +28,7 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> Self {
+        enable_signals_for_children();
         // Start the node first: that installs the TLS provider that the HTTP client needs.
         let node = Node::start().await;
         let http = http_client();
@@ -70,6 +73,19 @@ impl Fixture {
         let waiters = async || self.get_json(&target).await["waiters"].as_array().map(Vec::len) == Some(count);
         eventually("so many wait", TIMEOUT, waiters).await;
     }
+}
+
+/// Wrappers keep a signal ignored that they inherit so, as from `nohup cargo test &`. A handled one is reset for them.
+pub(crate) fn enable_signals_for_children() {
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    ONCE.call_once(|| {
+        for number in [Signal::HUP, Signal::INT, Signal::QUIT].map(Signal::as_raw) {
+            let is_ignored = format!("trap 'exit 1' {number}; kill -{number} $$; :");
+            if Command::new("sh").args(["-c", &is_ignored]).status().unwrap().success() {
+                drop(tokio::signal::unix::signal(number.into()).unwrap());
+            }
+        }
+    });
 }
 
 fn spawn_cli_at(address: &str, arguments: &[&str]) -> Child {
@@ -438,4 +454,11 @@ async fn killed_watch_resumes_from_its_checkpoint_without_skipping() {
         next = next.max(value + 1);
     }
     assert_eq!(next, 13);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lock_with_a_slash_tells_its_name_for_etcd_clients() {
+    let bench = Fixture::start().await;
+    let (code, _, said) = wait_for_exit(bench.spawn_cli(&["lock", "deploy/prod", "--", "true"])).await;
+    assert!(code == 0 && said.contains("_tenure/locks/deploy%2Fprod"), "{code} {said}");
 }

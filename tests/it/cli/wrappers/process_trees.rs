@@ -103,8 +103,6 @@ async fn interrupting_a_command_stops_its_whole_process_tree() {
     if is_skipped_unless_linux("stopping orphans", "a subreaper and setsid") {
         return;
     }
-    // With a handler here, children do not inherit an ignored SIGHUP from `nohup cargo test`.
-    let _hangups = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
     let bench = Fixture::start().await;
     put_watched_key(&bench).await;
     for (wrapper, claim) in [

@@ -19,6 +19,7 @@ use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
+use tenure_dial::internal::Backoff;
 
 /// How long to try to leave the queue.
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(3);
@@ -27,6 +28,8 @@ const GRACE: Duration = Duration::from_secs(5);
 const KILL_MARGIN: Duration = Duration::from_millis(100);
 /// A claim that is free is acquired sooner than this, so the warning about its name appears only once.
 const WARNING_DELAY: Duration = Duration::from_millis(500);
+const CAMPAIGN_PAUSE: Duration = Duration::from_millis(200);
+const CAMPAIGN_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The options that only some kinds of claim have. With `should_reacquire`, a lost claim is acquired again.
 #[derive(Debug)]
@@ -110,6 +113,9 @@ pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args
     if session.print_if_curl(&plan.claim.to_post_request())? {
         return Ok(());
     }
+    if !matches!(session.mode, Mode::Json | Mode::Ndjson) {
+        print_escaped_name_note(&plan.claim);
+    }
     let outcome = acquire_and_hold(session, &plan, warning.as_deref()).await;
     // A refusal comes before the warning, as for `sem list`, which has no --limit.
     if let Some(mistake) = mistake.filter(|_| warning.is_some())
@@ -118,6 +124,17 @@ pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args
         return Err(error.with_hint(mistake.format_suggestion()));
     }
     if plan.command_line.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
+}
+
+/// An etcd client that spells the name without the escapes gets another lock or election.
+fn print_escaped_name_note(claim: &ClaimPlan) {
+    let escaped = claim.name.replace('%', "%25").replace('/', "%2F");
+    if escaped != claim.name && claim.kind != ClaimKind::Semaphore {
+        print_note(&format!(
+            "note: to share {claim}, etcd clients must name it _tenure/{}/{escaped}",
+            claim.kind.plural()
+        ));
+    }
 }
 
 /// Prints a warning that may have colour codes.
@@ -135,9 +152,10 @@ async fn print_warning_while_waiting(warning: Option<&str>) -> Infallible {
 
 /// `warning` is printed last, both while waiting for the claim and while holding it.
 async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan, warning: Option<&str>) -> Result<(), CliError> {
-    let mut signals = Signals::listen()?;
+    let mut signals = Signals::listen_for_holder(!plan.command_line.is_empty())?;
+    let mut lost = None;
     loop {
-        let mut held = acquire(&session.client, plan, warning, &mut signals).await?;
+        let mut held = acquire(&session.client, plan, lost.take(), warning, &mut signals).await?;
         let ended = if plan.command_line.is_empty() {
             print_acquired(&mut session.out, session.mode, plan, &held)?;
             print_warning(warning);
@@ -147,7 +165,8 @@ async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan, warning: Optio
         };
         match ended {
             Ok(HoldOutcome::Lost) if plan.should_reacquire => {
-                print_note(&format!("{} was lost; waiting to acquire it again", plan.claim))
+                print_note(&format!("{} was lost; waiting to acquire it again", plan.claim));
+                lost = Some(held);
             }
             Ok(HoldOutcome::Lost) => {
                 let message = format!("{} was lost", plan.claim);
@@ -194,16 +213,66 @@ fn print_acquired(out: &mut Printer, mode: Mode, plan: &HoldPlan, claim: &Claim)
     out.flush()
 }
 
-/// Joins the queue and waits until the claim is held.
+/// Like `Claim::acquire`, but once the cluster has been reached, only `--try` and `--wait` make it give up. Even a denial
+/// may pass, because a cluster that is set up anew gets its users and namespaces after it has started.
+async fn campaign(client: &Client, claim: &mut Claim, mut lost: Option<Claim>) -> Result<(), AcquireError> {
+    let (plan, began) = (claim.plan().clone(), host_time());
+    let (mut was_reached, mut reported) = (lost.is_some(), None);
+    let mut backoff = Backoff::new(CAMPAIGN_PAUSE, CAMPAIGN_PAUSE_MAX);
+    loop {
+        let attempt = async {
+            // A lost claim can outlast an outage, and nobody would lead until it expires.
+            if let Some(lost) = &lost
+                && let Err(error) = lost.release(None).await
+                && error.is_transient()
+            {
+                return Err(error.into());
+            }
+            lost = None;
+            claim.acquire(None).await
+        };
+        // The first attempt keeps to the wait by itself.
+        let outcome = match plan.wait.filter(|_| reported.is_some()) {
+            Some(wait) => {
+                let left = wait.saturating_sub(host_time().saturating_sub(began));
+                if left.is_zero() {
+                    return Err(AcquireError::TimedOut);
+                }
+                tokio::time::timeout(left, attempt).await.unwrap_or(Err(AcquireError::TimedOut))
+            }
+            None => attempt.await,
+        };
+        let Err(AcquireError::Failed(error)) = outcome else { return outcome };
+        was_reached |=
+            claim.has_joined() || (!plan.only_try && error.problem().is_some_and(|problem| problem.retryable));
+        if !was_reached || error.has_code("leader-exists") {
+            return Err(error.into());
+        }
+        if reported.replace(error.kind()) != Some(error.kind()) {
+            print_note(&format!("cannot stand in {plan} for now: {error}; retrying"));
+        }
+        // After an outage, the same claim keeps its place in the queue.
+        if !error.is_transient() {
+            lost = Some(std::mem::replace(claim, Claim::new(client.clone(), plan.clone())?));
+        }
+        tokio::time::sleep(backoff.next_pause()).await;
+    }
+}
+
+/// Joins the queue and waits until the claim is held. `lost` is the claim that this process held before.
 async fn acquire(
     client: &Client,
     plan: &HoldPlan,
+    lost: Option<Claim>,
     warning: Option<&str>,
     signals: &mut Signals,
 ) -> Result<Claim, CliError> {
     let mut claim = Claim::new(client.clone(), plan.claim.clone())?;
+    let acquiring = async {
+        if plan.should_reacquire { campaign(client, &mut claim, lost).await } else { claim.acquire(None).await }
+    };
     let acquired = tokio::select! {
-        acquired = Box::pin(claim.acquire(None)) => acquired,
+        acquired = Box::pin(acquiring) => acquired,
         never = print_warning_while_waiting(warning) => match never {},
         signal = signals.next() => {
             release_within(&claim, WITHDRAW_TIMEOUT).await;

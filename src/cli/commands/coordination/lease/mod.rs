@@ -8,14 +8,18 @@ use crate::commands::keys::write::{Summary, format_key_count, print_dry_run, pri
 use crate::exit::{self, CliError};
 use crate::output::units::format_duration_ms;
 use crate::output::{Mode, escape_bytes};
-use crate::session::{Session, with_idempotency_key};
+use crate::revoker::Revoker;
+use crate::session::{Session, print_note, with_idempotency_key};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::cell::Cell;
 use std::time::Duration;
-use tenure_client::internal::lease::{HeldLease, HoldPlan, LEASES, Lease, Line, grant_request};
+use tenure_client::internal::lease::{HoldEvent, HoldPlan, LEASES, Lease, Renewed, grant_request, revoke_best_effort};
+use tokio::sync::mpsc;
 
-pub(super) const RESUME_PAUSE: Duration = Duration::from_millis(100);
-const NO_MEMBER: &str = "no member could be reached within its TTL";
+/// A member sends a heartbeat if this long passes without a renewal.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+const QUEUED_EVENTS_MAX: usize = 16;
 
 #[derive(Debug, Deserialize)]
 struct KeyTtl {
@@ -200,8 +204,7 @@ async fn revoke(session: &mut Session, args: &LeaseRevoke) -> Result<(), CliErro
     })
 }
 
-/// Holds the lease until it ends, through one member after another. If this process exits first, its connection closes
-/// and the server revokes the lease.
+/// Holds the lease until it ends, and prints the lines that a member would send if it renewed the lease itself.
 async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(&[Mode::Human, Mode::Ndjson])?;
     let id = args.id.as_deref().unwrap_or_default();
@@ -210,47 +213,86 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
     if session.print_if_curl(&plan.to_request())? {
         return Ok(());
     }
-    let ended = |why: &str, code| Err(CliError::new(code, format!("lease {id} is no longer held: {why}")));
-    let (mut lease, mut ttl) = (plan.start(&session.client).await?, Duration::ZERO);
-    loop {
-        let line = lease.next_line().await.ok().flatten();
-        let held = line.as_deref().map(serde_json::from_slice::<Line>).transpose();
-        let held = held.map_err(|error| CliError::other(format!("hold: {error}")))?;
-        if held.as_ref().is_none_or(|held| held.code.as_deref() == Some("shutting-down"))
-            && let Ok(resumed) = tokio::time::timeout(ttl, resume_hold(&session.client, plan)).await
-        {
-            lease = resumed?;
-            continue;
-        }
-        let (Some(line), Some(held)) = (line, held) else { return ended(NO_MEMBER, exit::UNAVAILABLE) };
-        ttl = held.ttl_ms.map_or(ttl, Duration::from_millis);
-        match (mode, held.ttl_ms) {
-            (Mode::Ndjson, _) => session.out.print_raw_json_line(&line)?,
-            (_, Some(ttl_ms)) if session.out.is_terminal() => {
-                session.out.print_line(format!("holding lease {id}, renewed for {}", format_duration_ms(ttl_ms)))?
+    let client = session.client.clone();
+    let lease = plan.check(&client).await?;
+    let _revoker = start_revoker(&client, plan);
+    let (ttl, (sender, mut events)) = (Duration::from_millis(lease.ttl_ms), mpsc::channel(QUEUED_EVENTS_MAX));
+    let shows_heartbeats = mode == Mode::Ndjson && args.every.unwrap_or(ttl / 3) >= HEARTBEAT_INTERVAL;
+    let print_until_denied = async {
+        let outage = OutageNotes::new(id);
+        print_renewal(session, mode, id, &lease)?;
+        while let Some(event) = events.recv().await {
+            match &event {
+                HoldEvent::Failed(error) if error.kind() == Kind::Denied => break,
+                HoldEvent::Renewed { .. } => print_renewal(session, mode, id, &lease)?,
+                HoldEvent::Heartbeat if shows_heartbeats => print_hold_line(session, r#"{"type":"heartbeat"}"#)?,
+                HoldEvent::Failed(_) | HoldEvent::Heartbeat => {}
             }
-            (_, Some(ttl_ms)) => {
-                session.out.print_line(format!("{} {id}, {} left", held.r#type, format_millis(ttl_ms)))?
-            }
-            (_, None) => {}
+            outage.report(&event);
         }
-        session.out.flush()?;
-        match held.code.as_deref() {
-            Some("shutting-down") => return ended(NO_MEMBER, exit::UNAVAILABLE),
-            Some("lease-not-found") => return ended("it expired or was revoked", exit::NOT_FOUND),
-            Some(code) => return ended(code, exit::OTHER),
-            None => {}
+        Ok::<_, CliError>(("forbidden", "forbidden", exit::OTHER))
+    };
+    let end = tokio::select! {
+        biased;
+        end = print_until_denied => end,
+        () = plan.hold(&client, ttl, |event| drop(sender.try_send(event))) => {
+            Ok(("lease-not-found", "it expired or was revoked", exit::NOT_FOUND))
         }
+    };
+    if end.is_err() && !args.keep {
+        revoke_best_effort(&client, id).await;
     }
+    let (code, why, exit_code) = end?;
+    if mode == Mode::Ndjson {
+        print_hold_line(session, &format!(r#"{{"type":"ended","code":"{code}"}}"#))?;
+    }
+    Err(CliError::new(exit_code, format!("lease {id} is no longer held: {why}")))
 }
 
-/// Keeps trying for as long as the members are unavailable.
-async fn resume_hold<'a>(client: &'a Client, plan: HoldPlan<'a>) -> Result<HeldLease<'a>, CliError> {
-    loop {
-        tokio::time::sleep(RESUME_PAUSE).await;
-        match plan.start(client).await {
-            Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::OutcomeUnknown) => {}
-            started => return Ok(started?),
+fn start_revoker(client: &Client, plan: HoldPlan<'_>) -> Option<Revoker> {
+    (!plan.keep).then(|| Revoker::start(client)).inspect(|revoker| revoker.set_lease(plan.id))
+}
+
+/// `id` is spelled as the user typed it.
+fn print_renewal(session: &mut Session, mode: Mode, id: &str, lease: &Renewed) -> Result<(), CliError> {
+    let ttl_ms = lease.ttl_ms;
+    if mode == Mode::Ndjson {
+        let line = format!(r#"{{"type":"renewed","id":{},"ttl_ms":{ttl_ms}}}"#, json!(lease.id));
+        return print_hold_line(session, &line);
+    }
+    session.out.print_line(if session.out.is_terminal() {
+        format!("holding lease {id}, renewed for {}", format_duration_ms(ttl_ms))
+    } else {
+        format!("renewed {id}, {} left", format_millis(ttl_ms))
+    })?;
+    session.out.flush()
+}
+
+fn print_hold_line(session: &mut Session, json: &str) -> Result<(), CliError> {
+    session.out.print_raw_json_line(json.as_bytes())?;
+    session.out.flush()
+}
+
+/// Says on stderr when the renewals of a lease begin to fail, and when they work again.
+struct OutageNotes<'a> {
+    id: &'a str,
+    is_failing: Cell<bool>,
+}
+
+impl<'a> OutageNotes<'a> {
+    fn new(id: &'a str) -> Self {
+        Self { id, is_failing: Cell::new(false) }
+    }
+
+    fn report(&self, event: &HoldEvent) {
+        match event {
+            HoldEvent::Failed(error) if !self.is_failing.replace(true) => {
+                print_note(&format!("cannot renew lease {} right now: {error}", self.id));
+            }
+            HoldEvent::Renewed { .. } if self.is_failing.take() => {
+                print_note(&format!("lease {} is being renewed again", self.id));
+            }
+            _ => {}
         }
     }
 }

@@ -1,6 +1,6 @@
 //! `lease hold … -- COMMAND`: keeps a lease and its keys alive while a command runs.
 
-use super::lease_path;
+use super::{OutageNotes, lease_path, start_revoker};
 use crate::args::{KeyValueArg, LeaseHold};
 use crate::client::{Client, Error, Method, Request, bytes_to_json_field};
 use crate::exit::CliError;
@@ -9,10 +9,10 @@ use crate::session::{Session, print_note};
 use crate::signals::Signals;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
-use tenure_client::internal::lease::{HoldEnd, HoldPlan, Lease, grant_request, hold_until_lost, revoke_best_effort};
+use tenure_client::internal::lease::{HoldEvent, HoldPlan, Lease, grant_request, revoke_best_effort};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
-/// Pause between attempts to hold the lease. By then, a member that considers us disconnected has revoked it.
+const EVERY_MIN: Duration = Duration::from_millis(100);
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 pub(super) async fn run(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
@@ -29,6 +29,10 @@ async fn run_command_with_lease(client: &Client, args: &LeaseHold) -> Result<(),
             .await?
             .json()?,
     };
+    // Members refuse any other interval.
+    let every = args.every.map(|every| every.min(Duration::from_millis(known.ttl_ms) / 2).max(EVERY_MIN));
+    let plan = HoldPlan { id: &known.id, every, keep: args.keep };
+    let _revoker = start_revoker(client, plan);
     let kept = LeaseKeeper { client, args, lease: &known };
     let outcome = async {
         kept.put_keys().await?;
@@ -37,7 +41,7 @@ async fn run_command_with_lease(client: &Client, args: &LeaseHold) -> Result<(),
         let mut command = command.map_err(|error| CliError::io("start the command", &error))?;
         tokio::select! {
             end = command.wait_forwarding_signals(&mut signals) => end?.into_result(),
-            never = kept.keep_alive_forever() => match never {},
+            never = kept.keep_alive_forever(plan) => match never {},
         }
     };
     let outcome = outcome.await;
@@ -65,38 +69,16 @@ impl LeaseKeeper<'_> {
     }
 
     /// Keeps the lease alive across member failures, and grants it again if it has ended. Never returns.
-    async fn keep_alive_forever(&self) -> std::convert::Infallible {
+    async fn keep_alive_forever(&self, plan: HoldPlan<'_>) -> std::convert::Infallible {
         let ttl = Duration::from_millis(self.lease.ttl_ms);
-        let plan = HoldPlan { id: &self.lease.id, every: self.args.every, keep: self.args.keep };
-        let (mut has_ended, mut is_told) = (false, false);
         loop {
-            let failure = if has_ended {
-                self.regrant_lease(ttl).await.err()
-            } else {
-                match hold_until_lost(self.client, plan, ttl, drop).await {
-                    HoldEnd::LeaseEnded => {
-                        has_ended = true;
-                        continue;
-                    }
-                    HoldEnd::RenewalStopped => None,
-                    HoldEnd::Failed(error) => Some(error),
-                }
-            };
-            match failure {
-                None if has_ended => {
-                    print_note(&format!("lease {} had expired or been revoked, and was granted again", self.lease.id));
-                    (has_ended, is_told) = (false, false);
-                    continue;
-                }
-                None => is_told = false,
-                Some(error) => {
-                    if !is_told {
-                        print_note(&format!("cannot renew lease {} right now: {error}", self.lease.id));
-                    }
-                    is_told = true;
-                }
+            let outage = OutageNotes::new(plan.id);
+            plan.hold(self.client, ttl, |event| outage.report(&event)).await;
+            while let Err(error) = self.regrant_lease(ttl).await {
+                outage.report(&HoldEvent::Failed(error));
+                tokio::time::sleep(RETRY_DELAY.min(ttl / 10)).await;
             }
-            tokio::time::sleep(RETRY_DELAY.min(ttl / 10)).await;
+            print_note(&format!("lease {} had expired or been revoked, and was granted again", plan.id));
         }
     }
 

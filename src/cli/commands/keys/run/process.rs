@@ -10,7 +10,7 @@ use crate::commands::rolling::{Program, Setback, Version};
 use crate::exit::{CliError, DONE, WRAPPER_FAILED};
 use crate::guard::{CommandEnd, GuardedCommand, NO_DEADLINE};
 use crate::session::print_note;
-use crate::signals::{Signals, is_from_terminal, signal_exit_code};
+use crate::signals::{Signals, signal_exit_code};
 use rustix::process::Signal;
 
 pub(super) struct Process<'a> {
@@ -91,9 +91,9 @@ impl Program<Environment> for Process<'_> {
                 signal = self.signals.next() => {
                     is_stopping |= is_stop_signal(signal);
                     match &self.running {
-                        Some((command, _)) if !is_from_terminal(signal) => command.forward_signal(signal),
+                        Some((command, _)) => command.forward_signal(signal),
                         None if is_stopping => return Err(Setback::Stopped(CliError::SilentExit(signal_exit_code(signal)))),
-                        _ => {}
+                        None => {}
                     }
                 }
                 end = wait_for_exit => {

@@ -1,9 +1,10 @@
 //! The command that a watch runs. It has its own process group and is given one event.
 
-use crate::args::Watch;
+use crate::args::{RunMode, Watch};
 use crate::client::WatchEvent;
 use crate::exit::CliError;
 use crate::guard::{CommandEnd, GuardedCommand};
+use crate::signals::enable_for_children;
 use rustix::process::Signal;
 use std::ffi::{OsStr, OsString};
 use std::future::Future;
@@ -32,6 +33,10 @@ impl std::fmt::Debug for Running {
 impl Running {
     /// Starts the command. Without an event, its standard input is empty.
     pub(super) async fn start(args: &Watch, event: Option<&WatchEvent>) -> Result<Self, CliError> {
+        // The user has asked for this signal to reach the command, even under `nohup`.
+        if let RunMode::Signal(signal) = args.mode {
+            enable_for_children(signal)?;
+        }
         let (writer, stdin) = open_stdin(event.is_some()).map_err(|error| CliError::io("start the command", &error))?;
         let environment = event.into_iter().flat_map(event_env_vars);
         let child = GuardedCommand::start_in_new_group(&args.command, environment, stdin, args.grace).await?;

@@ -9,8 +9,9 @@ use crate::args::Register;
 use crate::exit::{CliError, HELD};
 use crate::guard::{CommandEnd, GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
 use crate::model::quote;
+use crate::revoker::Revoker;
 use crate::session::{Session, print_note};
-use crate::signals::{Signals, is_from_terminal, signal_exit_code};
+use crate::signals::{Signals, signal_exit_code};
 use check::HealthCheck;
 use rustix::process::Signal;
 use std::pin::pin;
@@ -29,11 +30,11 @@ pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(
         fence: args.fence.header_value().map(str::to_owned),
         wait: args.wait.or(args.only_try.then_some(Duration::ZERO)),
     };
-    let name = args.name.clone();
-    let mut registrar = Registrar::new(session.client.clone(), plan, move |event| {
-        if let Event::Status(text) = event {
-            print_note(&format!("register: {name} {text}"));
-        }
+    let (name, revoker) = (args.name.clone(), Revoker::start(&session.client));
+    let mut registrar = Registrar::new(session.client.clone(), plan, move |event| match event {
+        Event::Granted(lease) => revoker.set_lease(lease),
+        Event::Status(text) => print_note(&format!("register: {name} {text}")),
+        Event::Present { .. } | Event::Absent => {}
     });
     let outcome = run_while_registered(&mut registrar, args, check.as_ref()).await;
     registrar.deregister().await;
@@ -63,7 +64,7 @@ async fn run_while_registered(
     args: &Register,
     check: Option<&HealthCheck>,
 ) -> Result<(), CliError> {
-    let mut signals = Signals::listen()?;
+    let mut signals = Signals::listen_for_holder(!args.command.is_empty())?;
     let here = tokio::select! {
         here = register_initially(registrar, check.is_some()) => here?,
         signal = signals.next() => return Err(CliError::SilentExit(signal_exit_code(signal))),
@@ -81,37 +82,18 @@ async fn run_while_registered(
             None => std::future::pending().await,
         }
     });
-    // A signal to forward to the command later.
-    let mut held_back: Option<(Signal, tokio::time::Instant)> = None;
     loop {
-        let due = async {
-            match held_back {
-                Some((_, at)) => tokio::time::sleep_until(at).await,
-                None => std::future::pending().await,
-            }
-        };
         let signal = tokio::select! {
             end = wait_for_optional_command(command.as_mut()) => return end.and_then(CommandEnd::into_result),
             never = &mut kept => match never {},
             never = &mut checked => match never {},
-            () = due => held_back.take().map(|(signal, _)| signal),
-            signal = signals.next() => {
-                let Some(_) = &command else { return Err(CliError::SilentExit(signal_exit_code(signal))) };
-                let ends = [Signal::TERM, Signal::INT, Signal::QUIT].contains(&signal);
-                if ends {
-                    health.send_replace(Health::Leaving);
-                }
-                if ends && !is_from_terminal(signal) && !args.drain.is_zero() && held_back.is_none() {
-                    held_back = Some((signal, tokio::time::sleep(args.drain).deadline()));
-                    None
-                } else {
-                    Some(signal).filter(|signal| !is_from_terminal(*signal))
-                }
-            }
+            signal = signals.next() => signal,
         };
-        if let (Some(command), Some(signal)) = (&command, signal) {
-            command.forward_signal(signal);
-        }
+        let Some(command) = &command else { return Err(CliError::SilentExit(signal_exit_code(signal))) };
+        // SIGQUIT is no request to stop: Java prints its threads and goes on.
+        let is_stop = signal == Signal::TERM || signal == Signal::INT;
+        let is_first_stop = is_stop && health.send_replace(Health::Leaving) != Health::Leaving;
+        command.forward_signal_after(signal, if is_first_stop { args.drain } else { Duration::ZERO });
     }
 }
 

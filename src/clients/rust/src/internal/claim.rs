@@ -8,6 +8,7 @@
 
 use super::host_name;
 use super::http::{Client, Error, Kind, Method, Patience, Request, encode_component, format_api_duration, random};
+use super::lease::{is_gone, renew_request};
 use crate::internal::time::{Instant, sleep_until};
 use serde::Deserialize;
 use std::time::Duration;
@@ -124,6 +125,7 @@ pub struct Claim {
     plan: ClaimPlan,
     /// The id of the claim, which is also that of its lease.
     lease: String,
+    has_joined: bool,
     is_held: bool,
     token: i64,
     safe_until: Instant,
@@ -134,7 +136,16 @@ impl Claim {
     /// Chooses the claim's id. Nothing is sent yet.
     pub fn new(client: Client, plan: ClaimPlan) -> Result<Self, Error> {
         let (lease, now) = (format!("{:016x}", (random()? >> 1).max(1)), Instant::now());
-        Ok(Self { client, plan, lease, is_held: false, token: 0, safe_until: now, next_renewal: now })
+        Ok(Self {
+            client,
+            plan,
+            lease,
+            has_joined: false,
+            is_held: false,
+            token: 0,
+            safe_until: now,
+            next_renewal: now,
+        })
     }
 
     #[must_use]
@@ -145,6 +156,12 @@ impl Claim {
     #[must_use]
     pub fn lease(&self) -> &str {
         &self.lease
+    }
+
+    /// Whether a member has ever accepted the claim.
+    #[must_use]
+    pub fn has_joined(&self) -> bool {
+        self.has_joined
     }
 
     /// Returns the fencing token of a held claim.
@@ -223,7 +240,7 @@ impl Claim {
             }
             match self.renew(self.patience_until(self.safe_until)).await {
                 Ok(()) => return true,
-                Err(error) if error.kind() == Kind::NotFound || error.has_code("claim-lost") => return false,
+                Err(error) if is_gone(&error) || error.has_code("claim-lost") => return false,
                 Err(_) => self.next_renewal = Instant::now() + self.plan.ttl / 10,
             }
         }
@@ -300,12 +317,11 @@ impl Claim {
 
     /// Renews the lease without looking at the claim, and returns when that was sent.
     async fn renew_lease(&self, patience: Patience) -> Result<Instant, Error> {
-        let request = Request::new(Method::Post, format!("/v1/leases/{}/keepalive", self.lease));
-        Ok(self.client.send_repeatedly(&request, patience).await?.sent)
+        Ok(self.client.send_repeatedly(&renew_request(&self.lease), patience).await?.sent)
     }
 
     fn record_status(&mut self, status: Status, sent: Instant) {
-        self.is_held = status.state == "held";
+        (self.has_joined, self.is_held) = (true, status.state == "held");
         (self.token, self.lease) = (status.token, status.lease);
         // The member's clock may be faster than ours, but it cannot have renewed in our future.
         let renewed = Instant::now().min(sent + Duration::from_millis(status.waited_ms).min(WAIT_STEP_MAX));

@@ -1,23 +1,34 @@
 //! Lease requests, and holding a lease. This process renews the lease by calls of its own, so the lease expires if the
-//! process stands still. It also keeps a stream open, so a member revokes the lease as soon as the process is gone.
+//! process stands still. On a direct connection it also keeps an *armed* stream open: when that closes and no renewal
+//! follows, the member revokes the lease. A stream through a proxy is not armed, because it also closes with the proxy.
 //!
-//! Invariant: renewals move to another member early enough to keep the lease.
+//! Invariants: only a member's word that the lease has ended stops the renewals. An armed stream is never closed while
+//! the lease is wanted.
 
-use super::http::{Client, Entry, Error, Kind, Lines, Method, Patience, Request, format_api_duration};
-use crate::internal::time::{Instant, timeout_at};
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use super::http::{Client, Entry, Error, Kind, Lines, Method, Patience, Request, Stream, format_api_duration};
+use crate::internal::time::{Instant, sleep_until, timeout_at};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
+use tokio::time::{sleep, timeout};
 
 pub const LEASES: &str = "/v1/leases";
 /// How long to wait for a revoke on exit. The closed connection or the TTL ends the lease anyway.
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause before retrying a renewal that failed.
-const RENEW_RETRY_DELAY: Duration = Duration::from_millis(200);
-/// The longest gap that a member leaves between two lines.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+/// The least time that a renewal gets before it counts as failed.
+const RENEW_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+/// Giving up on a paused member would close an armed stream, which it would notice only when it resumes.
+const ARM_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+/// A member sends a line at least every 5 seconds.
+const SILENCE_MAX: Duration = Duration::from_secs(6);
+/// A member that sees an armed stream close expects a renewal between 0.2 and 1.5 seconds later.
+const RAPID_INTERVAL: Duration = Duration::from_millis(400);
+const RAPID_PERIOD: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Deserialize)]
 pub struct Lease {
@@ -29,29 +40,22 @@ pub struct Lease {
     pub keys: Option<Vec<Entry>>,
 }
 
-/// One line of the stream that a member sends while it holds a lease.
+/// A member's answer to a renewal.
 #[derive(Debug, Deserialize)]
-pub struct Line {
-    pub r#type: String,
-    pub ttl_ms: Option<u64>,
-    pub code: Option<String>,
+pub struct Renewed {
+    pub id: String,
+    pub ttl_ms: u64,
 }
 
-#[derive(Debug, Deserialize)]
-struct Renewed {
-    id: String,
-    ttl_ms: u64,
-}
-
-/// The reason why a lease is no longer held.
+/// What happens while a lease is held.
 #[derive(Debug)]
-pub enum HoldEnd {
-    /// The lease has ended, and its keys are deleted.
-    LeaseEnded,
-    /// The stream has ended, or renewals have stopped. The lease lives a little longer, unless the member considers us
-    /// disconnected.
-    RenewalStopped,
+pub enum HoldEvent {
+    /// The lease's TTL counts anew from `sent`.
+    Renewed { sent: Instant },
+    /// A renewal has failed, and will be retried.
     Failed(Error),
+    /// The member has shown that the stream is alive.
+    Heartbeat,
 }
 
 pub fn grant_request(ttl: Duration, name: Option<&str>, id: Option<&str>, metadata: Option<Value>) -> Request {
@@ -75,7 +79,12 @@ pub struct HoldPlan<'a> {
     pub keep: bool,
 }
 
-impl<'a> HoldPlan<'a> {
+struct HoldStream {
+    lines: Lines,
+    is_armed: bool,
+}
+
+impl HoldPlan<'_> {
     /// Returns the request with which a member renews the lease itself.
     pub fn to_request(self) -> Request {
         Request::new(Method::Post, format!("{LEASES}/{}/hold", self.id))
@@ -84,142 +93,182 @@ impl<'a> HoldPlan<'a> {
             .streaming()
     }
 
-    pub async fn start(self, client: &'a Client) -> Result<HeldLease<'a>, Error> {
-        let (stream, renews) = match client.open_stream(&self.to_request().with("renew", "false")).await {
-            // A member of release 0.2.0 or earlier always renews by itself.
-            Err(error) if error.refuses_parameter("renew") => (client.open_stream(&self.to_request()).await?, false),
-            opened => (opened?, true),
-        };
-        Ok(HeldLease {
-            client,
-            plan: self,
-            lines: Lines::new(stream),
-            renews,
-            interval: None,
-            renewal: None,
-            renewed_at: None,
-        })
+    /// Has a member check the plan and renew the lease once.
+    pub async fn check(self, client: &Client) -> Result<Renewed, Error> {
+        let stream = client.open_stream(&self.to_unarmed_request()).await?;
+        let endpoint = stream.endpoint().to_owned();
+        let line = timeout(SILENCE_MAX, Lines::new(stream).next()).await.unwrap_or(Ok(None))?;
+        let renewed = line.and_then(|line| serde_json::from_slice(&line).ok());
+        renewed.ok_or_else(|| Error::NoAnswer { endpoint, message: "the stream reported no renewal".to_owned() })
     }
-}
 
-/// A lease that is renewed for as long as `next_line` keeps being called.
-pub struct HeldLease<'a> {
-    client: &'a Client,
-    plan: HoldPlan<'a>,
-    lines: Lines,
-    renews: bool,
-    /// The time between this process's renewals. It is known once the stream has reported the TTL.
-    interval: Option<Duration>,
-    renewal: Option<BoxFuture<'a, Renewal>>,
-    /// When the last renewal of this process that succeeded was sent.
-    renewed_at: Option<Instant>,
-}
-
-/// The line that reports a renewal, and when the renewal was sent if it succeeded.
-struct Renewal {
-    line: Bytes,
-    sent: Option<Instant>,
-}
-
-impl HeldLease<'_> {
-    /// Returns the lines that the stream would have if the member renewed the lease.
-    pub async fn next_line(&mut self) -> Result<Option<Bytes>, Error> {
-        let Some(interval) = self.interval else {
-            let first = self.lines.next().await?;
-            let ttl_ms = first.as_ref().and_then(|line| serde_json::from_slice::<Line>(line).ok()?.ttl_ms);
-            let ttl = ttl_ms.filter(|_| self.renews).map(Duration::from_millis);
-            self.interval = ttl.map(|ttl| self.plan.every.unwrap_or(ttl / 3));
-            return Ok(first);
+    /// Holds the lease through any outage, and returns when it has expired or was revoked.
+    pub async fn hold(self, client: &Client, ttl: Duration, on_event: impl Fn(HoldEvent)) {
+        let interval = self.every.unwrap_or(ttl / 3);
+        let renewals = async {
+            keep_renewing(client, self.id, interval, Instant::now(), &on_event).await;
+            // The stream ends by itself within this time. Closing it could revoke a new lease with the same id.
+            sleep(interval + RETRY_DELAY).await;
         };
+        tokio::select! {
+            () = Box::pin(renewals) => {}
+            () = Box::pin(self.keep_stream_open(client, &on_event)) => {}
+        }
+    }
+
+    /// Returns when the lease has ended.
+    async fn keep_stream_open(self, client: &Client, on_event: &impl Fn(HoldEvent)) {
+        let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
+        let (mut pause, mut rapid_until) = (Duration::ZERO, None);
         loop {
-            let renewal =
-                self.renewal.get_or_insert_with(|| Box::pin(renew_after(self.client, self.plan.id, interval)));
-            let line = tokio::select! {
-                line = self.lines.next() => line?,
-                Renewal { line, sent } = renewal => {
-                    (self.renewal, self.renewed_at) = (None, sent);
-                    return Ok(Some(line));
+            let mut was_armed = false;
+            let follow = async {
+                sleep(pause).await;
+                match self.open_stream(client).await {
+                    Ok(stream) => {
+                        was_armed = stream.is_armed;
+                        backoff.reset();
+                        self.read_stream(client, stream, on_event).await
+                    }
+                    Err(error) => {
+                        // Only the request for an armed stream counts as a write.
+                        was_armed = error.kind() == Kind::OutcomeUnknown;
+                        is_gone(&error)
+                    }
                 }
             };
-            let is_heartbeat =
-                |line: &Bytes| serde_json::from_slice::<Line>(line).is_ok_and(|line| line.r#type == "heartbeat");
-            if interval >= HEARTBEAT_INTERVAL || !line.as_ref().is_some_and(is_heartbeat) {
-                return Ok(line);
+            let show_life = async {
+                if let Some(until) = rapid_until.filter(|until| Instant::now() < *until) {
+                    timeout_at(until, self.renew_rapidly(client)).await.ok();
+                }
+                std::future::pending().await
+            };
+            let has_ended = tokio::select! {
+                has_ended = follow => has_ended,
+                never = show_life => never,
+            };
+            if has_ended {
+                return;
             }
+            if was_armed {
+                rapid_until = Some(Instant::now() + RAPID_PERIOD);
+            }
+            pause = backoff.next_pause();
+        }
+    }
+
+    fn to_unarmed_request(self) -> Request {
+        let mut request = Self { keep: true, ..self }.to_request();
+        // As with a read, an attempt that gets no answer does no harm.
+        request.read_only = true;
+        request
+    }
+
+    async fn open_stream(self, client: &Client) -> Result<HoldStream, Error> {
+        let unarmed = match client.open_stream(&self.to_unarmed_request().with("renew", "false")).await {
+            // A member of release 0.2.0 or earlier always renews by itself.
+            Err(error) if error.refuses_parameter("renew") => {
+                let lines = Lines::new(client.open_stream(&self.to_request()).await?);
+                return Ok(HoldStream { lines, is_armed: !self.keep });
+            }
+            opened => opened?,
+        };
+        if self.keep || is_through_proxy(&unarmed) {
+            return Ok(HoldStream { lines: Lines::new(unarmed), is_armed: false });
+        }
+        let (endpoint, request) = (unarmed.endpoint(), self.to_request().with("renew", "false").with_wait(ARM_TIMEOUT));
+        let armed = match client.open_stream_at(endpoint, &request.clone().with("unless_renewed", "true")).await {
+            // A member of release 0.5.0 or earlier revokes the lease as soon as the stream closes.
+            Err(error) if error.refuses_parameter("unless_renewed") => client.open_stream_at(endpoint, &request).await,
+            opened => opened,
+        };
+        Ok(HoldStream { lines: Lines::new(armed?), is_armed: true })
+    }
+
+    /// Reads the stream to its end. Returns whether the lease has ended too.
+    async fn read_stream(self, client: &Client, mut stream: HoldStream, on_event: &impl Fn(HoldEvent)) -> bool {
+        let mut is_silent = false;
+        loop {
+            // The member may take a silent stream for closed at any moment, without our learning of it.
+            let read = tokio::select! {
+                read = timeout(SILENCE_MAX, stream.lines.next()) => read,
+                never = self.renew_rapidly(client), if is_silent => match never {},
+            };
+            is_silent = read.is_err();
+            let line: Value = match read {
+                Ok(Ok(Some(line))) => serde_json::from_slice(&line).unwrap_or_default(),
+                Err(_) if stream.is_armed => continue,
+                _ => return false,
+            };
+            match line["type"].as_str() {
+                Some("ended") => return line["code"] == "lease-not-found",
+                Some("heartbeat") => on_event(HoldEvent::Heartbeat),
+                _ => {}
+            }
+        }
+    }
+
+    async fn renew_rapidly(self, client: &Client) -> Infallible {
+        let request = renew_request(self.id);
+        loop {
+            let next = Instant::now() + RAPID_INTERVAL;
+            Box::pin(client.send_repeatedly(&request, Patience::for_timeout(RENEW_TIMEOUT_MIN))).await.ok();
+            sleep_until(next).await;
         }
     }
 }
 
-/// Renews a lease after `interval`, and returns the line that reports it. The end of the lease is left for the stream
-/// to report: closing the stream before that would revoke a lease that is granted again with the same id.
-async fn renew_after(client: &Client, id: &str, interval: Duration) -> Renewal {
-    let request = Request::new(Method::Post, format!("{LEASES}/{id}/keepalive"));
-    tokio::time::sleep(interval).await;
-    loop {
-        let renewed =
-            client.send_repeatedly(&request, Patience::for_timeout(interval.max(Duration::from_secs(1)))).await;
-        match renewed.and_then(|timed| Ok((timed.answer.json::<Renewed>()?, timed.sent))) {
-            Ok((Renewed { id, ttl_ms }, sent)) => {
-                let line = format!(r#"{{"type":"renewed","id":{},"ttl_ms":{ttl_ms}}}"#, json!(id)).into();
-                return Renewal { line, sent: Some(sent) };
-            }
-            Err(error) if error.kind() == Kind::Denied => {
-                return Renewal { line: r#"{"type":"ended","code":"forbidden"}"#.into(), sent: None };
-            }
-            Err(error) if error.kind() == Kind::NotFound => tokio::time::sleep(interval).await,
-            Err(_) => tokio::time::sleep(RENEW_RETRY_DELAY).await,
-        }
-    }
+/// Whether the member sees another address than ours. A member of release 0.5.0 or earlier does not say.
+fn is_through_proxy(stream: &Stream) -> bool {
+    let normalize = |address: SocketAddr| (address.ip().to_canonical(), address.port());
+    stream.header("tenure-client-address").is_some_and(|seen| {
+        seen.parse().ok().zip(stream.local_address()).is_none_or(|(seen, own)| normalize(seen) != normalize(own))
+    })
 }
 
-/// Holds a lease until that fails, and returns why. `on_renewed` gets the moment from which each new TTL counts.
-pub async fn hold_until_lost(
+/// Whether a member says that something does not exist. A proxy that has lost its routes also responds with 404.
+pub(super) fn is_gone(error: &Error) -> bool {
+    error.kind() == Kind::NotFound && !error.has_code("")
+}
+
+pub(crate) fn renew_request(id: &str) -> Request {
+    Request::new(Method::Post, format!("{LEASES}/{id}/keepalive"))
+}
+
+/// Renews a lease until a member says that it has ended.
+pub(crate) async fn keep_renewing(
     client: &Client,
-    plan: HoldPlan<'_>,
-    ttl: Duration,
-    mut on_renewed: impl FnMut(Instant),
-) -> HoldEnd {
-    // A renewal is due after half the TTL at the latest. The last third is left for switching to another member.
-    let patience = ttl * 2 / 3;
-    let mut held = match tokio::time::timeout(patience / 2, plan.start(client)).await {
-        Ok(Ok(held)) => held,
-        Ok(Err(error)) if error.kind() == Kind::NotFound => return HoldEnd::LeaseEnded,
-        Ok(Err(error)) => return HoldEnd::Failed(error),
-        Err(_) => {
-            client.switch_to_next_endpoint();
-            return HoldEnd::RenewalStopped;
-        }
-    };
-    // Our own renewals switch members by themselves, and closing the stream would revoke a lease that is still alive.
-    let patience = if held.renews { ttl } else { patience };
-    let mut renewed = Instant::now();
+    id: &str,
+    interval: Duration,
+    renewed_at: Instant,
+    on_event: impl Fn(HoldEvent),
+) {
+    let (request, mut next) = (renew_request(id), renewed_at + interval);
     loop {
-        let line = match timeout_at(renewed + patience, held.next_line()).await {
-            Ok(Ok(Some(line))) => serde_json::from_slice::<Line>(&line),
-            Ok(_) => return HoldEnd::RenewalStopped,
-            Err(_) => {
-                client.switch_to_next_endpoint();
-                return HoldEnd::RenewalStopped;
+        sleep_until(next).await;
+        let renewed = client.send_repeatedly(&request, Patience::for_timeout(interval.max(RENEW_TIMEOUT_MIN))).await;
+        next = match renewed.and_then(|timed| timed.answer.json::<Renewed>().map(|_| timed.sent)) {
+            Ok(sent) => {
+                on_event(HoldEvent::Renewed { sent });
+                sent + interval
+            }
+            Err(error) if is_gone(&error) => return,
+            Err(error) => {
+                on_event(HoldEvent::Failed(error));
+                Instant::now() + RETRY_DELAY_MAX.min(interval / 4)
             }
         };
-        match line {
-            Ok(Line { code: Some(code), .. }) if code == "lease-not-found" => return HoldEnd::LeaseEnded,
-            Ok(Line { code: None, ttl_ms: None, .. }) => {}
-            Ok(Line { code: None, .. }) => {
-                let previous = std::mem::replace(&mut renewed, Instant::now());
-                // A member that renews by itself has done so at some time since its last line.
-                if let Some(sent) = if held.renews { held.renewed_at } else { Some(previous) } {
-                    on_renewed(sent);
-                }
-            }
-            Ok(_) | Err(_) => return HoldEnd::RenewalStopped,
-        }
     }
 }
 
-/// Revokes a lease, which deletes its keys. Errors are ignored.
+/// Revokes a lease, which deletes its keys. `authorization` is for a client that has no credentials of its own.
+pub async fn revoke(client: &Client, id: &str, authorization: Option<&str>) -> Result<(), Error> {
+    let mut request = Request::new(Method::Delete, format!("{LEASES}/{id}"));
+    request.headers.extend(authorization.map(|value| ("Authorization", value.to_owned())));
+    client.send_repeatedly(&request, Patience::ONE_ROUND).await.map(drop)
+}
+
+/// Like `revoke`, but gives up soon and ignores errors. The lease then expires with its TTL.
 pub async fn revoke_best_effort(client: &Client, id: &str) {
-    let request = Request::new(Method::Delete, format!("{LEASES}/{id}"));
-    // If no member can be reached, the lease expires with its TTL.
-    tokio::time::timeout(REVOKE_TIMEOUT, client.send_repeatedly(&request, Patience::ONE_ROUND)).await.ok();
+    timeout(REVOKE_TIMEOUT, revoke(client, id, None)).await.ok();
 }

@@ -1,18 +1,19 @@
 //! Keeps a service instance in the store while it is healthy.
 //!
-//! Invariants: its key is attached to a lease that a member revokes when our connection closes, so the key disappears
-//! however this process exits. The key is written only if it is free, is ours, or belongs to a process that is known to
-//! be dead.
+//! Invariants: its key is attached to a lease that this process holds, so the key disappears however the process exits.
+//! An outage changes neither the lease nor the key. The key is written only if it is free, is ours, or belongs to a
+//! process that is known to be dead.
 
 use super::host_name;
 use super::http::{Answer, Body, Client, Entry, Error, Kind, Method, Patience, Request};
 use super::instance::{Address, Instance, InstanceName};
-use super::lease::{HoldEnd, HoldPlan, grant_request, hold_until_lost, revoke_best_effort};
+use super::lease::{HoldEvent, HoldPlan, grant_request, is_gone, revoke_best_effort};
 use super::process::Process;
 use crate::internal::time::Instant;
 use serde::Deserialize;
 use serde_json::Value;
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
 use tokio::sync::watch;
@@ -58,6 +59,8 @@ pub enum Health {
 
 #[derive(Debug)]
 pub enum Event<'a> {
+    /// The key is about to be attached to this new lease.
+    Granted(&'a str),
     /// The key that was created at this revision is ours, and cannot expire before `safe_until`.
     Present { create_revision: i64, safe_until: Instant },
     /// The key is gone, or somebody has changed it.
@@ -272,6 +275,7 @@ impl Registrar {
             self.own_leases.remove(0);
         }
         self.own_leases.push(lease.clone());
+        (self.on_event)(Event::Granted(&lease));
         let mut replaced: Option<Entry> = None;
         loop {
             let request = Request::for_key(Method::Put, "/v1/kv/", self.key.as_bytes())
@@ -317,7 +321,7 @@ impl Registrar {
             match self.client.send(&request).await {
                 Ok(answer) if answer.status() == 304 => {}
                 Ok(_) => return,
-                Err(error) if error.kind() == Kind::NotFound => return,
+                Err(error) if is_gone(&error) => return,
                 Err(_) => tokio::time::sleep(RETRY_DELAY_MAX).await,
             }
         }
@@ -367,21 +371,28 @@ impl Registrar {
     /// Renews the key's lease until the key has to be written again, or the service is unhealthy.
     async fn hold(&mut self, key: &RegisteredKey, health: &mut watch::Receiver<Health>) {
         let (plan, ttl) = (HoldPlan { id: &key.lease, every: None, keep: false }, self.plan.ttl);
-        let on_renewed =
-            |sent| (self.on_event)(Event::Present { create_revision: key.create_revision, safe_until: sent + ttl });
-        let end = tokio::select! {
-            end = hold_until_lost(&self.client, plan, ttl, on_renewed) => end,
-            () = self.wait_for_key_change(key.revision) => HoldEnd::LeaseEnded,
-            () = wait_until_unhealthy(health) => {
-                revoke_best_effort(&self.client, &key.lease).await;
-                HoldEnd::LeaseEnded
+        let is_failing = AtomicBool::new(false);
+        let report = |event| match event {
+            HoldEvent::Renewed { sent } => {
+                (self.on_event)(Event::Present { create_revision: key.create_revision, safe_until: sent + ttl });
+                if is_failing.swap(false, Ordering::Relaxed) {
+                    (self.on_event)(Event::Status("is registered"));
+                }
             }
+            HoldEvent::Failed(error) if !is_failing.swap(true, Ordering::Relaxed) => {
+                (self.on_event)(Event::Status(&format!("cannot be renewed for now: {error}")));
+            }
+            HoldEvent::Failed(_) | HoldEvent::Heartbeat => {}
         };
-        match end {
-            HoldEnd::LeaseEnded => (self.on_event)(Event::Absent),
-            HoldEnd::RenewalStopped => {}
-            HoldEnd::Failed(error) => self.report_status(format!("cannot be kept registered: {error}")),
+        tokio::select! {
+            () = plan.hold(&self.client, ttl, report) => {}
+            () = self.wait_for_key_change(key.revision) => {}
+            () = wait_until_unhealthy(health) => revoke_best_effort(&self.client, &key.lease).await,
         }
+        if is_failing.into_inner() {
+            self.last_message.clear();
+        }
+        (self.on_event)(Event::Absent);
     }
 
     async fn wait_until_healthy(&mut self, health: &mut watch::Receiver<Health>) {

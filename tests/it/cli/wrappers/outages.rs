@@ -1,0 +1,103 @@
+//! Holders and candidates outlast a broken connection, and a killed holder does not.
+
+use super::{Fixture, TIMEOUT, send_signal, spawn_cli_at, wait_for_exit};
+use crate::support::eventually;
+use rustix::process::Signal;
+use std::process::Child;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+
+/// A TCP proxy that closes all connections while it is down.
+struct Proxy {
+    address: String,
+    is_down: watch::Sender<bool>,
+}
+
+impl Proxy {
+    async fn start(member: String) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (address, (is_down, state)) = (listener.local_addr().unwrap().to_string(), watch::channel(false));
+        tokio::spawn(async move {
+            while let Ok((mut client, _)) = listener.accept().await {
+                let (mut member, mut state) = (TcpStream::connect(&member).await.unwrap(), state.clone());
+                tokio::spawn(async move {
+                    tokio::select! {
+                        biased;
+                        _ = state.wait_for(|is_down| *is_down) => {}
+                        _ = tokio::io::copy_bidirectional(&mut client, &mut member) => {}
+                    }
+                });
+            }
+        });
+        Self { address, is_down }
+    }
+
+    fn spawn_cli(&self, line: &str) -> KillOnDrop {
+        KillOnDrop(spawn_cli_at(&self.address, &line.split(' ').collect::<Vec<_>>()))
+    }
+
+    async fn go_down_for(&self, time: Duration) {
+        self.is_down.send_replace(true);
+        tokio::time::sleep(time).await;
+        self.is_down.send_replace(false);
+    }
+}
+
+struct KillOnDrop(Child);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        self.0.kill().and_then(|()| self.0.wait()).ok();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leases_outlast_their_proxy_but_not_their_process() {
+    let bench = Fixture::start().await;
+    for line in ["put app/a 1", "lease grant 10m --id a1", "put services/a1 x --lease a1"] {
+        assert_eq!(wait_for_exit(bench.spawn_cli(&line.split(' ').collect::<Vec<_>>())).await.0, 0);
+    }
+    let proxy = Proxy::start(bench.node.address().to_owned()).await;
+    let mut holders = [
+        "lease hold a1",
+        "lease hold --ttl 10m --put services/b=1 -- sleep 100",
+        "register web/1 --ttl 10m",
+        "run --prefix app/ --restart --rolling app --ttl 10m --settle 1ms -- sleep 100",
+    ]
+    .map(|line| proxy.spawn_cli(line));
+    super::read_first_line(&mut holders[0].0).await;
+    let list = async || bench.get_json("/v1/kv?prefix=services/").await;
+    eventually("all are registered", TIMEOUT, async || {
+        let items = list().await["items"].take();
+        items[3].is_object() && items.to_string().contains("current")
+    })
+    .await;
+    let before = list().await["revision"].as_i64().unwrap();
+    proxy.go_down_for(Duration::from_secs(2)).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(list().await["revision"], before, "a key was deleted or written again");
+    drop(holders);
+    eventually("all are removed", TIMEOUT, async || list().await["items"][0].is_null()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn candidates_go_on_standing_after_a_deleted_claim_and_an_outage() {
+    let bench = Fixture::start().await;
+    let proxy = Proxy::start(bench.node.address().to_owned()).await;
+    let mut candidates = ["elect e --ttl 2s -- sleep 100"; 2].map(|line| proxy.spawn_cli(line));
+    let read_waiter = async || bench.get_json("/v1/elections/e").await["candidates"][0]["lease"].clone();
+    eventually("both stand", TIMEOUT, async || read_waiter().await.is_string()).await;
+    let waiter = read_waiter().await;
+    bench.delete(&format!("/v1/elections/e/claims/{}", waiter.as_str().unwrap_or("1"))).await;
+    eventually("the waiter is back", TIMEOUT, async || read_waiter().await.is_string()).await;
+    proxy.is_down.send_replace(true);
+    let never_reached = spawn_cli_at(&proxy.address, &["elect", "e", "--", "true"]);
+    assert_eq!(wait_for_exit(never_reached).await.0, 125);
+    proxy.go_down_for(Duration::from_secs(4)).await;
+    eventually("both stand again", TIMEOUT, async || read_waiter().await.is_string()).await;
+    for KillOnDrop(candidate) in &mut candidates {
+        send_signal(candidate, Signal::TERM);
+        assert_eq!(candidate.wait().unwrap().code(), Some(143));
+    }
+}
