@@ -5,6 +5,7 @@ use crate::args::{
     SnapshotRestore,
 };
 use crate::commands::keys::copy::Action;
+use crate::companion::revoker;
 use crate::exit::CliError;
 use crate::model::namespace::DEFAULT_NAME;
 use crate::output::Printer;
@@ -12,7 +13,7 @@ use crate::output::{errors, hints};
 use crate::runtime::block_on;
 use crate::session::precedence;
 use crate::session::{Session, print_note};
-use crate::{args, bench, commands, completion, exit, guard, revoker, server_flags, temp_dir};
+use crate::{args, bench, commands, completion, exit, guard, server_flags, temp_dir};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
 

@@ -18,7 +18,6 @@ mod formats;
 mod guard;
 mod output;
 mod parse_time;
-mod revoker;
 mod runtime;
 mod server_flags;
 mod session;

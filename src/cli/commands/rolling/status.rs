@@ -3,7 +3,7 @@
 //! Invariant: a status has no configuration values, nor a hash of them. This module must not know what a state leads to.
 
 use crate::client::{Body, Client, Error, Method, Request};
-use crate::revoker::Revoker;
+use crate::companion::revoker::Revoker;
 use crate::session::print_note;
 use serde_json::{Map, Value, json};
 use std::cell::Cell;

@@ -6,10 +6,10 @@
 mod check;
 
 use crate::args::Register;
+use crate::companion::revoker::Revoker;
 use crate::exit::{CliError, HELD};
 use crate::guard::{CommandEnd, GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
 use crate::model::quote;
-use crate::revoker::Revoker;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
 use check::HealthCheck;

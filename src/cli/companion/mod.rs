@@ -3,6 +3,8 @@
 //! A special first argument selects a companion before normal argument parsing. It exits when its standard input ends,
 //! which this process's exit causes. This module must not know what a companion does.
 
+pub(crate) mod revoker;
+
 use crate::exit::CliError;
 use crate::signals::Signals;
 use std::os::unix::process::CommandExt as _;
