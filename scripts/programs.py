@@ -91,11 +91,11 @@ def build_etcd3(home: Path) -> None:
 
 
 def build_go(home: Path) -> None:
-    difference = run(home, "gofmt", "-d", "tour.go")
+    difference = run(home, "gofmt", "-d", ".")
     check(not difference, difference)
     # The same flags as in generators.sh, so that both share the compiled standard library.
     flags = ["-buildvcs=false", "-gcflags=all=-N -l -dwarf=false"]
-    run(home, "go", "build", *flags, "-o", "tour", ".")
+    run(home, "go", "build", *flags, "-o", "program", ".")
     run(home, "go", "vet", *flags, ".")
 
 
@@ -104,7 +104,7 @@ def build_java(home: Path) -> None:
     copy_jars = ["dependency:copy-dependencies", f"-Dmade={home}", f"-DoutputDirectory={home / 'lib'}"]
     run(home, "mvn", "--quiet", "--batch-mode", "--file", POM, *copy_jars)
     # The jars refer to others that are not needed, which `path` and `classfile` would warn about.
-    run(home, "javac", "-Xlint:all,-path,-classfile", "-Werror", "-cp", "lib/*", "Tour.java")
+    run(home, "javac", "-Xlint:all,-path,-classfile", "-Werror", "-cp", "lib/*", *home.glob("*.java"))
 
 
 @dataclass(frozen=True)
@@ -117,6 +117,7 @@ class Language:
     # Other files that the build depends on. They are copied next to the source.
     inputs: list[Path]
     build: Callable[[Path], None]
+    # It is empty for a service, which bad-days.py runs.
     command: list[str]
     page: Path = PAGE
 
@@ -134,6 +135,7 @@ def describe_example(name: str, block: str, source: str, tool: str | None, comma
 
 PYTHON_TOUR = [str(TOOLS / "clients/python/installed/bin/python"), "tour.py"]
 TYPESCRIPT_TOUR = ["node", str(TOOLS / "clients/typescript/installed/examples/tour.js")]
+JAVA_TOUR = ["java", "-XX:TieredStopAtLevel=1", "-cp", ".:lib/*", "Tour"]
 
 LANGUAGES = {
     "rust": describe_example("rust", "rust", "tour.rs", None, [str(TENURE.parent / "examples/tour")]),
@@ -143,10 +145,10 @@ LANGUAGES = {
         "python", "tour.py", None, [PYTHON_PINS], build_etcd3gw, ["venv/bin/python", "tour.py"], ETCD_PAGE
     ),
     "etcd3": Language("ts", "tour.ts", "npm", NODE_FILES, build_etcd3, ["node", "tour.js"], ETCD_PAGE),
-    "go": Language("go", "tour.go", "go", GO_FILES, build_go, ["./tour"]),
-    "java": Language(
-        "java", "Tour.java", "mvn", [POM], build_java, ["java", "-XX:TieredStopAtLevel=1", "-cp", ".:lib/*", "Tour"]
-    ),
+    "go": Language("go", "tour.go", "go", GO_FILES, build_go, ["./program"], ETCD_PAGE),
+    "java": Language("java", "Tour.java", "mvn", [POM], build_java, JAVA_TOUR, ETCD_PAGE),
+    "go-service": Language("go", "service.go", "go", GO_FILES, build_go, []),
+    "java-service": Language("java", "Service.java", "mvn", [POM], build_java, []),
 }
 
 
@@ -270,7 +272,7 @@ def main() -> int:
             continue
         try:
             build(name, home)
-            if not arguments.build:
+            if language.command and not arguments.build:
                 check_program(Node(os.environ["TENURE_URL"]), language.command, home)
                 print(f"{name}: passed", flush=True)
         except (CheckError, OSError, subprocess.TimeoutExpired) as error:
