@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import signal
+import ssl
 import subprocess
 import time
 import uuid
@@ -83,6 +84,7 @@ class Cluster:
         # Members and programs by name, except those that a step has killed.
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.paused: set[str] = set()
+        self.tls: ssl.SSLContext | None = None
 
     async def start(self, leader: str | None) -> None:
         """Waits until all members know a leader, which is `leader` if one is given."""
@@ -108,6 +110,9 @@ class Cluster:
         for port in (*self.client_ports.values(), *self.peer_ports.values()):
             port.close()
 
+    def extra_settings(self, member: str) -> dict[str, str]:
+        return {}
+
     async def start_members(self, names: list[str]) -> None:
         urls = {
             name: f"http://{one.port if self.can_isolate else one.target}" for name, one in self.peers.proxies.items()
@@ -124,6 +129,7 @@ class Cluster:
                 # Longer than the defaults, so that a busy machine causes few elections.
                 "heartbeat": "250ms",
                 "election-timeout": "1s..2s",
+                **self.extra_settings(name),
             }
             command = [str(self.binary), "serve", *(f"--{key}={value}" for key, value in settings.items())]
             log = self.directory / f"{name}.log"
@@ -185,7 +191,7 @@ class Cluster:
         head = f"{request} HTTP/1.0\r\nHost: {HOST}\r\nContent-Length: {len(content)}\r\n{headers}\r\n"
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT):
-                reader, writer = await asyncio.open_connection(HOST, self.client_ports[member].number)
+                reader, writer = await asyncio.open_connection(HOST, self.client_ports[member].number, ssl=self.tls)
                 with contextlib.closing(writer):
                     writer.write(head.encode() + content)
                     answer_head, _, content = (await reader.read()).partition(b"\r\n\r\n")

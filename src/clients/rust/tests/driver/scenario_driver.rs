@@ -8,8 +8,7 @@ use std::collections::HashMap;
 use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use tenure_client::{Builder, Error, Lock, Registration, Result, Tenure};
-use tokio::sync::watch;
+use tenure_client::{Builder, Error, Live, Lock, Registration, Result, Status, Tenure};
 use tokio::task::JoinSet;
 
 const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -21,7 +20,7 @@ struct Command {
     call: Call,
 }
 
-/// Times are in seconds. `via` is the id of the call that returned a lock, leadership or registration.
+/// Times are in seconds. `via` is the id of the call that returned a lock, leadership, registration or live value.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "call", rename_all = "snake_case", deny_unknown_fields)]
 enum Call {
@@ -36,9 +35,10 @@ enum Call {
     Watch { prefix: String, initial: bool },
     Services { name: String },
     Config { prefix: String, file: String },
+    Status { via: String },
 }
 
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Clone, Deserialize, Serialize)]
 struct Settings {
     color: String,
     workers: u32,
@@ -51,11 +51,14 @@ enum Scope {
     Registration(Arc<Registration>),
 }
 
+type StatusReader = Box<dyn Fn() -> Status + Send>;
+
 /// One call in progress.
 struct Task {
     id: String,
     tenure: Tenure,
     scopes: Arc<Mutex<HashMap<String, Scope>>>,
+    statuses: Arc<Mutex<HashMap<String, StatusReader>>>,
 }
 
 /// Reports that the client has dropped the work that owns it.
@@ -78,6 +81,10 @@ impl Task {
 
     fn scopes(&self) -> MutexGuard<'_, HashMap<String, Scope>> {
         self.scopes.lock().expect("no task panics with the lock")
+    }
+
+    fn statuses(&self) -> MutexGuard<'_, HashMap<String, StatusReader>> {
+        self.statuses.lock().expect("no task panics with the lock")
     }
 
     fn find_scope(&self, id: &str) -> Scope {
@@ -135,10 +142,14 @@ impl Task {
                     let addresses: Vec<_> = all.iter().map(|one| &one.address).collect();
                     json!({ "addresses": addresses })
                 };
-                self.follow(t.services(&name).await?, to_fields).await
+                self.follow(t.live_services(&name).await?, to_fields).await
             }
             Call::Config { prefix, file } => {
-                self.follow(t.config::<Settings>(prefix).file(file).await?, |settings| json!(settings)).await
+                self.follow(t.config::<Settings>(prefix).file(file).live().await?, |settings| json!(settings)).await
+            }
+            Call::Status { via } => {
+                let is_current = self.statuses().get(&via).is_some_and(|read| read().connected);
+                json!({ "current": is_current })
             }
         })
     }
@@ -169,7 +180,12 @@ impl Task {
     }
 
     /// Reports the first value, and each one that differs from the one before it.
-    async fn follow<T>(&self, mut values: watch::Receiver<T>, to_fields: impl Fn(&T) -> Value) -> Value {
+    async fn follow<T>(&self, mut values: Live<T>, to_fields: impl Fn(&T) -> Value) -> Value
+    where
+        T: Clone + Send + Sync + 'static,
+    {
+        let live = values.clone();
+        self.statuses().insert(self.id.clone(), Box::new(move || live.status()));
         let mut reported = Value::Null;
         loop {
             let fields = to_fields(&values.borrow_and_update());
@@ -205,11 +221,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let runtime = tokio::runtime::Runtime::new()?;
     let _context = runtime.enter();
     let tenure = Builder::from_env()?.timeout(timeout).build()?;
-    let scopes = Arc::default();
+    let (scopes, statuses) = (Arc::default(), Arc::default());
     let mut tasks = JoinSet::new();
     for line in std::io::stdin().lines() {
         let Command { id, call } = serde_json::from_str(&line?)?;
-        let task = Task { id, tenure: tenure.clone(), scopes: Arc::clone(&scopes) };
+        let task = Task { id, tenure: tenure.clone(), scopes: Arc::clone(&scopes), statuses: Arc::clone(&statuses) };
         tasks.spawn(async move {
             match task.execute(call).await {
                 Ok(fields) => task.emit("ok", fields),

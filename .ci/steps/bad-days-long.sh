@@ -1,0 +1,16 @@
+# shellcheck shell=bash
+# All bad days, with Java, Chromium and the times of docs/guarantees.md. For changes to watches, leases or a client.
+
+source .ci/steps/bad-days.sh
+
+prepare() {
+    prepare_fleet
+    require_program chromium chromium
+    require_program javac default-jdk-headless
+    require_program mvn maven
+    scripts/programs.py --build java-service
+}
+
+check() {
+    scripts/bad-days.py --long
+}

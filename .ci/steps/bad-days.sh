@@ -1,0 +1,32 @@
+# shellcheck shell=bash
+# One of every long-running client goes through outages, directly and behind HAProxy.
+
+HAPROXY_DIR=$TOOLS/haproxy
+PATH=$PATH:$HAPROXY_DIR/usr/sbin
+
+prepare_fleet() {
+    local language
+    require_python
+    require_node
+    require_go
+    require_program jq jq
+    require_program script bsdutils
+    is_installed haproxy || unpack_packages "$HAPROXY_DIR" haproxy || true
+    require_program haproxy
+    build_binary
+    for language in rust python typescript; do scripts/behaviour/build-client.sh current "$language"; done
+    npx --yes esbuild@0.25.0 --log-level=warning src/clients/typescript/tests/driver.ts \
+        "--outfile=$TOOLS/programs/driver.mjs"
+    scripts/programs.py --build go-service
+    # The same flags as in programs.py, so that both share the compiled packages.
+    go build -C tests/interop/programs/go -buildvcs=false -gcflags='all=-N -l -dwarf=false' \
+        -o "$TOOLS/programs/go-watch" ./watch
+}
+
+prepare() {
+    prepare_fleet
+}
+
+check() {
+    scripts/bad-days.py
+}
