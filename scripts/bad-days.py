@@ -101,6 +101,8 @@ def main() -> int:
     if unknown := set(options.names) - set(names):
         parser.error(f"unknown day: {', '.join(sorted(unknown))}")
     days = [day for day in ALL_DAYS if day.name in options.names] or (ALL_DAYS if options.long else GATE_DAYS)
+    # A shell starts a background job with SIGINT ignored.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: signal.raise_signal(signal.SIGINT))
     began = time.monotonic()

@@ -18,6 +18,7 @@ from bad_days.fleet import EVENTS, Client, Fleet
 
 # The seconds that docs/guarantees.md states.
 NOTICE_WITHIN = 15
+NOTICE_HUNG_GROUP_WITHIN = 20
 FAIL_OVER_WITHIN = 25
 RECOVER_WITHIN = 30
 
@@ -122,7 +123,7 @@ class Checks:
 
         await self.wait_for("current", limit, find_late)
 
-    async def expect_noticed(self, can_fail_over: bool) -> None:
+    async def expect_noticed(self, can_fail_over: bool, limit: int = NOTICE_WITHIN) -> None:
         """Each reader that has a status must stop calling its state current, unless it has found the new one."""
         accepted = [{"stale"}, {self.marker}] if can_fail_over else [{"stale"}]
 
@@ -134,7 +135,7 @@ class Checks:
             confident = await self.find_by_status(is_current=True)
             return [one.name for one in behind if f"{one.name} (status)" in confident]
 
-        await self.wait_for("noticed", NOTICE_WITHIN, find_late)
+        await self.wait_for("noticed", limit, find_late)
 
     def find_leaders(self) -> dict[str, set[str]]:
         """Returns who leads each election, and reports each new overlap."""

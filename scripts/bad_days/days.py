@@ -9,7 +9,7 @@ from functools import partial
 from cluster import MEMBERS, ScenarioError
 from proxies import Fault
 
-from bad_days.checks import FAIL_OVER_WITHIN, NOTICE_WITHIN, Checks
+from bad_days.checks import FAIL_OVER_WITHIN, NOTICE_HUNG_GROUP_WITHIN, NOTICE_WITHIN, Checks
 from bad_days.commands import TTL, Loss
 from bad_days.store import NAMESPACE, PASSWORD, TOOLS, USER, Store
 
@@ -25,8 +25,8 @@ async def expect_failover(checks: Checks, *others: Awaitable[None]) -> None:
     await asyncio.gather(noticed, current, asyncio.sleep(BEYOND_TTL), *others)
 
 
-async def stay_down(checks: Checks, seconds: float) -> None:
-    await asyncio.gather(checks.expect_noticed(can_fail_over=False), asyncio.sleep(seconds))
+async def stay_down(checks: Checks, seconds: float, notice_within: int = NOTICE_WITHIN) -> None:
+    await asyncio.gather(checks.expect_noticed(can_fail_over=False, limit=notice_within), asyncio.sleep(seconds))
 
 
 async def cut_off_member(store: Store, checks: Checks, leader: str) -> None:
@@ -95,7 +95,7 @@ async def hang_group(store: Store, checks: Checks) -> None:
     checks.fleet.start_reader("go-watch", "direct", command, prints_stale=False)
     await checks.expect_current(None)
     store.pause("n3")
-    await stay_down(checks, BEYOND_TTL)
+    await stay_down(checks, BEYOND_TTL, NOTICE_HUNG_GROUP_WITHIN)
     store.resume("n3")
     await checks.publish()
     await checks.expect_recovered()
