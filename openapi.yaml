@@ -1240,7 +1240,8 @@ paths:
           in: query
           description: |
             After a disconnect, wait 1.5 s, and keep the lease if it is renewed meanwhile, through any member. Renew it every
-            half second while the stream is broken or silent. An unreachable client counts as disconnected only after the TTL.
+            half second while the stream is silent, and for 7 s after it broke. A renewal in the first 0.2 s does not count.
+            An unreachable client counts as disconnected only after the TTL.
           schema: { type: boolean, default: false }
         - name: renew
           in: query
@@ -3648,7 +3649,8 @@ paths:
 
         **Another store.** If `Tenure-Store` differs from that of your last stream, your revision means nothing here, so
         start over. The member notices that itself if the cluster has not reached your revision. With `initial` or
-        `on_compacted=resync`, it then sends `reset`. Otherwise it refuses `Last-Event-ID`, and waits for `after`.
+        `on_compacted=resync`, it then sends `reset`. Otherwise a stream refuses `Last-Event-ID`, and waits for `after`.
+        A long poll has no `reset`: if its `revision` is below your `after`, replace your state with its events.
 
         **Initial state.** With `initial`, the stream starts with the current entries as `put` events with
         `initial: true`, in key order and all read at one revision. In a stream, all but the last are `partial`: if it
@@ -3661,7 +3663,7 @@ paths:
         that reads nothing for a minute is disconnected. A member closes its streams when it shuts down, so resume on
         another member.
 
-        A member that is cut off from the cluster sends no bookmarks, and goes on once it is back. After 8 to 12 seconds,
+        A member that is cut off from the cluster sends no bookmarks, and goes on once it is back. Within 12 seconds,
         it answers a long poll with 503, and ends a browser's server-sent events with `problem`.
       x-curl: |
         curl -N 'localhost:2379/v1/watch?prefix=app/&initial&timeout=200ms'   # → 200 {"type":"put",…"initial":true}…{"type":"synced",…

@@ -1,5 +1,6 @@
 //! Takes a request through the guard, the router and the handler, and adds the headers that every response carries.
 
+use super::access::credentials::Credentials;
 use super::access::credentials::client_ip;
 use super::access::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, Scope};
 use super::access::token_expiry::TokenLimits;
@@ -20,7 +21,7 @@ use super::rest::codec::message;
 use super::routes::{Operation, ROUTES, RouteMatch};
 use super::{State, console, rest};
 use crate::model::group::GroupId;
-use crate::model::{AuthRefusal, Failure};
+use crate::model::{AuthRefusal, Failure, Rejection};
 use crate::net::relay::{RelayHandler, RelayTransport};
 use crate::net::{OverCapacity, Unprotected};
 use crate::service::audit::{Ending, Request as Told, Trail};
@@ -615,7 +616,8 @@ async fn run_operation(
     let (mutates, request_id) = (call.operation.can_change_state(), call.request_id.clone());
     if let Err(failure) = permission {
         // The caller may have no access to the namespace, so this response does not carry its revision.
-        let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, failure.into())).await;
+        let problem = allow_retry_after_account_change(failure.into(), &call.parts.headers);
+        let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, problem)).await;
         return error_response(&state.service, problem, &request_id, mutates, false);
     }
     let outcome = match AssertUnwindSafe(call_until_revoked(operation, &mut call, token)).catch_unwind().await {
@@ -634,6 +636,7 @@ async fn run_operation(
             response
         }
         Err(problem) => {
+            let problem = allow_retry_after_account_change(problem, &call.parts.headers);
             let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, problem)).await;
             let mut problem = limits::add_limit_details(problem, operation, &service);
             if let Some(name) = service.namespace() {
@@ -642,6 +645,17 @@ async fn run_operation(
             error_response(&service, problem, &request_id, mutates, call.pretty)
         }
     }
+}
+
+/// A restore, or a change of the account, refuses the user's requests that are under way. A password or a certificate may
+/// still be valid afterwards, unlike a token.
+fn allow_retry_after_account_change(problem: Problem, headers: &HeaderMap) -> Problem {
+    let has_changed = matches!(problem.cause(), Some(Failure::Rejected(Rejection::Auth(AuthRefusal::OldRevision))));
+    if has_changed && matches!(Credentials::from_rest(headers), Ok(Credentials::Password { .. } | Credentials::Nothing))
+    {
+        return problem.mark_retryable().with_hint("send the request again");
+    }
+    problem
 }
 
 /// Calls the handler. A read, or a wait for a claim, is refused if the caller's token is revoked meanwhile.

@@ -413,7 +413,7 @@ async fn serve_connection<H, F, B>(
             }
             if let Some(timeout) = answer.extensions().get::<AckTimeout>() {
                 activity.set_ack_timeout(*timeout);
-                // Something depends on this connection, so its client needs to know whether a proxy is in between.
+                // Only holds have this timeout. Their clients need to know whether a proxy is in between.
                 answer.headers_mut().extend(peer.and_then(format_address).map(|peer| (TENURE_CLIENT_ADDRESS, peer)));
             }
             if let Some(probe) = answer.extensions().get::<ClientProbe>() {
@@ -442,12 +442,17 @@ async fn serve_connection<H, F, B>(
         tick: Box::pin(sleep(TICK)),
     };
     let (mut leaving, mut cut) = (pin!(place.close.cancelled()), pin!(shared.force_close.cancelled()));
-    let (mut farewell, mut linger, mut upgraded, mut retirement) = (None, None, None, None);
+    let (mut farewell, mut linger, mut upgraded) = (None, None, None);
+    let (mut retirement, mut has_sent_goaway) = (None, false);
     poll_fn(|cx| {
         if activity.is_retired()
+            && !has_sent_goaway
+            && upgraded.is_none()
             && retirement.get_or_insert_with(|| Box::pin(sleep(RETIREMENT_DELAY))).as_mut().poll(cx).is_ready()
         {
-            place.close.cancel();
+            // Unlike an eviction, this waits for slow readers.
+            has_sent_goaway = true;
+            serving.as_mut().graceful_shutdown();
         }
         if linger.is_none() && leaving.as_mut().poll(cx).is_ready() {
             activity.mark_closing();

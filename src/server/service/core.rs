@@ -303,6 +303,11 @@ impl Core {
         self.confirm_state(context).await.map_err(|failure| self.explain_unconfirmed(failure))
     }
 
+    /// Call this when a read has waited in vain. A member that was cut off meanwhile cannot say that nothing has changed.
+    pub(super) async fn confirm_after_wait(&self, context: &Context, read: ReadOptions) -> Result<(), Failure> {
+        if read.consistency == Consistency::Linearizable { Box::pin(self.confirm_state(context)).await } else { Ok(()) }
+    }
+
     /// Passes a read barrier, unless one was passed within the last election timeout.
     pub(super) async fn confirm_state(&self, context: &Context) -> Result<(), Failure> {
         let Parts { clock, consensus, .. } = self.parts();

@@ -49,6 +49,7 @@ async fn member_that_is_cut_off_does_not_look_current_and_goes_on_afterwards() {
     let mut watch = api.open("GET /v1/watch?key=a&bookmarks=1s", "").await;
     let mut observer = api.open("GET /v1/elections/job/observe?bookmarks=1s", "").await;
     let events = browser.open("GET /v1/watch?key=a&format=sse&bookmarks=off", "").await;
+    let waiting_read = api.spawn("GET /v1/kv/a?wait=8s&timeout=1s");
     tokio::join!(read_until(&mut watch, "bookmark"), read_until(&mut observer, "bookmark"));
 
     cluster.net().isolate((leader + 1) % 3, 3);
@@ -62,6 +63,7 @@ async fn member_that_is_cut_off_does_not_look_current_and_goes_on_afterwards() {
     let all = async { tokio::join!(poll, events.text(), fall_silent(&mut watch), fall_silent(&mut observer)) };
     let (poll, events, (), ()) = timeout(TIMEOUT, all.boxed_local()).await.unwrap();
     assert_eq!((poll.status().as_u16(), poll.headers()["connection"].as_bytes()), (503, &b"close"[..]));
+    assert_eq!(waiting_read.await.unwrap().0, 503);
     assert!(events.unwrap().contains("id: 1\nevent: problem\n"));
     assert!(api.open("GET /v1/watch?key=a&initial", "").await.headers().contains_key("tenure-staleness-ms"));
 

@@ -32,6 +32,8 @@ struct Inner {
     is_about_missing_account: bool,
     /// Whether the request should be sent to its namespace's group again.
     should_repeat: bool,
+    /// Whether a retry can help, although it usually cannot with this code.
+    is_retryable: bool,
     progress: Option<Progress>,
 }
 
@@ -60,6 +62,7 @@ impl Problem {
             cause: None,
             is_about_missing_account: false,
             should_repeat: false,
+            is_retryable: false,
             progress: None,
         };
         Self(Box::new(inner))
@@ -133,6 +136,11 @@ impl Problem {
     /// Marks the request to be sent again to its namespace's new group, even though it may have changed something.
     pub(crate) fn with_repeat(mut self) -> Self {
         self.0.should_repeat = true;
+        self
+    }
+
+    pub(crate) fn mark_retryable(mut self) -> Self {
+        self.0.is_retryable = true;
         self
     }
 
@@ -225,7 +233,7 @@ impl Problem {
             };
             json.write_string("applied", applied);
         }
-        json.write_bool("retryable", facts.retryable);
+        json.write_bool("retryable", facts.retryable || inner.is_retryable);
         if let Some(revision) = around.revision {
             json.write_i64("revision", revision);
         }

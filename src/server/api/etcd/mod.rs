@@ -146,9 +146,9 @@ impl Etcd {
             return post_required_response();
         }
         if !matches!(request.uri().path(), LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE) {
-            let is_patient_login = request.uri().path() == AUTHENTICATE && !errors::asks_for_leader(request.headers());
+            let is_login_to_retry = request.uri().path() == AUTHENTICATE && !errors::asks_for_leader(request.headers());
             let mut response = self.call_here_or_elsewhere(request, self.handler.service.groups().has_others()).await;
-            if is_patient_login {
+            if is_login_to_retry {
                 errors::make_login_retryable(response.headers_mut());
             }
             return response;

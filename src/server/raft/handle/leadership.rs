@@ -4,8 +4,8 @@ use crate::env::start_aligned_interval;
 use crate::model::{Failure, Fault, Why};
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
-use crate::raft::link::time_since_quorum_ack;
 use crate::raft::link::transfer::TransferOutcome;
+use crate::raft::link::{Outages, time_since_quorum_ack};
 use crate::raft::protocol::types::{LogId, MemberId};
 use crate::storage::Fatal;
 use openraft::ServerState;
@@ -106,10 +106,11 @@ impl Leadership {
         }
     }
 
-    /// Returns the last monotonic time at which this member led, but was paused, was not ready or had no quorum.
-    pub(crate) fn find_end_of_outage(&self) -> Duration {
-        let (link, now) = (&self.replica.link, self.replica.clock().monotonic());
-        link.outages.lock().record_check(now, false, link.leader_contact.timeout)
+    /// Returns the outages so far. It checks for a pause first, because its caller may wake before the monitor does.
+    pub(crate) fn check_outages(&self) -> Outages {
+        let mut outages = self.replica.link.outages.lock();
+        outages.record_check(self.replica.clock().monotonic(), false, self.replica.link.leader_contact.timeout);
+        *outages
     }
 
     pub(super) fn record_transfer_offer(&self) {

@@ -92,22 +92,21 @@ impl LeaderContact {
     }
 }
 
-/// When this member last led without being able to serve. Times are monotonic.
-#[derive(Debug, Default)]
+/// The times in which this member was paused, or led without being able to serve. Moments are monotonic.
+#[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Outages {
     checked_at: Option<Duration>,
-    last_at: Duration,
+    pub(crate) last_end: Duration,
+    pub(crate) total: Duration,
 }
 
 impl Outages {
-    /// Returns the last moment of the latest outage. A gap of more than `timeout` between two calls is one too, because
-    /// the process was paused.
-    pub(crate) fn record_check(&mut self, now: Duration, is_unable: bool, timeout: Duration) -> Duration {
-        let was_paused = self.checked_at.replace(now).is_some_and(|before| now.saturating_sub(before) > timeout);
-        if is_unable || was_paused {
-            self.last_at = now;
+    /// A gap of more than `timeout` between two checks means that the process was paused.
+    pub(crate) fn record_check(&mut self, now: Duration, is_unable: bool, timeout: Duration) {
+        let gap = now.saturating_sub(self.checked_at.replace(now).unwrap_or(now));
+        if is_unable || gap > timeout {
+            (self.last_end, self.total) = (now, self.total + gap);
         }
-        self.last_at
     }
 }
 

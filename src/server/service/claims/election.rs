@@ -88,7 +88,7 @@ impl Claims<'_> {
             drop(view);
             tokio::select! {
                 changed = watcher.wait_for_change() => changed?,
-                () = &mut over => {}
+                () = &mut over => self.core.confirm_after_wait(context, read).await?,
             }
             view = self.core.view();
             header = self.core.header_at(view.revision());

@@ -160,7 +160,7 @@ impl Kv<'_> {
                 running = changes.changed() => if !running {
                     return Err(Failure::not_proposed(Why::ShuttingDown));
                 },
-                () = &mut over => {}
+                () = &mut over => self.core.confirm_after_wait(context, read).await?,
             }
             view = self.core.view();
             header = self.core.header_at(view.revision());

@@ -283,7 +283,7 @@ impl Leases<'_> {
     }
 
     /// Waits until the end of `period`, which counts from now. Returns true only if the lease was certainly not renewed
-    /// since its start, although the cluster could serve.
+    /// during it. The barrier and the short timeout show that the cluster could have served a renewal.
     pub(crate) async fn stays_unrenewed(self, id: LeaseId, period: std::ops::Range<Duration>) -> bool {
         let (clock, context) = (&self.core.parts().clock, Context::system(period.end / 2));
         let start = clock.monotonic() + period.start;

@@ -68,7 +68,7 @@ struct Listing {
 }
 
 impl Listing {
-    /// Afterwards, there are more entries exactly if there are more ranges.
+    /// Drops leading ranges without keys, so that `has_more_to_list` is false after the last entry.
     fn skip_empty_ranges(&mut self, view: &View, caller: &Caller) -> Result<(), Failure> {
         while let Some(range) = self.ranges.front().cloned()
             && view.list(caller, &ListOp { limit: 1, ..build_list_op(range, self, true) })?.items.is_empty()

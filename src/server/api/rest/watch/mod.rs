@@ -56,7 +56,8 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
             let wait = wait.min(Duration::from_millis(WAIT_MAX_MS));
             let limit =
                 query.get_positive_int("limit")?.unwrap_or(WATCH_POLL_EVENTS_DEFAULT).min(WATCH_POLL_EVENTS_MAX);
-            poll::serve_long_poll(call, &context, request, shape, poll::PollLimits { wait, limit }).await
+            let timeout = timeout.unwrap_or(context.timeout);
+            poll::serve_long_poll(call, &context, request, shape, poll::PollLimits { wait, timeout, limit }).await
         }
         None => {
             let format = choose_stream_format(call, &query)?;

@@ -15,6 +15,8 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PollLimits {
     pub(super) wait: Duration,
+    /// How long it may take after the wait to confirm that nothing has changed.
+    pub(super) timeout: Duration,
     /// The maximum number of events. Revisions are never split, so the last one may exceed it.
     pub(super) limit: u64,
 }
@@ -43,7 +45,8 @@ pub(super) async fn serve_long_poll(
         failure = watches.wait_until_cut_off() => return Err(failure.into()),
     };
     if first.is_err() {
-        watches.ensure_current().await?;
+        let confirmed = tokio::time::timeout(bounds.timeout, watches.ensure_current()).await;
+        confirmed.map_err(|_| Failure::not_proposed(Why::NoLeader))??;
     }
     let first = match first {
         Ok(first) => Some(first),

@@ -51,6 +51,9 @@ pub(super) async fn serve_stream(
             lines.write_problem(&failure.into(), header.revision, &call.request_id);
             reply_with_stream(header, Body::from_stream(stream::iter([Ok(lines.into_bytes().into())])), SSE)
         }
+        Err(failure @ Failure::Rejected(Rejection::FutureRevision { .. })) => {
+            return Err(Problem::from(failure).with_hint("this is another store: start over without `Last-Event-ID`"));
+        }
         opened => opened?,
     };
     // With a new connection for each stream, a load balancer can choose a healthy member.

@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::time::Duration;
 
-/// A deadline in ms, packed with two flags in the low bits.
+/// A deadline in ms, packed with three flags in the low bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Entry(u64);
 
@@ -18,7 +18,9 @@ struct Entry(u64);
 const EXPIRING: u64 = 1;
 /// The log may hold a checkpoint of the lease, so a renewal must be logged.
 const CHECKPOINTED: u64 = 2;
-const FLAG_BITS: u32 = 2;
+/// The lease was extended after an outage, and has not been renewed since.
+const EXTENDED: u64 = 4;
+const FLAG_BITS: u32 = 3;
 
 impl Entry {
     fn from_deadline(deadline_ms: u64) -> Self {
@@ -63,8 +65,8 @@ pub(crate) struct DueLease {
 pub(crate) struct Deadlines {
     entries: HashMap<LeaseId, Entry>,
     queue: BinaryHeap<Reverse<(u64, LeaseId)>>,
-    /// The end of the last outage that the deadlines make up for.
-    pub(super) outage_end: Duration,
+    /// The total time of the outages that the deadlines make up for.
+    pub(super) outage_total: Duration,
 }
 
 /// Whether a queue item still applies to its lease.
@@ -112,11 +114,18 @@ impl Deadlines {
         }
     }
 
-    /// Gives a lease at least `left_ms` from `since`. The flags stay, because a checkpoint may be on its way into the log.
-    pub(super) fn extend_lease(&mut self, id: LeaseId, left_ms: u64, since: Duration) {
+    /// Gives a lease `left_ms` from the `end` of an outage, as a new leader would. Until it is renewed, later outages add
+    /// only the time that was `lost`, or frequent short ones would keep a dead holder's lease for ever.
+    pub(super) fn extend_lease(&mut self, id: LeaseId, left_ms: u64, end: Duration, lost: Duration) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        let deadline_ms = entry.deadline_ms().max(ceil_ms(since).saturating_add(left_ms));
-        entry.0 = Entry::from_deadline(deadline_ms).0 | entry.0 & (EXPIRING | CHECKPOINTED);
+        let mut deadline_ms = ceil_ms(end).saturating_add(left_ms);
+        if entry.has_flag(EXTENDED) {
+            deadline_ms = deadline_ms.min(entry.deadline_ms().saturating_add(ceil_ms(lost)));
+        }
+        if deadline_ms > entry.deadline_ms() {
+            // The flags stay, because a checkpoint may be on its way into the log.
+            entry.0 = Entry::from_deadline(deadline_ms).0 | (entry.0 & (EXPIRING | CHECKPOINTED)) | EXTENDED;
+        }
     }
 
     pub(crate) fn remove_lease(&mut self, id: LeaseId) {

@@ -138,7 +138,8 @@ impl Driver {
             Err(_) => return Err(Failure::not_proposed(Why::Timeout)),
         }
         self.consensus.reads().wait_for_namespace(namespace, ATTEMPT_TIMEOUT).await?;
-        self.lessor.extend_after_outage(namespace, &view, self.consensus.leader().find_end_of_outage());
+        let outages = self.consensus.leader().check_outages();
+        self.lessor.extend_after_outage(namespace, &view, outages.last_end, outages.total);
         Ok(Some(view))
     }
 

@@ -179,13 +179,17 @@ impl Lessor {
         core
     }
 
-    /// Gives every lease the time that a leader that was elected at `end` would give it, unless that has been done.
-    fn extend_after_outage(&self, namespace: NamespaceId, view: &View, end: Duration) {
-        let is_new = self.with_deadlines(namespace, |core, _| std::mem::replace(&mut core.outage_end, end) != end);
-        if is_new == LessorReply::Known(true) {
+    /// Makes up for the outages since the last call. The last one ended at `end`, and all so far have lasted `total`.
+    fn extend_after_outage(&self, namespace: NamespaceId, view: &View, end: Duration, total: Duration) {
+        let before = self.with_deadlines(namespace, |core, _| std::mem::replace(&mut core.outage_total, total));
+        if let LessorReply::Known(before) = before
+            && before < total
+        {
             for chunk in iter_lease_chunks(view) {
                 self.with_deadlines(namespace, |core, _| {
-                    chunk.iter().for_each(|lease| core.extend_lease(lease.id, find_logged_ms(lease), end));
+                    chunk
+                        .iter()
+                        .for_each(|lease| core.extend_lease(lease.id, find_logged_ms(lease), end, total - before));
                 });
             }
         }

@@ -261,3 +261,19 @@ fn a_million_leases_cost_at_most_64_bytes_each() {
     let each = core.memory_bytes() / core.len();
     assert!(each <= 96, "{each} bytes each with as many stale items as are kept at most");
 }
+
+#[test]
+fn only_the_first_outage_since_a_renewal_gives_the_whole_ttl() {
+    let (mut core, at) = (Deadlines::default(), Duration::from_secs);
+    let left_after_outage = |core: &mut Deadlines, end| {
+        core.extend_lease(1, 10_000, at(end), at(2));
+        core.remaining_ms(1, at(end))
+    };
+    core.start_lease(1, 10_000, false, at(0));
+    assert_eq!(left_after_outage(&mut core, 9), Some(10_000));
+    assert_eq!(left_after_outage(&mut core, 18), Some(3_000));
+    assert!(core.take_due(at(20), 1).is_empty());
+    assert_eq!(core.renew(1, 10_000, at(20)), Renewal::Renewed);
+    assert_eq!(left_after_outage(&mut core, 29), Some(10_000));
+    assert_eq!(core.take_due(at(39), 1).len(), 1);
+}
