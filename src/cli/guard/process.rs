@@ -17,7 +17,6 @@ use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, setpgid, setsid, wait};
 use std::ffi::OsString;
-use std::fs::File;
 use std::io::{ErrorKind, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd as _, OwnedFd};
@@ -78,7 +77,7 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
     let report = match channel.receive().await {
         Some(Order::GoneBy(gone_by)) if host_time() + grace < gone_by => match command.spawn() {
             Ok(child) => {
-                leave_terminal_session(group);
+                leave_session(group);
                 channel.send(&Report::Started);
                 let (command, leads_group) = (Pid::from_child(&child), group == NEW_GROUP);
                 let tracker = cfg!(not(target_os = "linux")).then(|| Tracker::new(leads_group.then_some(command)));
@@ -105,9 +104,9 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
 }
 
 /// The system discards Ctrl-Z for a process group that no shell could resume. It would take the guard for such a shell,
-/// as long as that is in the same session.
-fn leave_terminal_session(command_group: i32) {
-    let Some(group) = Pid::from_raw(command_group).filter(|_| File::open("/dev/tty").is_ok()) else { return };
+/// as long as that is in the same session. It would then also send SIGHUP to a paused wrapper when the command ends.
+fn leave_session(command_group: i32) {
+    let Some(group) = Pid::from_raw(command_group) else { return };
     // The leader of a process group cannot start a session, so join the command's group for a moment.
     if setpgid(None, Some(group)).and_then(|()| setsid()).is_err() {
         setpgid(None, None).ok();

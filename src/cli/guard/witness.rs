@@ -21,6 +21,7 @@ use tokio::time::{sleep, timeout};
 pub(crate) const WITNESS_ARGUMENT: &str = "__witness";
 /// A service manager signals the processes of a unit one by one, and begins with the wrapper.
 const SETTLE_TIME: Duration = Duration::from_millis(20);
+const SYSTEMD_UNIT_VARIABLE: &str = "INVOCATION_ID";
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Two signals in quick succession may reach the wrapper as one. The spare sighting must not swallow a later signal.
 const SIGHTING_LIFETIME: Duration = Duration::from_millis(500);
@@ -105,10 +106,16 @@ impl Witness {
             }
             next.signal
         };
+        // Checks run in order. Delays overlap, so that a second signal overtakes `--drain`.
         once(start).flat_map(move |state| unfold(state, next_missed)).map(delay).buffer_unordered(usize::MAX)
     }
 
     async fn has_seen(&mut self, received: &Received) -> bool {
+        // The guard is outside the group, so its signal was sent to each process. systemd then includes the command, but
+        // `killall` and `start-stop-daemon` do not.
+        if !received.is_from_wrapper && std::env::var_os(SYSTEMD_UNIT_VARIABLE).is_none() {
+            return false;
+        }
         self.sightings.retain(|sighting| host_time() < sighting.at + SIGHTING_LIFETIME);
         let is_same = |sighting: &Sighting| {
             sighting.signal == received.signal.as_raw() && sighting.is_for_wrapper == received.is_from_wrapper

@@ -308,7 +308,17 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
                 Err(stopped) => return Err(stopped),
             }
         }
-        program.supervise(self.fleet.registry.wait_until_published()).await
+        // In an outage, publishing takes a whole TTL. Only the source reports that outage, so it goes on reading.
+        let keep_reading = async {
+            loop {
+                source.wait_for_change().await;
+                source.read().await;
+            }
+        };
+        tokio::select! {
+            published = program.supervise(self.fleet.registry.wait_until_published()) => published,
+            never = Box::pin(keep_reading) => never,
+        }
     }
 
     /// Starts the current version, and waits for its health without a limit, because a restart would not help a program

@@ -176,8 +176,7 @@ async fn keep_claim(tenure: Tenure, mut claim: Claim, mut acquired: oneshot::Sen
                 error => error,
             };
             acquired.send(Err(error)).ok();
-            claim.release(None).await.ok();
-            return;
+            return withdraw_claim(&claim).await;
         }
     }
     let ttl = claim.plan().ttl;
@@ -203,9 +202,8 @@ async fn keep_claim(tenure: Tenure, mut claim: Claim, mut acquired: oneshot::Sen
         never = Box::pin(renewals) => never,
     };
     deadline.end();
-    loop {
+    while let Some(waiting) = order {
         let released = claim.release(timeout).await.map_err(Error::from);
-        let Some(waiting) = order else { return };
         let is_released = released.is_ok();
         waiting.send(released).ok();
         // A clone of the lock may ask again.
@@ -213,6 +211,14 @@ async fn keep_claim(tenure: Tenure, mut claim: Claim, mut acquired: oneshot::Sen
         if is_released && order.is_none() {
             return;
         }
+    }
+    withdraw_claim(&claim).await;
+}
+
+/// Waits out an outage if necessary. The claim gets its whole TTL again afterwards, and would keep everybody waiting.
+async fn withdraw_claim(claim: &Claim) {
+    while claim.release(None).await.is_err_and(|error| error.is_transient()) && claim.has_joined() {
+        tokio::time::sleep(CAMPAIGN_PAUSE).await;
     }
 }
 
@@ -365,7 +371,7 @@ impl ElectBuilder {
             let outcome = match self.clone().await {
                 Ok(me) => {
                     let outcome = me.run(lead(me.clone())).await.flatten();
-                    // If this fails, the leadership expires with its TTL.
+                    // If this fails, it is retried in the background.
                     me.resign().await.ok();
                     outcome
                 }

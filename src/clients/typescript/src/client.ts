@@ -13,7 +13,7 @@ import { formatSchema } from './internal/json-schema.js';
 import { Registrar } from './internal/registrar.js';
 import { asWrite, keyRequest, namedRequest, type Request, withJsonBody } from './internal/request.js';
 import { addEnvironment, readVariable } from './internal/settings.js';
-import { type Deadline, formatDuration, now, parseDuration, parseTtl, sleep } from './internal/time.js';
+import { type Deadline, formatDuration, ignore, now, parseDuration, parseTtl, sleep } from './internal/time.js';
 import {
   type ApplyResult,
   decodeEntry,
@@ -357,7 +357,11 @@ export abstract class Client {
     let lastOutage: string | undefined;
     // Every refusal ends the campaign until a member has accepted a claim, so that wrong settings fail.
     let passing: string[] = [];
-    const onQueued = () => {
+    let previous: Claim | undefined;
+    const onQueued = (claim: Claim) => {
+      // If an outage kept it from being released, it has its whole TTL again, and nobody would lead until that ends.
+      void previous?.release().catch(ignore);
+      previous = claim;
       passing = this.#cluster.hasFixedToken ? PASSING_REFUSALS : [...PASSING_REFUSALS, 'unauthenticated'];
     };
     for (;;) {
@@ -478,7 +482,7 @@ export abstract class Client {
     kind: ClaimKind,
     name: string,
     options: ClaimOptions,
-    onQueued?: () => void,
+    onQueued?: (claim: Claim) => void,
   ): Promise<Scope> {
     this.#cluster.checkOptions(kind === 'election' ? 'elect' : kind, options);
     const claim = new Claim(this.#cluster, kind, name, options, onQueued);

@@ -213,8 +213,8 @@ fn print_acquired(out: &mut Printer, mode: Mode, plan: &HoldPlan, claim: &Claim)
     out.flush()
 }
 
-/// Like `Claim::acquire`, but once the cluster has been reached, only `--try` and `--wait` make it give up. Even a denial
-/// may pass, because a cluster that is set up anew gets its users and namespaces after it has started.
+/// Like `Claim::acquire`, but once the cluster has been reached, only `--try` and `--wait` make it give up. A denial is
+/// retried too, because a cluster that is set up anew gets its users and namespaces after it has started.
 async fn campaign(client: &Client, claim: &mut Claim, mut lost: Option<Claim>) -> Result<(), AcquireError> {
     let (plan, began) = (claim.plan().clone(), host_time());
     let (mut was_reached, mut reported) = (lost.is_some(), None);
@@ -231,7 +231,7 @@ async fn campaign(client: &Client, claim: &mut Claim, mut lost: Option<Claim>) -
             lost = None;
             claim.acquire(None).await
         };
-        // The first attempt keeps to the wait by itself.
+        // `Claim::acquire` enforces `--wait` on the first attempt.
         let outcome = match plan.wait.filter(|_| reported.is_some()) {
             Some(wait) => {
                 let left = wait.saturating_sub(host_time().saturating_sub(began));
@@ -243,13 +243,15 @@ async fn campaign(client: &Client, claim: &mut Claim, mut lost: Option<Claim>) -
             None => attempt.await,
         };
         let Err(AcquireError::Failed(error)) = outcome else { return outcome };
+        // With a limited wait, an outage at the start must not get the exit code that means "another candidate leads".
+        let waits_for_good = !plan.only_try && plan.wait.is_none();
         was_reached |=
-            claim.has_joined() || (!plan.only_try && error.problem().is_some_and(|problem| problem.retryable));
+            claim.has_joined() || (waits_for_good && error.problem().is_some_and(|problem| problem.retryable));
         if !was_reached || error.has_code("leader-exists") {
             return Err(error.into());
         }
         if reported.replace(error.kind()) != Some(error.kind()) {
-            print_note(&format!("cannot stand in {plan} for now: {error}; retrying"));
+            print_note(&format!("cannot join {plan} for now: {error}; retrying"));
         }
         // After an outage, the same claim keeps its place in the queue.
         if !error.is_transient() {

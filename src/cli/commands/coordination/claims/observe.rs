@@ -1,4 +1,5 @@
-//! `elect --observe`: prints each change of an election's leader, and outlasts every outage. It must not hold a claim.
+//! `elect --observe`: prints each change of an election's leader. Once started, it outlasts every outage.
+//! It must not hold a claim.
 
 use crate::client::{Method, WatchUpdate};
 use crate::commands::keys::follow::Feed;

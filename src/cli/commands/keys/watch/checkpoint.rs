@@ -33,7 +33,7 @@ impl Checkpoint {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(CliError::io(&path.display().to_string(), &error)),
         };
-        let store = crate::env::read_small_text(&store_path(path)).ok().map(|text| text.trim().into());
+        let store = crate::env::read_small_text(store_path(path)).ok().map(|text| text.trim().into());
         let position = revision.map(|revision| Position { revision, store });
         Ok(Self {
             path: path.to_owned(),

@@ -128,6 +128,10 @@ impl<'a> CoalescingRunner<'a> {
                     return Err(CliError::SilentExit(signal_exit_code(stop)));
                 }
                 RunnerEvent::WatchUpdate(followed) => {
+                    // The new listing may be empty, and a signal needs no event.
+                    if matches!((&followed, self.args.mode), (WatchUpdate::Reset(_), RunMode::Signal(_))) {
+                        self.debounce_timer = Some(Box::pin(tokio::time::sleep(self.args.debounce)));
+                    }
                     if let WatchUpdate::Events(events) = followed
                         && let Some(newest) = events.into_iter().last()
                     {
@@ -135,7 +139,7 @@ impl<'a> CoalescingRunner<'a> {
                         self.debounce_timer = Some(Box::pin(tokio::time::sleep(self.args.debounce)));
                     }
                     self.position = follow.position();
-                    if self.pending_event.is_none() && self.can_advance_checkpoint() {
+                    if self.debounce_timer.is_none() && self.can_advance_checkpoint() {
                         advance_checkpoint(self.checkpoint, self.position.clone())?;
                     }
                 }
@@ -193,7 +197,7 @@ impl<'a> CoalescingRunner<'a> {
     /// Passes the newest change to the command by signalling it or starting it again.
     async fn deliver_pending_event(&mut self) -> Result<(), CliError> {
         self.debounce_timer = None;
-        let Some(event) = self.pending_event.take() else { return Ok(()) };
+        let event = self.pending_event.take();
         self.delivered_position.clone_from(&self.position);
         match self.args.mode {
             RunMode::Signal(signal) => {
@@ -203,7 +207,7 @@ impl<'a> CoalescingRunner<'a> {
             }
             RunMode::Each | RunMode::Latest | RunMode::Restart => {
                 self.stop_child(Signal::TERM).await?;
-                self.child = Some(Running::start(self.args, Some(&event)).await?);
+                self.child = Some(Running::start(self.args, event.as_ref()).await?);
             }
         }
         if self.args.mode == RunMode::Latest {

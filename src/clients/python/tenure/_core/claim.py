@@ -60,6 +60,8 @@ class ClaimPlan:
     value: str | None = None
     # The codes that do not end a campaign. It is empty until a member has accepted a claim, so wrong settings fail.
     passing_refusals: set[str] = field(default_factory=set, compare=False)
+    # Claims that an outage kept from being released. They get their whole TTL again, and would block the next one.
+    unreleased: set[Claim] = field(default_factory=set, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not self.name:
@@ -92,7 +94,7 @@ class Claim:
         self._owner = plan.owner or f"{socket.gethostname()}:{os.getpid()}"
         # The id of the claim, which is also that of its lease.
         self._lease = f"{secrets.randbits(63) or 1:016x}"
-        self._is_held = False
+        self._is_held = self._has_joined = False
         self._safe_until = self._next_renewal = now()
         self.token, self.deadline = 0, Deadline()
         # Whether a leader's function runs under the claim. Its job notifies when that ends.
@@ -139,6 +141,10 @@ class Claim:
         plan = self.plan
         until = math.inf if plan.wait is None else now() + plan.wait
         await self._create()
+        self._has_joined = True
+        for earlier in list(plan.unreleased):
+            plan.unreleased.discard(earlier)
+            await earlier._withdraw(self._transport.patience(GIVE_UP_TIMEOUT))
         plan.passing_refusals.update(PASSING_REFUSALS)
         if not self._transport.authorization.is_fixed_token:
             plan.passing_refusals.add("unauthenticated")
@@ -261,6 +267,8 @@ class Claim:
                 # The owner of a lease may still revoke it.
                 await self._transport.send(Request("DELETE", f"/v1/leases/{self._lease}"), patience)
         except Failure as failure:
+            if failure.is_transient and self._has_joined:
+                self.plan.unreleased.add(self)
             if failure.kind is not Kind.NOT_FOUND:
                 raise
 

@@ -23,7 +23,9 @@ from .timing import Signal, now, race, sleep_until, time_limit
 # A member sends a line every five seconds.
 SILENCE_MAX = 6.0
 # A member waits 1.5 seconds for a renewal after it has lost an armed stream.
-URGENT_INTERVAL, URGENT_PERIOD = 0.4, 2.0
+RAPID_INTERVAL, RAPID_TIMEOUT = 0.4, 2.0
+# A member may notice a broken stream only when it sends its next line.
+RAPID_PERIOD = 7.0
 RETRY_DELAY, RETRY_DELAY_MAX = 0.2, 2.0
 
 
@@ -58,17 +60,17 @@ class Holder:
 
     async def tie_to_process(self) -> None:
         """Like `keep_renewing`, but a member also revokes the lease if it can tell that this process has died."""
-        await race(self.keep_renewing(), self._keep_stream_open(), self._renew_while_urgent())
+        await race(self.keep_renewing(), self._keep_stream_open(), self._renew_rapidly())
 
-    def _is_urgent(self) -> bool:
-        return now() > self._heard_at + SILENCE_MAX or now() < self._broke_at + URGENT_PERIOD
+    def _needs_rapid_renewals(self) -> bool:
+        return now() > self._heard_at + SILENCE_MAX or now() < self._broke_at + RAPID_PERIOD
 
-    async def _renew_while_urgent(self) -> None:
-        while await self._breaks.wait_async(self._is_urgent):
+    async def _renew_rapidly(self) -> None:
+        while await self._breaks.wait_async(self._needs_rapid_renewals):
             began = now()
             with contextlib.suppress(Failure):
-                await self.renew(Patience(URGENT_INTERVAL, began + URGENT_PERIOD))
-            await sleep_until(began + URGENT_INTERVAL)
+                await self.renew(Patience(RAPID_INTERVAL, began + RAPID_TIMEOUT))
+            await sleep_until(began + RAPID_INTERVAL)
 
     async def _keep_stream_open(self) -> None:
         pause = RETRY_DELAY

@@ -92,13 +92,13 @@ pub struct Follower {
     /// The oldest probe whose revision the watch has not reached.
     unreached: Option<Probe>,
     /// The caller's `after`, for as long as it may lie in the future.
-    unproven_start: Option<i64>,
+    future_after: Option<i64>,
     /// The highest position in this store before the running probe was sent.
-    floor: Option<i64>,
+    highest_revision: Option<i64>,
     progress: Progress,
     /// When the last update was returned, and how long the caller has kept the running probe from being polled.
     returned_at: Option<Instant>,
-    paused: Duration,
+    unpolled_time: Duration,
     freshness: Freshness,
 }
 
@@ -115,11 +115,11 @@ impl Follower {
             listing_connection: 0,
             has_probe_failed: false,
             unreached: None,
-            unproven_start: after,
-            floor: None,
+            future_after: after,
+            highest_revision: None,
             progress: Progress::default(),
             returned_at: None,
-            paused: Duration::ZERO,
+            unpolled_time: Duration::ZERO,
             freshness: Freshness::default(),
         }
     }
@@ -135,7 +135,7 @@ impl Follower {
     pub fn from_position(client: Client, request: Request, target: &[u8], position: Position) -> Self {
         let mut follower = Self::from_request(client, request, target, Some(position.revision));
         follower.watch.set_store(position.store);
-        Self { unproven_start: None, floor: Some(position.revision), ..follower }
+        Self { future_after: None, highest_revision: Some(position.revision), ..follower }
     }
 
     /// Follows an election. The line of each event is its state, which is repeated after a reconnect.
@@ -181,7 +181,7 @@ impl Follower {
     /// Returns the position up to which everything has been delivered. There is none during a listing.
     #[must_use]
     pub fn position(&self) -> Option<Position> {
-        let revision = self.watch.resume_revision().filter(|revision| Some(*revision) != self.unproven_start)?;
+        let revision = self.watch.resume_revision().filter(|revision| Some(*revision) != self.future_after)?;
         Some(Position { revision, store: self.watch.store() })
     }
 
@@ -215,7 +215,7 @@ impl Follower {
 
     /// Like `next`, without collecting listings.
     pub async fn next_update(&mut self) -> Result<Update, Error> {
-        self.paused += self.returned_at.take().map_or(Duration::ZERO, Instant::elapsed);
+        self.unpolled_time += self.returned_at.take().map_or(Duration::ZERO, Instant::elapsed);
         let update = self.wait_for_update().await?;
         match &update {
             Update::Probed(result) => {
@@ -223,7 +223,7 @@ impl Follower {
                 self.freshness.record_attempt(result.as_ref().err());
             }
             Update::Watched(WatchUpdate::Reset(_)) => {
-                (self.unreached, self.unproven_start, self.floor) = (None, None, None);
+                (self.unreached, self.future_after, self.highest_revision) = (None, None, None);
                 self.freshness.record_reset();
                 self.schedule_probe(Duration::ZERO);
             }
@@ -265,13 +265,13 @@ impl Follower {
 
     /// A position counts only on a stream that has delivered something, because it may be from another store.
     fn has_reached(&self, revision: i64) -> bool {
-        let is_live = self.watch.received_bytes().is_some_and(|bytes| bytes > 0 || self.unproven_start.is_some());
+        let is_live = self.watch.received_bytes().is_some_and(|bytes| bytes > 0 || self.future_after.is_some());
         is_live && self.watch.resume_revision() >= Some(revision)
     }
 
     fn schedule_probe(&mut self, delay: Duration) {
-        self.floor = self.floor.max(self.position().map(|position| position.revision));
-        self.paused = Duration::ZERO;
+        self.highest_revision = self.highest_revision.max(self.position().map(|position| position.revision));
+        self.unpolled_time = Duration::ZERO;
         let probe = fetch_revision(self.client.clone(), self.probe_request.clone(), Patience::ONE_ROUND);
         self.probe = Box::pin(async move {
             tokio::time::sleep(delay).await;
@@ -281,7 +281,7 @@ impl Follower {
     }
 
     fn record_probe(&mut self, probe: Probe) -> Result<(), Error> {
-        if Some(probe.revision) < self.floor {
+        if Some(probe.revision) < self.highest_revision {
             self.watch.start_over(probe.revision)?;
         }
         // The end of an outage cuts the pause between two attempts short.
@@ -293,20 +293,20 @@ impl Follower {
         }
         self.can_connect = true;
         self.watch.set_min_revision(probe.revision);
-        self.unproven_start.take_if(|start| *start <= probe.revision);
+        self.future_after.take_if(|start| *start <= probe.revision);
         self.unreached = self.unreached.filter(|older| older.revision <= probe.revision).or(Some(probe));
         Ok(())
     }
 
-    /// Returns the error to report, if any, or fails if the watch cannot start.
+    /// `Ok(Some(_))` is an error to report while the watch goes on. `Err` means that the watch cannot start.
     fn record_failed_probe(&mut self, error: Error) -> Result<Option<Error>, Error> {
         self.has_probe_failed = true;
         if self.can_connect || (self.is_patient && error.is_transient()) {
             // A probe also times out if the caller is too busy to poll it.
-            let may_be_own_fault = self.paused > PROBE_INTERVAL / 2 && matches!(error, Error::NoAnswer { .. });
+            let may_be_own_fault = self.unpolled_time > PROBE_INTERVAL / 2 && matches!(error, Error::NoAnswer { .. });
             return Ok((!may_be_own_fault).then_some(error));
         }
-        if error.problem().is_none_or(|problem| problem.status == 401) {
+        if self.watch.is_election() || error.problem().is_none_or(|problem| problem.status == 401) {
             return Err(error);
         }
         // A member without a leader still serves a watch, and the watch's own refusal is clearer than the probe's.
@@ -319,7 +319,7 @@ impl Follower {
         let (position, received_bytes) = (self.watch.resume_revision(), self.watch.received_bytes());
         let before = std::mem::take(&mut self.progress);
         // A watch that waits for a future revision gets no bookmarks.
-        let is_silent = received_bytes == before.received_bytes && self.unproven_start.is_none();
+        let is_silent = received_bytes == before.received_bytes && self.future_after.is_none();
         let silent_probes = if is_silent { before.silent_probes + 1 } else { 0 };
         let limit = if position.is_some() { SILENT_PROBES_MAX } else { SILENT_PROBES_MAX_IN_LISTING };
         let is_stuck = position.is_some() && position == before.lagged_at && !self.watch.has_partial_revision();

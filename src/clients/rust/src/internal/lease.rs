@@ -28,7 +28,8 @@ const ARM_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 const SILENCE_MAX: Duration = Duration::from_secs(6);
 /// A member that sees an armed stream close expects a renewal between 0.2 and 1.5 seconds later.
 const RAPID_INTERVAL: Duration = Duration::from_millis(400);
-const RAPID_PERIOD: Duration = Duration::from_secs(2);
+/// A member may notice a broken stream only when it sends its next line.
+const RAPID_PERIOD: Duration = Duration::from_secs(7);
 
 #[derive(Debug, Deserialize)]
 pub struct Lease {
@@ -137,7 +138,7 @@ impl HoldPlan<'_> {
                     }
                 }
             };
-            let show_life = async {
+            let renew_after_disconnect = async {
                 if let Some(until) = rapid_until.filter(|until| Instant::now() < *until) {
                     timeout_at(until, self.renew_rapidly(client)).await.ok();
                 }
@@ -145,7 +146,7 @@ impl HoldPlan<'_> {
             };
             let has_ended = tokio::select! {
                 has_ended = follow => has_ended,
-                never = show_life => never,
+                never = renew_after_disconnect => never,
             };
             if has_ended {
                 return;
@@ -226,7 +227,8 @@ fn is_through_proxy(stream: &Stream) -> bool {
     })
 }
 
-/// Whether a member says that something does not exist. A proxy that has lost its routes also responds with 404.
+/// Whether a member says that something does not exist. A proxy that has lost its routes also responds with 404,
+/// but without a problem code.
 pub(super) fn is_gone(error: &Error) -> bool {
     error.kind() == Kind::NotFound && !error.has_code("")
 }

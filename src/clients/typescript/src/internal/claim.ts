@@ -62,7 +62,7 @@ export class Claim {
     private readonly kind: ClaimKind,
     private readonly name: string,
     private readonly options: ClaimOptions,
-    private readonly onQueued: () => void = ignore,
+    private readonly onQueued: (claim: Claim) => void = ignore,
   ) {
     this.#ttl = parseTtl(options.ttl);
     this.#wait = parseDuration('wait', options.wait ?? Infinity);
@@ -152,7 +152,7 @@ export class Claim {
       await this.#delete(ONE_ROUND).catch(ignore);
       await this.#createByPost();
     }
-    this.onQueued();
+    this.onQueued(this);
     while (!this.#isHeld) {
       const left = until - now();
       if (left < 1) return false;

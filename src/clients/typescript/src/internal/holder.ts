@@ -14,8 +14,10 @@ import { abortable, ignore, Notifier, now, runTask, sleep } from './time.js';
 /** A member sends a line every five seconds. */
 const SILENCE_MAX_MS = 6000;
 /** A member waits 1.5 seconds for a renewal after it has lost an armed stream. */
-const URGENT_INTERVAL_MS = 400;
-const URGENT_PERIOD_MS = 2000;
+const RAPID_INTERVAL_MS = 400;
+const RAPID_TIMEOUT_MS = 2000;
+/** A member may notice a broken stream only when it sends its next line. */
+const RAPID_PERIOD_MS = 7000;
 export const RETRY_DELAY_MS = 200;
 export const RETRY_DELAY_MAX_MS = 2000;
 
@@ -61,17 +63,17 @@ export class Holder {
   /** Like `keepRenewing`, but a member also revokes the lease if it can tell that this process has died. */
   tieToProcess(parent: AbortSignal): Promise<void> {
     return runTask([parent], Infinity, (signal) =>
-      Promise.race([this.keepRenewing(signal), this.#keepStreamOpen(signal), this.#renewWhileUrgent(signal)]),
+      Promise.race([this.keepRenewing(signal), this.#keepStreamOpen(signal), this.#renewRapidly(signal)]),
     );
   }
 
-  async #renewWhileUrgent(signal: AbortSignal): Promise<void> {
+  async #renewRapidly(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const began = now();
       const silentAt = Math.min(this.#heardAt, began) + SILENCE_MAX_MS;
-      if (began >= silentAt || began < this.#brokeAt + URGENT_PERIOD_MS) {
-        await this.renew(signal, { hedgeAfter: URGENT_INTERVAL_MS, until: began + URGENT_PERIOD_MS }).catch(ignore);
-        await sleep(began + URGENT_INTERVAL_MS - now(), signal);
+      if (began >= silentAt || began < this.#brokeAt + RAPID_PERIOD_MS) {
+        await this.renew(signal, { hedgeAfter: RAPID_INTERVAL_MS, until: began + RAPID_TIMEOUT_MS }).catch(ignore);
+        await sleep(began + RAPID_INTERVAL_MS - now(), signal);
       } else {
         await runTask([signal], silentAt, (limit) => this.#breaks.wait(limit)).catch(ignore);
       }

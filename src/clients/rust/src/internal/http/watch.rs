@@ -159,7 +159,7 @@ impl<'a> ReconnectingWatch<'a> {
     }
 
     /// An election's stream does not resume, because each one starts with the current leader.
-    fn is_election(&self) -> bool {
+    pub(crate) fn is_election(&self) -> bool {
         self.request.path.ends_with("/observe")
     }
 
