@@ -201,9 +201,10 @@ class Follower:
                 self._confirm_if_reached()
                 # A slow reader must not look like a lagging member.
                 position = None if self._is_delivering else self._after
-                if position is not None and position == lagged_at:
+                # A new stream gets a whole interval. Otherwise each could be closed just before its first bookmark.
+                if (self._stream, position) == lagged_at:
                     self._disconnect()
-                lagged_at = position if position is not None and position < revision else None
+                lagged_at = (self._stream, position) if position is not None and position < revision else None
 
 
 class Backlog:
