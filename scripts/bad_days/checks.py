@@ -68,7 +68,7 @@ class Checks:
         async for _ in poll(PATIENCE + (limit or PATIENCE), INTERVAL):
             self.store.check_processes()
             late, seconds = await find_late(), time.monotonic() - began
-            # A day that has already failed gets no extra patience.
+            # If an earlier check has failed, stop waiting at the time limit.
             if not late or (self.problems and seconds > (limit or PATIENCE)):
                 break
             slowest = late

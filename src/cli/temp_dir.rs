@@ -43,7 +43,7 @@ impl TempDir {
 impl Drop for TempDir {
     fn drop(&mut self) {
         drop(std::fs::remove_dir_all(&self.path));
-        // Waiting closes the cleaner's pipe first.
+        // `Child::wait` first closes the cleaner's standard input, which tells it to finish.
         drop(self.cleaner.as_mut().map(Child::wait));
     }
 }

@@ -45,7 +45,7 @@ async fn followers_report_an_outage_and_notice_another_store() {
     let (mut old, new) = tokio::join!(Node::start(), Node::start());
     let shell = Shell::new(&old.url());
     shell.run_script("$TENURE put k old").assert_success();
-    // The new store is ahead, so only its name gives it away.
+    // The new store has a higher revision, so only its name shows that it is a different store.
     Shell::new(&new.url()).run_script("$TENURE put k new && $TENURE put other 1").assert_success();
     let (url, target) = start_proxy(&old).await;
     let resume = format!("watch k --after 1 --checkpoint {} -- false", shell.file_path("seen").display());

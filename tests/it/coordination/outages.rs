@@ -9,7 +9,7 @@ use tokio::time::sleep;
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn lease_gets_its_whole_ttl_after_a_time_in_which_nobody_could_renew_it() {
     const TTL: Duration = Duration::from_secs(4);
-    // A single member is paused itself. Of three, the followers are.
+    // In a cluster of one, pause that member. In a cluster of three, pause both followers.
     let try_outage = async |count: usize| {
         let cluster = Cluster::start(count, &[]).await;
         let leader = cluster.wait_for_leader().await;

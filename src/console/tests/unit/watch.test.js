@@ -37,8 +37,8 @@ test("a watch resumes after breaks, reports a gap, and ends when it is refused",
   assert.deepEqual(resumedAfter, [null, "7", "7", "8", "8", "12", null, "51"]);
 });
 
-test("a watch begins after the given revision, and reports a gap only once it runs again", async (t) => {
-  const responses = [stream(9, ""), stream(3, '{"type":"bookmark","revision":3}\n'), problem(410), problem(503), stream(50, ""), problem(403)];
+/** Answers each request with the next response. `seen` records each request's `after` and each gap. */
+function mockResponses(t, responses) {
   const seen = [];
   t.mock.method(globalThis, "fetch", async (url) => {
     seen.push(new URLSearchParams(url.split("?")[1]).get("after"));
@@ -47,6 +47,12 @@ test("a watch begins after the given revision, and reports a gap only once it ru
   const realTimeout = setTimeout;
   t.mock.method(globalThis, "setTimeout", (run, ms) => realTimeout(run, ms > 10_000 ? ms : 0));
   const listener = { onChange: () => {}, onGap: () => seen.push("gap"), onState: () => {} };
+  return { seen, listener };
+}
+
+test("a watch begins after the given revision, and reports a gap only once it runs again", async (t) => {
+  const responses = [stream(9, ""), stream(3, '{"type":"bookmark","revision":3}\n'), problem(410), problem(503), stream(50, ""), problem(403)];
+  const { seen, listener } = mockResponses(t, responses);
   await assert.rejects(watch({ prefix: "", after: 5 }, listener, new AbortController().signal), /status 403/);
   assert.deepEqual(seen, ["5", "5", "5", null, null, "gap", "50"]);
 });
@@ -54,14 +60,7 @@ test("a watch begins after the given revision, and reports a gap only once it ru
 test("a watch starts over in another store, and reports a gap", async (t) => {
   const from = (store, revision) => new Response("", { headers: { "tenure-store": store, "tenure-revision": revision } });
   const responses = [from("a", "40"), stream(40, ""), from("b", "40"), from("b", "2"), problem(403)];
-  const seen = [];
-  t.mock.method(globalThis, "fetch", async (url) => {
-    seen.push(new URLSearchParams(url.split("?")[1]).get("after"));
-    return responses.shift();
-  });
-  const realTimeout = setTimeout;
-  t.mock.method(globalThis, "setTimeout", (run, ms) => realTimeout(run, ms > 10_000 ? ms : 0));
-  const listener = { onChange: () => {}, onGap: () => seen.push("gap"), onState: () => {} };
+  const { seen, listener } = mockResponses(t, responses);
   await assert.rejects(watch({ prefix: "" }, listener, new AbortController().signal), /status 403/);
   assert.deepEqual(seen, [null, "40", "40", null, "gap", "2"]);
 });
