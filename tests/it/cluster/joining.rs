@@ -10,7 +10,9 @@ use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 use tenure::env::SystemEntropy;
-use tenure::node::identity::DataDir;
+use tenure::model::codec;
+use tenure::net::tls::MemberKey;
+use tenure::node::identity::{DataDir, Identity};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -267,4 +269,61 @@ async fn founder_that_crashed_after_choosing_the_cluster_id_still_forms_the_clus
     }
     cluster.wait_until_ready(&members).await;
     assert_eq!(cluster.client(1).put("a", "v").await, Outcome::Done);
+}
+
+/// Writes what a crash leaves after the first of `members` has become a founder and adopted the others.
+fn write_unfinished_cluster(cluster: &Cluster, members: &[usize]) {
+    let (founder, pem) = (members[0], MemberKey::generate_pem().unwrap());
+    let peers = codec::encode(&(vec![MemberKey::from_pem(&pem).unwrap().hash()], "")).unwrap();
+    for &member in members {
+        let data = DataDir::open(&cluster.data_dir(member)).unwrap();
+        let fresh = Identity::fresh(&SystemEntropy);
+        data.save(&Identity { cluster_id: 1 + founder as u64, founder: member == founder, ..fresh }).unwrap();
+        let (file, content) = if member == founder { ("peer.key", pem.as_bytes()) } else { ("peers", &peers[..]) };
+        std::fs::write(data.root.join(file), content).unwrap();
+    }
+}
+
+async fn assert_four_members_form_one_cluster(expect: &str, unfinished: &[&[usize]]) {
+    let mut cluster = Cluster::start(0, &[]).await;
+    let members = [(); 4].map(|()| cluster.allocate_member());
+    let seed = cluster.peer_url(3);
+    cluster.set_common_arguments(&["--bootstrap-expect", expect, "--join", &seed]);
+    unfinished.iter().for_each(|members| write_unfinished_cluster(&cluster, members));
+    members.into_iter().for_each(|member| cluster.launch(member));
+    cluster.wait_until_ready(&members).await;
+    for member in members {
+        assert_eq!(cluster.status(member).await["cluster_id"], cluster.status(0).await["cluster_id"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_founders_that_need_each_others_members_form_one_cluster() {
+    assert_four_members_form_one_cluster("4", &[&[0, 2], &[1, 3]]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_founders_that_each_have_enough_members_form_one_cluster() {
+    assert_four_members_form_one_cluster("2", &[&[0, 1], &[2, 3]]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restarted_founder_that_finds_a_lower_name_leaves_no_member_behind() {
+    assert_four_members_form_one_cluster("3", &[&[1, 2, 3]]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_cluster_is_founded_while_the_only_join_address_is_down() {
+    let mut cluster = Cluster::start(0, &[]).await;
+    let [first, second, founder, seed] = [(); 4].map(|()| cluster.allocate_member());
+    let url = cluster.peer_url(seed);
+    cluster.set_common_arguments(&["--bootstrap-expect", "2", "--join", &url]);
+    write_unfinished_cluster(&cluster, &[founder, seed]);
+    cluster.launch(seed);
+    for member in [second, first] {
+        cluster.launch(member);
+        wait_for_log(&cluster, member, "waiting for the cluster that n4 is in").await;
+    }
+    cluster.kill(seed);
+    wait_for_log(&cluster, first, "waiting for a member that --join names").await;
 }

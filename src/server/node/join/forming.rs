@@ -5,8 +5,14 @@
 //! Invariants: a member belongs to at most one cluster and persists that before it confirms it, so two clusters can
 //! never share a member. A member that lost its data is not mistaken for a new one with the same name. This module must
 //! not know what Raft does.
+//!
+//! With `--bootstrap-expect`, members that see different peers can each become a founder. So a founder looks at all
+//! members again after it has saved its id, and gives that id up for good if it sees another. Of two founders that can
+//! find each other, at least one does. An adopted member starts Raft only once its cluster has started, and is free
+//! again if its founder gives up.
 
 use super::client::{DiscoveredMember, FormingClient, PeerResponse};
+use super::discovery::{Discovery, discover_members, list_known_urls};
 use super::progress::WaitLogger;
 use super::server::{Answer, Asked, Card, JoinHandler, Question, Told};
 use super::wrong_cluster::wait_while_expected_elsewhere;
@@ -38,13 +44,13 @@ pub(in crate::node) async fn form_or_join_cluster(
 ) -> Result<FormedCluster, NodeError> {
     let identity = reception.identity();
     // A member that was adopted or has joined gets its log from the leader. A founder without a log still has to
-    // initialise Raft, so its cluster id alone does not count.
-    let begun = has_log || identity.bootstrapped || (identity.cluster_id != 0 && !identity.founder);
-    if begun {
+    // initialise Raft, so its cluster id alone does not count. With --bootstrap-expect, the founder may have given up.
+    let awaits_log = identity.cluster_id != 0 && !identity.founder && !matches!(forming, Forming::Expect { .. });
+    if has_log || identity.bootstrapped || awaits_log {
         return Ok(FormedCluster { identity, members: None });
     }
     match forming {
-        Forming::Alone => found_new_cluster(reception, asker, BTreeMap::new()).await,
+        Forming::Alone => found_new_cluster(reception, asker, &[]).await,
         Forming::Static(members) => form_from_initial_cluster(members, reception, asker).await,
         Forming::Expect { expect, join } => form_with_expected_count(*expect, join, reception, asker).await,
         Forming::Join(urls) => join_as_learner(urls, reception, asker).await,
@@ -107,8 +113,7 @@ async fn form_from_initial_cluster(
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 
-    let cards = found_others.into_values().map(|found| (found.card.node_id, found)).collect();
-    found_new_cluster(reception, asker, cards).await
+    found_new_cluster(reception, asker, &found_others.into_values().collect::<Vec<_>>()).await
 }
 
 enum Rejoin {
@@ -213,122 +218,177 @@ async fn form_with_expected_count(
     let own = reception.own_card();
     let mut progress = WaitLogger::new(asker);
     loop {
-        // A founder that crashed after saving the cluster's id must find the others again, and initialise Raft.
-        if let Some(identity) = reception.identity_if_in_cluster().filter(|identity| !identity.founder) {
+        let identity = reception.identity();
+        // An attempt has failed or was cut short by a crash. The next one may pick other members, so it needs a new id:
+        // a member that kept this one, and was left out, would wait for a log forever.
+        if identity.founder {
+            reception.leave_unformed_cluster().await?;
+            continue;
+        }
+        let is_bound = identity.cluster_id != 0;
+        let founder_key = if is_bound { reception.load_founder_key()? } else { None };
+        if (is_bound && founder_key.is_none()) || reception.was_called_by(identity.cluster_id) {
             return Ok(FormedCluster { identity, members: None });
         }
 
-        let mut urls: Vec<String> = join.to_vec();
-        urls.extend(reception.discovered_members().into_iter().map(|card| card.peer_url));
-        urls.sort();
-        urls.dedup();
-        let mut found: BTreeMap<MemberId, DiscoveredMember> = BTreeMap::new();
-        for url in urls.iter().filter(|url| **url != own.peer_url) {
-            if let Ok((met, others)) = asker.fetch_card(url, &own).await {
-                others.into_iter().for_each(|other| reception.record_discovered_member(other));
-                found.insert(met.card.node_id, met);
-            }
+        let Discovery { mut found, seeds } = discover_members(join, reception, asker).await;
+        // Cards from before an adoption say nothing about the new cluster.
+        if reception.identity() != identity {
+            continue;
         }
-        found.remove(&own.node_id);
-
-        let own_cluster = reception.identity().cluster_id;
-        let has_found_running_cluster =
-            found.values().any(|DiscoveredMember { card, .. }| card.begun && card.cluster_id != own_cluster);
-        // Founding a cluster next to a running one would split the store. But a founder may have adopted this member
-        // while the requests were in flight, and then it must not join anywhere else.
-        if has_found_running_cluster && reception.identity_if_in_cluster().is_none() {
+        let cards = || found.iter().map(|found| &found.card);
+        if cards().any(|card| card.begun && card.cluster_id == identity.cluster_id) {
+            return Ok(FormedCluster { identity, members: None });
+        }
+        // Founding a cluster next to a running one would split the store.
+        if cards().any(|card| card.begun) {
             tracing::info!("found an existing cluster: joining it");
-            return self::join_as_learner(&urls, reception, asker).await;
+            reception.refuse_adoptions();
+            reception.leave_unformed_cluster().await?;
+            return join_as_learner(&list_known_urls(join, reception), reception, asker).await;
         }
 
-        if found.len() + 1 >= expect {
-            let order = |card: &Card| (card.name.clone(), card.node_id);
-            let mut all: Vec<DiscoveredMember> = found.into_values().collect();
-            all.sort_by_key(|found| order(&found.card));
-            let lower = all.iter().filter(|found| order(&found.card) < order(&own)).count();
-            if all.iter().any(|found| found.card.name == own.name) {
-                return Err(setting_error(format!(
-                    "another member is also named {:?}; give each its own --name",
-                    own.name
-                )));
+        if is_bound {
+            if found.iter().any(|found| found.key == founder_key && found.card.cluster_id != identity.cluster_id) {
+                reception.leave_unformed_cluster().await?;
+            } else {
+                progress.log_reason("waiting for the member that is creating the cluster to start it".to_owned());
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
-            // Every member sorts the same way, so members that have found each other agree on one founder.
-            if lower == 0 {
-                let others = all.into_iter().take(expect - 1).map(|found| (found.card.node_id, found)).collect();
-                return self::found_new_cluster(reception, asker, others).await;
-            }
-            progress.log_reason(format!("waiting for {} to create the cluster", all[0].card.name));
-        } else {
+            continue;
+        }
+        if found.len() + 1 < expect {
             progress.log_reason(format!("found {} of {expect} members, waiting for the others", found.len() + 1));
+        } else if cards().any(|card| card.name == own.name) {
+            return Err(setting_error(format!(
+                "another member is also named {:?}; give each its own --name",
+                own.name
+            )));
+        } else if let Some(card) = cards().find(|card| card.cluster_id != 0) {
+            progress.log_reason(format!("waiting for the cluster that {} is in to start", card.name));
+        } else if let Some(card) = cards().find(|card| card.name < own.name) {
+            progress.log_reason(format!("waiting for {} to create the cluster", card.name));
+        } else if seeds.is_empty() {
+            progress.log_reason(format!("waiting for a member that --join names ({})", join.join(", ")));
+        } else {
+            // Founders may not hear of each other, because a restarted member forgets whom it has met. Each takes the
+            // members in --join first, so that they need the same ones and only one can succeed.
+            found.sort_by_key(|found| !seeds.contains(&found.card.node_id));
+            if let Some(formed) = found_unless_contested(&found[..expect - 1], join, reception, asker).await? {
+                return Ok(formed);
+            }
         }
         reception.wait_for_adoption(RETRY_PAUSE).await;
     }
 }
 
-/// Founds the cluster: picks its id, unless that happened before a crash, and has the other members persist it. If
-/// another founder has adopted this member meanwhile, it stays in that cluster instead.
+/// Founds a cluster with `others`. Returns `None` if there is another founder, or if one of them has lost its data.
+async fn found_unless_contested(
+    others: &[DiscoveredMember],
+    join: &[String],
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<Option<FormedCluster>, NodeError> {
+    let identity = choose_cluster_id(reception, asker, others).await?;
+    if !identity.founder {
+        return Ok(None);
+    }
+    let is_in_the_way = |DiscoveredMember { card, key }: &DiscoveredMember| {
+        let replaces = |old: &DiscoveredMember| {
+            old.card.name == card.name
+                && old.card.peer_url == card.peer_url
+                && (old.card.node_id, old.key) != (card.node_id, *key)
+        };
+        ![0, identity.cluster_id].contains(&card.cluster_id) || others.iter().any(replaces)
+    };
+    let mut progress = WaitLogger::new(asker);
+    while !discover_members(join, reception, asker).await.found.iter().any(is_in_the_way) {
+        match adopt_members(reception, asker, others).await {
+            Ok(formed) => return Ok(Some(formed)),
+            Err(why) => progress.log_reason(why),
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    Ok(None)
+}
+
+/// Founds a cluster whose members are fixed. If another founder has adopted this member meanwhile, it stays in that
+/// cluster instead.
 async fn found_new_cluster(
     reception: &JoinHandler,
     asker: &FormingClient,
-    others: BTreeMap<MemberId, DiscoveredMember>,
+    others: &[DiscoveredMember],
 ) -> Result<FormedCluster, NodeError> {
-    let mut identity = reception.identity();
-    while identity.cluster_id == 0 {
+    let identity = choose_cluster_id(reception, asker, others).await?;
+    if !identity.founder {
+        return Ok(FormedCluster { identity, members: None });
+    }
+    let mut progress = WaitLogger::new(asker);
+    loop {
+        match adopt_members(reception, asker, others).await {
+            Ok(formed) => return Ok(formed),
+            Err(why) => progress.log_reason(why),
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Makes this member a founder, unless it has a cluster id already. Returns its identity.
+async fn choose_cluster_id(
+    reception: &JoinHandler,
+    asker: &FormingClient,
+    others: &[DiscoveredMember],
+) -> Result<Identity, NodeError> {
+    if reception.identity_if_in_cluster().is_none() {
         // If these members have lost their disks, they would form an empty store in place of their old cluster.
         if !others.is_empty() {
             // A lone founder need not wait, because `wrong_cluster::Guard` can stop its store for as long as it is
             // alone and has no users. A store formed with others can be stopped only while it is very new.
             wait_while_expected_elsewhere(reception, asker).await;
         }
-        let as_founder = identity.into_founder(&*asker.entropy);
-        if reception.try_choose_cluster(as_founder.cluster_id) {
-            // The id is saved before anybody hears of it. Members that have adopted it would refuse another one after
-            // a crash of the founder.
-            reception.save_identity(as_founder)?;
-        } else {
-            reception.wait_for_adoption(RETRY_PAUSE).await;
-        }
-        identity = reception.identity();
+        // The id is saved before anybody hears of it. Members that have adopted it would refuse another one after a
+        // crash of the founder.
+        reception.try_become_founder(reception.identity().into_founder(&*asker.entropy)).await?;
     }
-    if !identity.founder {
-        return Ok(FormedCluster { identity, members: None });
-    }
+    Ok(reception.identity())
+}
 
-    let mut progress = WaitLogger::new(asker);
+/// Has the other members persist this founder's cluster id. The error says which one has not, and why.
+async fn adopt_members(
+    reception: &JoinHandler,
+    asker: &FormingClient,
+    others: &[DiscoveredMember],
+) -> Result<FormedCluster, String> {
+    let identity = reception.identity();
+    let own = DiscoveredMember { card: reception.own_card(), key: Some(asker.settings.tls.key().hash()) };
+    let all = || others.iter().chain([&own]);
     // If any member runs a release without keys, all are identified by incarnation number until it is upgraded.
-    let by_key = others.values().all(|found| found.key.is_some());
-    let own_key = asker.settings.tls.key().hash();
-    let keys: Vec<u128> = others.values().filter_map(|found| found.key).chain([own_key]).filter(|_| by_key).collect();
+    let by_key = others.iter().all(|found| found.key.is_some());
+    let keys: Vec<u128> = all().filter_map(|found| found.key).filter(|_| by_key).collect();
 
-    for DiscoveredMember { card, key } in others.values() {
-        loop {
-            let question = Question::Adopt {
-                cluster_id: identity.cluster_id,
-                node_id: card.node_id,
-                incarnation: card.incarnation,
-                founder: reception.own_card().name,
+    for DiscoveredMember { card, key } in others {
+        let question = Question::Adopt {
+            cluster_id: identity.cluster_id,
+            node_id: card.node_id,
+            incarnation: card.incarnation,
+            founder: own.card.name.clone(),
+        };
+        let why =
+            match asker.send_request(&card.peer_url, Asked { members: keys.clone(), ..Asked::new(question) }).await {
+                // The membership will hold the key that was seen earlier, and admits the member with no other.
+                Ok(heard) if heard.key == *key => continue,
+                Ok(_) => "its key has changed".to_owned(),
+                Err(why) => why,
             };
-            let why =
-                match asker.send_request(&card.peer_url, Asked { members: keys.clone(), ..Asked::new(question) }).await
-                {
-                    // The membership will hold the key that was seen earlier, and admits the member with no other.
-                    Ok(heard) if heard.key == *key => break,
-                    Ok(_) => "its key has changed".to_owned(),
-                    Err(why) => why,
-                };
-            progress.log_reason(format!("waiting for {} to agree to the new cluster ({why})", card.name));
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
+        return Err(format!("waiting for {} to agree to the new cluster ({why})", card.name));
     }
     if by_key && !others.is_empty() {
-        let names: Vec<&str> = others.values().map(|found| found.card.name.as_str()).collect();
+        let names: Vec<&str> = others.iter().map(|found| found.card.name.as_str()).collect();
         tracing::info!(members = names.join(", "), "exchanged TLS keys with the new cluster's members");
     }
 
-    let member = |DiscoveredMember { card, key }: DiscoveredMember| card.to_member(key.filter(|_| by_key));
-    let mut members: BTreeMap<MemberId, Member> = others.into_iter().map(|(id, found)| (id, member(found))).collect();
-    members.insert(identity.node_id, member(DiscoveredMember { card: reception.own_card(), key: Some(own_key) }));
-    Ok(FormedCluster { identity, members: Some(members) })
+    let members = all().map(|DiscoveredMember { card, key }| (card.node_id, card.to_member(key.filter(|_| by_key))));
+    Ok(FormedCluster { identity, members: Some(members.collect()) })
 }
 
 /// Asks to join as a learner, and retries until a member accepts.

@@ -2,6 +2,7 @@
 //! must not know the keys that the cluster stores.
 
 pub(super) mod client;
+mod discovery;
 pub(super) mod forming;
 pub(super) mod progress;
 pub(super) mod secret;

@@ -1,7 +1,7 @@
 //! The messages that members exchange before they are in the same cluster, and this member's handlers for them.
 //!
-//! Invariants: the identity in memory matches the one on disk, and is bound to a cluster only once. A restored member
-//! is bound only when it founds or joins a cluster.
+//! Invariants: the identity in memory matches the one on disk, and stays bound to its cluster once Raft runs. A
+//! restored member is bound only when it founds or joins a cluster.
 
 mod restored;
 #[cfg(test)]
@@ -16,7 +16,7 @@ use crate::model::{Rejection, Why, codec};
 use crate::net::tls::MemberKey;
 use crate::node::data_dir::identity::{DataDir, Identity};
 use crate::node::data_dir::member_key::Met;
-use crate::node::error::NodeError;
+use crate::node::error::{NodeError, setting_error};
 use crate::peer::{Introduction, MeetHandler};
 use crate::raft::{Consensus, Incarnation, Member, MemberId};
 use crate::service::autopilot::Readmission;
@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -117,7 +117,7 @@ pub(super) struct Asked {
     pub(in crate::node) proof: Option<Proof>,
     /// The join token from `tenure member add`.
     pub(super) token: Option<String>,
-    /// For `Adopt`: the key hashes of the new cluster's members.
+    /// For `Adopt`: the key hashes of the new cluster's members, with the founder's last.
     pub(in crate::node) members: Vec<u128>,
 }
 
@@ -161,7 +161,9 @@ struct Inner {
     /// This member's card. `JoinHandler::own_card` fills in the cluster fields from the identity.
     card: Card,
     /// Whether a founder may adopt this member into a new cluster.
-    is_adoptable: bool,
+    is_adoptable: AtomicBool,
+    /// Whether this member tells new members about each other.
+    shares_cards: bool,
     identity: watch::Sender<Identity>,
     credentials: Credentials,
     discovered: Mutex<BTreeMap<MemberId, Card>>,
@@ -169,8 +171,10 @@ struct Inner {
     /// The latest `Expect` message from another cluster.
     expectation: watch::Sender<Option<Expectation>>,
     was_adopted: AtomicBool,
-    /// The new cluster that this member is saving or has saved, as its founder or as an adopted member.
-    chosen_cluster: OnceLock<u64>,
+    /// The cluster id of the latest `Expect` message from this member's own cluster.
+    called_by: AtomicU64,
+    /// Held while the identity is checked and saved, because several founders may ask at once.
+    identity_lock: Mutex<()>,
     consensus: OnceLock<Consensus>,
     service: OnceLock<Service>,
 }
@@ -226,14 +230,16 @@ impl JoinHandler {
             data,
             tasks,
             card,
-            is_adoptable: adoptable,
+            is_adoptable: AtomicBool::new(adoptable),
+            shares_cards: adoptable,
             identity,
             credentials: pass,
             discovered: met,
             restore,
             expectation: watch::Sender::new(None),
             was_adopted: AtomicBool::new(false),
-            chosen_cluster: OnceLock::new(),
+            called_by: AtomicU64::new(0),
+            identity_lock: Mutex::new(()),
             consensus,
             service: OnceLock::new(),
         }))
@@ -278,10 +284,20 @@ impl JoinHandler {
         self.0.was_adopted.load(Ordering::Relaxed)
     }
 
-    /// Reserves this member for a new cluster, or returns false if it is reserved for another one. Checking the identity
-    /// is not enough: a second founder could ask while the first cluster's id is still being saved.
-    pub(super) fn try_choose_cluster(&self, cluster_id: u64) -> bool {
-        *self.0.chosen_cluster.get_or_init(|| cluster_id) == cluster_id
+    /// Whether this cluster has tried to reach this member, which proves that it has started.
+    pub(super) fn was_called_by(&self, cluster_id: u64) -> bool {
+        cluster_id != 0 && self.0.called_by.load(Ordering::Relaxed) == cluster_id
+    }
+
+    /// Returns the key of the founder that adopted this member. `None` if it got into its cluster in another way, or
+    /// if a member runs a release without keys.
+    pub(super) fn load_founder_key(&self) -> Result<Option<u128>, NodeError> {
+        let Met { members, introduction } = Met::load(&self.0.data.root)?;
+        Ok(members.last().copied().filter(|_| introduction.is_empty()))
+    }
+
+    pub(super) fn refuse_adoptions(&self) {
+        self.0.is_adoptable.store(false, Ordering::Relaxed);
     }
 
     pub(super) fn discovered_members(&self) -> Vec<Card> {
@@ -304,24 +320,48 @@ impl JoinHandler {
         self.0.identity.send_replace(identity);
     }
 
-    pub(super) fn save_identity(&self, identity: Identity) -> Result<(), NodeError> {
+    fn save_identity(&self, identity: Identity) -> Result<(), NodeError> {
         self.0.data.save(&identity)?;
         self.set_identity(identity);
         Ok(())
     }
 
+    /// Runs one change at a time, and to its end even if the request that asked for it is dropped.
+    async fn change_identity<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&Self) -> Result<T, NodeError> + Send + 'static,
+    ) -> Result<T, NodeError> {
+        let this = self.clone();
+        let changed = self.0.tasks.run_blocking(move || {
+            let _one_at_a_time = this.0.identity_lock.lock();
+            change(&this)
+        });
+        changed.await.unwrap_or_else(|| Err(setting_error("saving the identity panicked".to_owned())))
+    }
+
     async fn save_identity_and_peers(&self, identity: Identity, met: Met) -> Result<(), NodeError> {
-        let (data, saved) = (self.0.data.clone(), identity.clone());
-        let save = move || {
-            met.save(&data.root)?;
-            data.save(&saved).map_err(NodeError::from)
-        };
-        match self.0.tasks.run_blocking(save).await {
-            Some(result) => result?,
-            None => return Err(crate::node::error::setting_error("saving the identity panicked".to_owned())),
-        }
-        self.set_identity(identity);
-        Ok(())
+        self.change_identity(move |this| {
+            met.save(&this.0.data.root)?;
+            this.save_identity(identity)
+        })
+        .await
+    }
+
+    /// Saves a founder's identity, unless another founder has adopted this member.
+    pub(super) async fn try_become_founder(&self, founder: Identity) -> Result<(), NodeError> {
+        self.change_identity(|this| if this.identity().cluster_id == 0 { this.save_identity(founder) } else { Ok(()) })
+            .await
+    }
+
+    /// Frees this member for another cluster. It must have no log, and must not have started Raft.
+    pub(super) async fn leave_unformed_cluster(&self) -> Result<(), NodeError> {
+        self.change_identity(|this| {
+            let Some(own) = this.identity_if_in_cluster() else { return Ok(()) };
+            tracing::info!(cluster = format!("{:x}", own.cluster_id), "leaving a cluster that did not finish forming");
+            this.0.was_adopted.store(false, Ordering::Relaxed);
+            this.save_identity(Identity { cluster_id: 0, founder: false, ..own })
+        })
+        .await
     }
 
     /// Saves that this member joined `cluster_id` as `node_id`, and returns the new identity.
@@ -392,9 +432,9 @@ impl JoinHandler {
             Question::Expect(expectation) => {
                 // This member's own cluster also sends this when it cannot reach the member. That must not raise the
                 // wrong-cluster alarm, or stop a new store.
-                if expectation.cluster_id != self.identity().cluster_id
-                    && expectation.name.len() <= MEMBER_NAME_BYTES_MAX
-                {
+                if expectation.cluster_id == self.identity().cluster_id {
+                    self.0.called_by.store(expectation.cluster_id, Ordering::Relaxed);
+                } else if expectation.name.len() <= MEMBER_NAME_BYTES_MAX {
                     self.0.expectation.send_replace(Some(expectation));
                 }
                 Ok(Told::new(Answer::Noted))
@@ -403,7 +443,7 @@ impl JoinHandler {
             Question::JoinRestored(other) => self.handle_restored_join(other, visitor).await,
             Question::Describe(card) => {
                 // Otherwise, new members whose --join names only this one would never find each other.
-                if self.0.is_adoptable && card.cluster_id == 0 {
+                if self.0.shares_cards && card.cluster_id == 0 {
                     self.record_discovered_member(card);
                 }
                 Ok(Told::new(Answer::Card { card: self.own_card(), others: self.discovered_members() }))
@@ -432,6 +472,19 @@ impl JoinHandler {
         founder: &str,
         met: Met,
     ) -> Result<(), String> {
+        let founder = founder.to_owned();
+        let adopt = move |this: &Self| Ok(this.accept_adoption(cluster_id, node_id, incarnation, &founder, &met));
+        self.change_identity(adopt).await.map_err(|error| error.to_string())?
+    }
+
+    fn accept_adoption(
+        &self,
+        cluster_id: u64,
+        node_id: MemberId,
+        incarnation: u64,
+        founder: &str,
+        met: &Met,
+    ) -> Result<(), String> {
         let own = self.identity();
         // The founder puts the identity that it saw into the membership. Another directory could never fill that place.
         if (own.node_id, own.incarnation) != (node_id, incarnation) {
@@ -448,20 +501,17 @@ impl JoinHandler {
                 self.0.card.name, own.cluster_id
             ));
         }
-        // This member is about to found a cluster alone. It would do so under the adopted id, and two separate clusters
-        // would share that id.
-        if !self.0.is_adoptable {
+        // This member is about to join a running cluster, or to found one alone. It would found it under the adopted
+        // id, and two separate clusters would share that id.
+        if !self.0.is_adoptable.load(Ordering::Relaxed) {
             return Err(format!("{} is not waiting for a cluster to be created", self.0.card.name));
-        }
-        if !self.try_choose_cluster(cluster_id) {
-            return Err(format!("{} is already forming another cluster", self.0.card.name));
         }
 
         let identity = Identity { cluster_id, ..own };
         let by_key = !met.members.is_empty();
         self.0.was_adopted.store(true, Ordering::Relaxed);
         // The id must be durable before the answer, or another founder could adopt this member after a crash.
-        self.save_identity_and_peers(identity, met).await.map_err(|error| error.to_string())?;
+        met.save(&self.0.data.root).and_then(|()| self.save_identity(identity)).map_err(|error| error.to_string())?;
         let cluster = format!("{cluster_id:x}");
         tracing::info!(cluster, founder, by_key, "joined a newly created cluster");
         Ok(())

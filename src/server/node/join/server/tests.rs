@@ -17,8 +17,7 @@ async fn only_one_of_two_simultaneous_founders_adopts_a_member() {
 
     let adopt = |cluster_id| handler.handle_adopt(cluster_id, own.node_id, own.incarnation, "founder", Met::default());
     let (first, second) = tokio::join!(biased; adopt(1), adopt(2));
-    assert_eq!(first, Ok(()));
-    assert_eq!(second, Err("n3 is already forming another cluster".to_owned()));
-    assert_eq!(handler.identity().cluster_id, 1);
-    assert_eq!(adopt(1).await, Ok(()), "the first founder may ask again");
+    let winner = handler.identity().cluster_id;
+    assert_eq!((first.is_ok(), second.is_ok()), (winner == 1, winner == 2));
+    assert_eq!(adopt(winner).await, Ok(()), "the winner may ask again");
 }
