@@ -327,3 +327,10 @@ async fn no_cluster_is_founded_while_the_only_join_address_is_down() {
     cluster.kill(seed);
     wait_for_log(&cluster, first, "waiting for a member that --join names").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_cluster_has_all_features_once_it_is_ready() {
+    let cluster = Cluster::start(3, &[]).await;
+    let status = cluster.status(2).await;
+    assert_eq!(status["feature_level"], status["feature_level_max"]);
+}

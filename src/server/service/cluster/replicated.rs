@@ -50,7 +50,7 @@ pub(crate) async fn run_with_txn_limit(service: Service, settings: impl Fn() -> 
             continue;
         }
         if service.core.view().feature_level() < FEATURE_LEVEL_MAX {
-            if until_asked == 0 {
+            if until_asked == 0 || service.settings().has_initial_feature_level() {
                 log_failure(service.settings().raise_feature_level().await);
                 until_asked = CHECKS_PER_VERSION_POLL;
             }
@@ -118,6 +118,18 @@ impl ClusterSettings<'_> {
         }
         let problem = "upgrade all members to this release first, and start any that are down".to_owned();
         Err(Rejection::Invalid { field: "feature_level".to_owned(), problem }.into())
+    }
+
+    /// A new cluster has this level until all its members have answered once.
+    fn has_initial_feature_level(self) -> bool {
+        self.core.cluster_view().feature_level() < OWNERS_FEATURE_LEVEL
+    }
+
+    /// Raises the feature level of a new cluster, if all its members answer.
+    pub(in crate::service) async fn try_raise_initial_feature_level(self) {
+        if self.has_initial_feature_level() {
+            log_failure(self.ensure_feature_level(&Context::system(PROPOSE_TIMEOUT), OWNERS_FEATURE_LEVEL).await);
+        }
     }
 
     /// Raises the level to the highest that every member supports. Beyond that, a member could not follow the log.

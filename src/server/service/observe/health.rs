@@ -131,10 +131,17 @@ impl<'a> Health<'a> {
     pub async fn check_readiness(self, timeout: Duration) -> Vec<Check> {
         let state = self.core.parts().consensus.state();
         let leader = state.leader.map(|_| ()).ok_or_else(|| "no leader is known".to_owned());
+        let deadline = self.core.parts().clock.monotonic().saturating_add(timeout);
         // A probe does not wait for a restarted member to find its leader.
         let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
         let groups = self.core.is_default().then(|| self.service.groups().check_replicas(timeout));
         let (barrier, groups) = tokio::join!(self.core.read_barrier(&context), OptionFuture::from(groups));
+        if barrier.is_ok() && self.core.is_default() {
+            // A client that has waited for a new cluster expects all features. The member is ready even if this fails.
+            let remaining = deadline.saturating_sub(self.core.parts().clock.monotonic());
+            let raise = Box::pin(self.service.settings().try_raise_initial_feature_level());
+            tokio::time::timeout(remaining, raise).await.ok();
+        }
         let barrier = barrier.map_err(|failure| failure.to_string());
         let disk = match self.core.parts().consensus.storage().stalled_for() {
             Some(stalled) => {
