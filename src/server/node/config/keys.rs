@@ -227,7 +227,8 @@ pub const KEYS: &[KeyDef] = &[
         "election-timeout",
         "MIN..MAX",
         "300ms..600ms",
-        "How long a member waits without hearing from the leader before it starts an election",
+        "A follower starts an election when the leader has been silent for MIN + MAX, or at once if the leader's \
+         process has died. A failed election is repeated after MAX, and after a longer wait each time",
     ),
     key(
         "max-concurrent-streams",
