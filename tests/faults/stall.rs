@@ -111,6 +111,9 @@ fn a_blocked_write_shows_in_the_flush_metric() {
     drop(injection);
     let seconds = read_metric(&mut client, "tenure_wal_fsync_duration_seconds_sum") - before;
     assert!(seconds >= 0.9, "flushes took {seconds} s");
+    let flushes = read_metric(&mut client, "tenure_wal_fsync_duration_seconds_count");
+    let recent = read_metric(&mut client, "tenure_recent_fsync_seconds");
+    assert!(recent >= 0.9 / flushes, "the latest of {flushes} flushes took {recent} s each");
     stop(server);
 }
 

@@ -5,7 +5,10 @@ use crate::service::{
     AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED,
     SPLIT_RESTORE, Service, VALUES_DAMAGED, WRONG_CLUSTER,
 };
+use crate::telemetry::Metrics;
 use crate::telemetry::member::{MemberSample, ReplicationStatus};
+use crate::telemetry::recent::Reading;
+use crate::telemetry::totals::DurationSum;
 
 /// Every alarm that `Status::alarms` can contain.
 const ALARMS: [&str; 14] = [
@@ -42,5 +45,19 @@ pub(super) fn collect_for_metrics(service: &Service, consensus: &Consensus) -> M
         alarms: ALARMS.map(|alarm| (alarm, status.alarms.contains(&alarm))).into(),
         peers: consensus.roster().other_members().map(|peer| (peer.id, peer.member.name)).collect(),
         followed: followed.collect(),
+    }
+}
+
+pub(super) fn read_totals(metrics: &Metrics, service: &Service, consensus: &Consensus) -> Reading {
+    let replicas = service.groups().sample_metrics().replicas;
+    let logs = replicas.iter().map(|replica| (replica.group, &replica.metrics)).chain([(0, metrics)]);
+    let round_trips = consensus
+        .roster()
+        .other_members()
+        .map(|peer| (peer.member.name, DurationSum::from_histogram(&metrics.peers.calls_to(peer.id).round_trip)));
+    Reading {
+        leader_changes: metrics.leader_changes.get(),
+        flushes: logs.map(|(group, of)| (group, DurationSum::from_histogram(&of.wal_fsync))).collect(),
+        round_trips: round_trips.collect(),
     }
 }

@@ -16,6 +16,7 @@ pub(crate) mod memory;
 pub mod metrics;
 pub mod peers;
 pub mod process;
+pub(crate) mod recent;
 mod sampled;
 pub(crate) mod totals;
 pub mod watch;

@@ -24,6 +24,30 @@ impl RequestTotals {
     }
 }
 
+/// The library reveals a histogram's contents only in the text format.
+fn encode_histogram(histogram: &Histogram) -> String {
+    let (mut registry, mut text) = (Registry::default(), String::new());
+    registry.register("durations", "", histogram.clone());
+    // Writing to a string cannot fail.
+    encode(&mut text, &registry).ok();
+    text
+}
+
+/// The number of durations in a histogram, and their sum.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct DurationSum {
+    pub(super) count: f64,
+    pub(super) seconds: f64,
+}
+
+impl DurationSum {
+    pub(crate) fn from_histogram(histogram: &Histogram) -> Self {
+        let text = encode_histogram(histogram);
+        let read = |name| text.lines().find_map(|line| line.strip_prefix(name)?.parse().ok()).unwrap_or(0.0);
+        Self { count: read("durations_count "), seconds: read("durations_sum ") }
+    }
+}
+
 /// Durations above `from_us`, up to and including `to_us`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Bucket {
@@ -36,12 +60,9 @@ struct Bucket {
 pub(crate) struct Durations(BTreeMap<Bucket, u64>);
 
 impl Durations {
-    /// Reads a histogram of seconds. The library reveals buckets only in the text format.
+    /// Reads a histogram of seconds.
     pub(crate) fn from_histogram(histogram: &Histogram) -> Self {
-        let (mut registry, mut text) = (Registry::default(), String::new());
-        registry.register("durations", "", histogram.clone());
-        // Writing to a string cannot fail.
-        encode(&mut text, &registry).ok();
+        let text = encode_histogram(histogram);
         let (mut buckets, mut from_us, mut below) = (BTreeMap::new(), 0, 0);
         for (bound, count) in text.lines().filter_map(|line| line.split_once("{le=\"")?.1.split_once("\"} ")) {
             let bound = bound.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());

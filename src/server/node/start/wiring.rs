@@ -300,6 +300,9 @@ fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Se
     telemetry::watch::register(registry, move || lagging.watches().measure_lag());
     let grouped = service.clone();
     telemetry::groups::register(registry, move || grouped.groups().sample_metrics());
+    let (totals, replicas, cluster) = (metrics.clone(), service.clone(), consensus.clone());
+    let read = move || metrics_scrape::read_totals(&totals, &replicas, &cluster);
+    node.tasks.spawn_until_stop("recent metrics", telemetry::recent::register(registry, read));
     let (known, others) = (service.clone(), consensus.clone());
     let facts = move || metrics_scrape::collect_for_metrics(&known, &others);
     telemetry::member::register(registry, metrics.peers.clone(), facts.clone());

@@ -3,6 +3,7 @@
 use super::LAG_ENTRIES_MAX;
 use super::autopilot::{advise_on_lost_identity, is_autopilot, join_startable_members, parse_lost_name};
 use super::groups::{describe_outage, name_group_0, name_groups_on, name_leaderless_groups_on};
+use super::latency::advise_on_latency;
 use super::maintenance::{advice_for_tls_failure, format_rough_duration, to_millis};
 use crate::model::quote;
 use crate::node::doctor::facts::{ClockOffset, ClusterFacts, MemberFacts, MemberReport};
@@ -25,6 +26,10 @@ fn quorum_size(examined: &ClusterFacts) -> usize {
 
 pub(super) fn member_names<'a>(members: impl IntoIterator<Item = &'a MemberFacts>) -> Vec<&'a str> {
     members.into_iter().map(|member| member.info.name.as_str()).collect()
+}
+
+fn advise_on_slow_voters(examined: &ClusterFacts) -> Option<String> {
+    advise_on_latency(examined, |name| examined.voters().any(|voter| voter.info.name == name))
 }
 
 fn knows_leader(own: &MemberReport) -> bool {
@@ -160,7 +165,13 @@ pub(super) fn check_quorum(examined: &ClusterFacts) -> Vec<Finding> {
         .map(|(name, missing)| format!("{name} cannot reach {}", join_with_and(missing)))
         .collect();
     let between = "check the members' logs and the network between their peer ports";
-    let advice = if missing.is_empty() { between.to_owned() } else { format!("{}: {between}", missing.join("; ")) };
+    let advice = match (advise_on_slow_voters(examined), missing.join("; ")) {
+        (Some(slow), missing) if missing.is_empty() => slow,
+        (Some(slow), missing) => format!("{slow}. Also, {missing}"),
+        // Heartbeats that time out are not measured.
+        (None, missing) if missing.is_empty() => format!("{between}. By default, a round trip may take about 500 ms"),
+        (None, missing) => format!("{missing}: {between}"),
+    };
     vec![Finding::new(Level::Now, "no-leader", problem).with_advice(advice)]
 }
 
@@ -457,18 +468,31 @@ pub(super) fn check_log_time(examined: &ClusterFacts) -> Vec<Finding> {
 /// Reports frequent leader changes.
 pub(super) fn check_leader_changes(examined: &ClusterFacts) -> Vec<Finding> {
     let first = examined.leader().and_then(|(_, own)| {
-        check_election_rate(own, own.metrics_after.value("tenure_raft_leader_changes_total"), "the leader")
+        let changes = own.metrics_after.value("tenure_raft_leader_changes_total");
+        check_election_rate(own, changes, "the leader", advise_on_slow_voters(examined))
+            .or_else(|| check_recent_elections(examined, own))
     });
     // The metrics do not tell autopilot's transfers from elections.
     let others =
         examined.group_leaders().filter(|(_, own)| own.status.autopilot.is_none()).filter_map(|(group, own)| {
             let changes = own.metrics_after.value_in_group("leader_changes_total", group);
-            check_election_rate(own, changes, &format!("the leader of group {group}"))
+            let members = &examined.groups.iter().find(|known| known.id == group)?.members;
+            let cause = advise_on_latency(examined, |name| members.iter().any(|member| member == name));
+            check_election_rate(own, changes, &format!("the leader of group {group}"), cause)
         });
     first.into_iter().chain(others).collect()
 }
 
-fn check_election_rate(own: &MemberReport, changes: f64, leader: &str) -> Option<Finding> {
+/// Reports a burst of elections that a long uptime would hide. If nothing is slow, it may be planned maintenance.
+fn check_recent_elections(examined: &ClusterFacts, leader: &MemberReport) -> Option<Finding> {
+    let changes = leader.metrics_after.value("tenure_recent_leader_changes");
+    let advice = advise_on_slow_voters(examined).filter(|_| changes > ELECTIONS_AT_START)?;
+    let problem =
+        format!("the leader has changed {changes} times in the last ten minutes. Each election briefly pauses writes");
+    Some(Finding::new(Level::Soon, "elections", problem).with_advice(advice))
+}
+
+fn check_election_rate(own: &MemberReport, changes: f64, leader: &str, cause: Option<String>) -> Option<Finding> {
     let (name, minutes) = (&own.status.name, own.status.uptime_ms / 60_000);
     let expected = f64::from(u32::try_from(minutes / MINUTES_PER_ELECTION_MIN).unwrap_or(u32::MAX));
     if changes <= expected.max(ELECTIONS_AT_START) {
@@ -480,7 +504,7 @@ fn check_election_rate(own: &MemberReport, changes: f64, leader: &str) -> Option
     );
     let advice = "check the members' logs for the cause, such as a slow disk, an overloaded host or packet loss. If \
                   you cannot fix it, raise --election-timeout on all members";
-    Some(Finding::new(Level::Soon, "elections", problem).with_advice(advice))
+    Some(Finding::new(Level::Soon, "elections", problem).with_advice(cause.as_deref().unwrap_or(advice)))
 }
 
 /// Reports mixed releases, and a feature level that is held back.

@@ -2,6 +2,7 @@
 
 use super::LAG_ENTRIES_MAX;
 use super::autopilot::{is_autopilot, join_startable_members};
+use super::latency::advise_on_latency;
 use crate::node::doctor::facts::{ClusterFacts, GroupFacts, MoveFacts};
 use crate::node::doctor::finding::{Finding, Level, join_with_and};
 
@@ -51,6 +52,9 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
                  the manual (docs/on-call.md)"
             ),
         };
+        let has_quorum = voters().filter(is_up).count() > group.members.len() / 2;
+        let slow = advise_on_latency(examined, |name| group.members.iter().any(|member| member == name));
+        let advice = slow.filter(|_| has_quorum).unwrap_or(advice);
         let effect = if *namespaces > 0 {
             ", so its namespaces are unavailable"
         } else {

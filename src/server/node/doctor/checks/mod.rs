@@ -6,6 +6,7 @@ mod autopilot;
 mod connectivity;
 mod damage;
 mod groups;
+mod latency;
 mod maintenance;
 mod resources;
 #[cfg(test)]

@@ -15,8 +15,7 @@ const MEMORY_URGENT_PERCENT: u64 = 92;
 /// The server's default disk reserve is the smaller of these two.
 const RESERVE_BYTES: u64 = 256 << 20;
 const RESERVE_PERCENT: u64 = 5;
-/// The latency above which an fsync counts as slow. Every write waits for one, and members that hear nothing for 300 ms
-/// elect a new leader.
+/// The latency above which an fsync counts as slow. Every write waits for one, and so does every vote.
 const SLOW_FSYNC_THRESHOLD: (&str, &str) = ("0.1", "100 ms");
 const URGENT_FSYNC_BOUND: &str = "1.0";
 const FSYNC_SAMPLES_MIN: f64 = 100.0;

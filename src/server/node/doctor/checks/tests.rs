@@ -675,3 +675,28 @@ fn log_time_far_ahead_of_the_clocks_is_reported() {
     behind.clock.ahead_ms -= 86_400_000;
     assert_eq!(super::connectivity::check_log_time(&cluster), []);
 }
+
+#[test]
+fn slow_disks_and_links_are_named_only_when_elections_suffer() {
+    for (page, cause) in [
+        ("tenure_recent_fsync_seconds 0.25", "an fsync takes 250 ms on n2"),
+        ("tenure_wal_fsync_duration_seconds_sum 0.5\ntenure_wal_fsync_duration_seconds_count 2", "250 ms on n2"),
+        ("tenure_recent_round_trip_seconds{peer=\"n3\"} 0.4", "a round trip takes 400 ms between n2 and n3"),
+    ] {
+        let assert_named = |examined: &ClusterFacts, check| {
+            let findings = run_checks(examined);
+            let advice = &findings.iter().find(|finding| finding.check == check).expect(check).advice;
+            assert!(advice.contains(cause) && !advice.contains("logs"), "{advice}");
+        };
+        let mut examined = healthy_cluster(3);
+        report_mut(&mut examined, 2).metrics_after = Metrics::parse(page);
+        assert_eq!(run_checks(&examined), []);
+        for changes in ["tenure_raft_leader_changes_total 4000", "tenure_recent_leader_changes 6"] {
+            report_mut(&mut examined, 1).metrics_after = Metrics::parse(changes);
+            assert_named(&examined, "elections");
+        }
+        make_unreachable(&mut examined, 1);
+        [2, 3].into_iter().for_each(|at| report_mut(&mut examined, at).status.leader = None);
+        assert_named(&examined, "no-leader");
+    }
+}
