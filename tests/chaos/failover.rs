@@ -1,20 +1,22 @@
-//! Measures how long writes stall, and checks that no request fails needlessly: when the leader is killed, during a
+//! Measures how long writes stall, and checks that no request fails needlessly: when the leader is lost, during a
 //! leadership transfer, during a rolling restart, and under full load without faults.
 //!
 //! Small samples are judged by their median, and large enough ones by their 99th percentile (`TENURE_KILLS=50`,
 //! `TENURE_HAND_OVERS=30`, with a release binary in `TENURE_TEST_BINARY`).
 
 use super::fleet::{Fleet, View};
-use super::{env_number, eventually_blocking, lock_test_machine};
+use super::{env_number, eventually_blocking, lock_test_machine, report_skipped};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tenure_test_support::http::{Client, RequestError, Response};
+use tenure_test_support::proxy::LinkRule;
+use tenure_test_support::strace::Injection;
 use tenure_test_support::wait::check_duration;
 
 /// How long writes may stall after the leader has died.
-const FAILOVER_STALL_MAX: Duration = Duration::from_millis(1_500);
+const FAILOVER_STALL_MAX: Duration = Duration::from_millis(500);
 const TRANSFER_STALL_MAX: Duration = Duration::from_millis(50);
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
@@ -143,35 +145,128 @@ fn percentile_99(times: &mut [Duration]) -> Duration {
     times[(times.len() * 99).div_ceil(100) - 1]
 }
 
+/// Applies `fault` to the leader several times, and checks for how long writes stall. What it returns is dropped when
+/// they have resumed.
+fn assert_writes_resume<T>(what: &str, stall_max: Duration, fault: impl Fn(&mut Fleet, usize) -> T) {
+    let _machine = lock_test_machine();
+    let rounds = env_number("TENURE_KILLS").unwrap_or(5);
+    let mut fleet = Fleet::start(3, &[], false);
+    let mut times = Vec::new();
+    for round in 0..rounds {
+        let ((leader, term), tag) = (fleet.wait_for_leader(), format!("lost/{round}"));
+        let writers = Writers::start(&fleet.view, 6, &tag);
+        writers.wait_for_more_writes(30);
+        let began = Instant::now();
+        let lasting = fault(&mut fleet, leader);
+        writers.wait_for_more_writes(30);
+        let resumed = Instant::now();
+
+        drop(lasting);
+        fleet.net.heal();
+        if fleet.is_running(leader) {
+            fleet.resume(leader)
+        } else {
+            fleet.launch(leader)
+        }
+        let writes = writers.stop();
+        assert!(writes.failed.is_empty(), "{:?}", writes.failed);
+        times.push(longest_write_gap(&writes.acknowledged, began, resumed));
+        fleet.wait_until_ready(Duration::from_secs(30)).unwrap();
+        assert_keys_exist(&fleet, leader, &tag, &writes.keys);
+        assert!(fleet.wait_for_leader().1 > term, "no new leader: the fault did nothing");
+    }
+    let (half, most) = (median(&mut times), percentile_99(&mut times));
+    eprintln!("{what}, {rounds} times: writes stood still for {half:?} in the middle, {most:?} at most (p99)");
+    let judged = if rounds >= 50 { most } else { half };
+    assert!(judged <= stall_max, "{times:?}");
+    assert!(most <= stall_max + Duration::from_millis(1_500), "{times:?}");
+}
+
+fn delay_flushes(fleet: &Fleet, slot: usize, by: &str) -> Result<Injection, String> {
+    let scratch = fleet.data_dir(slot).parent().unwrap();
+    Injection::attach(fleet.process(slot).pid(), &format!("fdatasync:delay_enter={by}"), scratch)
+}
+
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn writes_resume_soon_after_the_leader_is_killed() {
-    let _machine = lock_test_machine();
-    let kills = env_number("TENURE_KILLS").unwrap_or(5);
-    let mut fleet = Fleet::start(3, &[], false);
-    let mut times = Vec::new();
-    for kill in 0..kills {
-        let (leader, term) = fleet.wait_for_leader();
-        let writers = Writers::start(&fleet.view, 6, &format!("killed/{kill}"));
-        writers.wait_for_more_writes(30);
-        let killed = Instant::now();
-        fleet.kill(leader);
-        // By now the writers have failed over to live members.
-        writers.wait_for_more_writes(30);
-        let resumed = Instant::now();
-        let writes = writers.stop();
-        assert!(writes.failed.is_empty(), "{:?}", writes.failed);
-        times.push(longest_write_gap(&writes.acknowledged, killed, resumed));
-        fleet.launch(leader);
-        fleet.wait_until_ready(Duration::from_secs(30)).unwrap();
-        assert!(fleet.wait_for_leader().1 > term, "no new leader: the kill did nothing");
-        assert_keys_exist(&fleet, leader, &format!("killed/{kill}"), &writes.keys);
+    assert_writes_resume("the leader is killed", FAILOVER_STALL_MAX, Fleet::kill);
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn writes_resume_soon_after_the_leader_falls_silent() {
+    let stall_max = Duration::from_millis(1_500);
+    assert_writes_resume("the leader is paused", stall_max, |fleet, leader| fleet.pause(leader));
+    assert_writes_resume("the leader is cut off", stall_max, |fleet, leader| {
+        // Member numbers start at 1.
+        fleet.net.isolate(fleet.member_number(leader), fleet.member_count() + 1);
+    });
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn writes_resume_soon_after_all_members_restart() {
+    assert_writes_resume("all members restart", Duration::from_secs(1), |fleet, _| {
+        (0..3).for_each(|slot| assert!(fleet.kill(slot)));
+        (0..3).for_each(|slot| fleet.launch(slot));
+    });
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn writes_resume_soon_with_slow_and_hanging_disks() {
+    let machine = lock_test_machine();
+    if let Err(why) = delay_flushes(&Fleet::start(1, &[], false), 0, "1ms").map(drop) {
+        return report_skipped("slow and hanging disks", &why);
     }
-    let (half, most) = (median(&mut times), percentile_99(&mut times));
-    eprintln!("{kills} kills of the leader: writes stood still for {half:?} in the middle, {most:?} at most (p99)");
-    let judged = if kills >= 50 { most } else { half };
-    assert!(judged <= FAILOVER_STALL_MAX, "{times:?}");
-    assert!(most <= 2 * FAILOVER_STALL_MAX, "{times:?}");
+    drop(machine);
+    assert_writes_resume("the leader's disk hangs", Duration::from_secs(2), |fleet, leader| {
+        delay_flushes(fleet, leader, "30s").unwrap()
+    });
+    assert_writes_resume("flushes take 250 ms, and the leader is killed", Duration::from_secs(3), |fleet, leader| {
+        let delays = [1, 2].map(|offset| delay_flushes(fleet, (leader + offset) % 3, "250ms").unwrap());
+        fleet.kill(leader);
+        delays
+    });
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn healthy_leader_stays_through_faults_of_others() {
+    let _machine = lock_test_machine();
+    let mut fleet = Fleet::start(3, &[], false);
+    let (leader, term) = fleet.wait_for_leader();
+    let follower = (leader + 1) % 3;
+    let assert_same_leader = |fleet: &mut Fleet, fault: &str| {
+        fleet.put(follower, fault, "x");
+        assert_eq!(fleet.wait_for_leader(), (leader, term), "after {fault}");
+    };
+
+    let numbers = [0, 1, 2].map(|slot| fleet.member_number(slot));
+    let links = Vec::from_iter(numbers.into_iter().flat_map(|from| numbers.map(|to| (from, to))));
+    fleet.net.set_link_rule(&links, LinkRule::Delay(Duration::from_millis(75)));
+    std::thread::sleep(Duration::from_secs(8));
+    fleet.net.heal();
+    assert_same_leader(&mut fleet, "long-round-trips");
+
+    for _ in 0..12 {
+        fleet.pause(follower);
+        std::thread::sleep(Duration::from_millis(1_200));
+        fleet.resume(follower);
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    assert_same_leader(&mut fleet, "a-stalling-follower");
+
+    // To this follower alone, the leader looks dead: its connections break, and its port refuses new ones.
+    [leader, follower].into_iter().for_each(|slot| fleet.proxy(slot).close_port());
+    fleet.net.set_link_rule(&[(numbers[leader], numbers[follower])], LinkRule::Lose);
+    fleet.put(leader, "lost-on-the-link", "x");
+    fleet.net.heal();
+    fleet.put(leader, "breaks-the-connection", "x");
+    std::thread::sleep(Duration::from_millis(500));
+    [leader, follower].into_iter().for_each(|slot| fleet.proxy(slot).open_port());
+    assert_same_leader(&mut fleet, "refused-connections");
 }
 
 #[test]
@@ -275,7 +370,7 @@ fn partitioned_leader_serves_no_stale_linearizable_read() {
         .filter(|number| **number != numbers[leader])
         .flat_map(|number| [(numbers[leader], *number), (*number, numbers[leader])])
         .collect();
-    fleet.net.set_link_rule(&cut, tenure_test_support::proxy::LinkRule::Hold);
+    fleet.net.set_link_rule(&cut, LinkRule::Hold);
     // Keep reading from the old leader while the others elect a new one and write.
     let address = fleet.view.address(leader);
     let (over, stale) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));

@@ -295,14 +295,19 @@ impl Fleet {
         eventually_blocking("a leader is known", READY_WITHIN, || self.find_leader_and_term())
     }
 
-    fn process(&self, slot: usize) -> &ServerProcess {
+    pub(crate) fn process(&self, slot: usize) -> &ServerProcess {
         self.members[slot].process.as_ref().expect("it runs")
     }
 
     /// Sends SIGKILL. Returns whether the member was still running.
     pub(crate) fn kill(&mut self, slot: usize) -> bool {
         self.net.set_member_pid(self.members[slot].number, None);
+        self.members[slot].proxy.close_port();
         self.members[slot].process.take().is_some_and(|mut process| process.kill())
+    }
+
+    pub(crate) fn proxy(&mut self, slot: usize) -> &mut MemberProxy {
+        &mut self.members[slot].proxy
     }
 
     /// Sends SIGSTOP and waits until every thread has stopped.
@@ -468,6 +473,7 @@ impl Fleet {
 }
 
 fn spawn_member(binary: &Path, member: &mut Member, flags: &[String]) {
+    member.proxy.open_port();
     let mut command = Command::new(binary);
     if let (Some(clock), Some(library)) = (&member.clock, find_faketime()) {
         // Fake only the wall clock, not monotonic time.

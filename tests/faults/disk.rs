@@ -1,11 +1,11 @@
 //! Full and failing disks. On a full disk the member refuses growth and recovers by itself. On a failing disk it exits.
 
 use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys, stop};
-use super::strace::Injection;
 use super::{eventually_blocking, report_skipped};
 use std::time::Duration;
 use tenure_test_support::mount::Mount;
 use tenure_test_support::process::ServerProcess;
+use tenure_test_support::strace::Injection;
 
 const MIB: u64 = 1 << 20;
 

@@ -23,7 +23,6 @@ mod refusal;
 mod self_test;
 mod server;
 mod stall;
-mod strace;
 mod workload;
 
 use tenure_test_support::settings::{choose_seed, size_for_run};

@@ -2,10 +2,10 @@
 //! configured to, and can still be stopped.
 
 use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys, stop};
-use super::strace::Injection;
 use super::{eventually_blocking, report_skipped};
 use std::time::{Duration, Instant};
 use tenure_test_support::http::Client;
+use tenure_test_support::strace::Injection;
 use tenure_test_support::wait::check_duration;
 
 /// Twice the default maximum election timeout.

@@ -17,6 +17,7 @@ mod autopilot;
 mod backups;
 mod client;
 mod damage;
+mod failover;
 mod groups;
 mod host;
 mod invariants;
@@ -128,6 +129,11 @@ fn seeds_keep_every_invariant() {
     assert!(sum(|report| report.namespace_writes) >= 5 * runs, "too few writes in namespaces");
     assert!(sum(|report| report.states) >= 100 * runs, "too few states were compared");
     assert!(sum(|report| report.log_entries_checked) > 0 && sum(|report| report.events) > 0);
+}
+
+#[test]
+fn failover_is_quick_and_only_when_needed() {
+    run_seeds("failover", select_seed_range(tenure_test_support::settings::short_or_long(8, 100)), failover::run_seed);
 }
 
 #[test]

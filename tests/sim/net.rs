@@ -43,6 +43,8 @@ type Action = Box<dyn FnOnce() + Send>;
 pub(crate) enum Firewall {
     All,
     New,
+    /// Like `All`, but a new connection is always refused at once, as by a port that nobody listens on.
+    Reject,
 }
 
 struct NetState {
@@ -332,10 +334,12 @@ impl SimTransport {
         let generation = wires.members.get(&to).ok_or(Duration::from_millis(1))?.generation;
         let connection = Connection { to, generation, lane };
         let is_open = open.contains(&connection);
-        if wires.firewalls.get(&(from, to)).is_some_and(|firewall| *firewall == Firewall::All || !is_open) {
+        let firewall = wires.firewalls.get(&(from, to)).copied();
+        if firewall.is_some_and(|firewall| firewall != Firewall::New || !is_open) {
             open.retain(|other| *other != connection);
             // A firewall may refuse the connection, or drop its packets.
-            return Err(Duration::from_millis(if wires.rng.percent_chance(50) { 1 } else { 1_200 }));
+            let is_refused = firewall == Some(Firewall::Reject) || wires.rng.percent_chance(50);
+            return Err(Duration::from_millis(if is_refused { 1 } else { 1_200 }));
         }
         // On a cut link, half of the calls use an existing connection that is not yet known to be dead.
         if (wires.is_cut(from, to) || wires.is_cut(to, from)) && wires.rng.percent_chance(50) {
@@ -361,6 +365,19 @@ impl SimTransport {
 }
 
 impl Transport for SimTransport {
+    fn is_port_closed(&self, peer: Peer) -> BoxFuture<'static, bool> {
+        let (mut wires, from, to) = (self.net.0.lock(), self.from, peer.id);
+        // A cut link may also refuse connections, so that a leader is taken for dead although it runs.
+        let is_closed = !wires.members.contains_key(&to)
+            || wires.firewalls.contains_key(&(from, to))
+            || (wires.is_cut(from, to) && wires.rng.percent_chance(50));
+        let round_trip_us = 2 * (wires.pick_arrival_us(from, to) - wires.now_us);
+        Box::pin(async move {
+            tokio::time::sleep(Duration::from_micros(round_trip_us)).await;
+            is_closed
+        })
+    }
+
     fn call(
         &self,
         peer: Peer,
@@ -439,7 +456,8 @@ impl SimTransport {
         tokio::spawn(async move {
             let mut requests = requests;
             while let Some(Some(request)) = way.broken.run_until_cancelled(requests.next()).await {
-                if way.net.0.lock().firewalls.get(&(way.from, way.to)) == Some(&Firewall::All) {
+                if matches!(way.net.0.lock().firewalls.get(&(way.from, way.to)), Some(Firewall::All | Firewall::Reject))
+                {
                     return way.broken.cancel();
                 }
                 let up = up.clone();

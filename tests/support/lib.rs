@@ -25,5 +25,6 @@ pub mod run;
 pub mod settings;
 pub mod skip;
 pub mod sockets;
+pub mod strace;
 pub mod wait;
 pub mod zeros;

@@ -76,12 +76,31 @@ pub struct Net {
 pub struct MemberProxy {
     /// The peer URL that the member must advertise.
     pub url: String,
-    task: tokio::task::JoinHandle<()>,
+    net: Net,
+    member: usize,
+    port: u16,
+    target: SocketAddr,
+    /// Accepts connections. It is `None` while the port is closed.
+    task: Option<tokio::task::JoinHandle<()>>,
+}
+
+impl MemberProxy {
+    /// Refuses new connections, as the member's own port does once its process has died. Call it outside a runtime.
+    pub fn close_port(&mut self) {
+        if let Some(task) = self.task.take() {
+            task.abort();
+            drop(RUNTIME.block_on(task));
+        }
+    }
+
+    pub fn open_port(&mut self) {
+        self.task.get_or_insert_with(|| self.net.accept_connections(self.member, self.port, self.target));
+    }
 }
 
 impl Drop for MemberProxy {
     fn drop(&mut self) {
-        self.task.abort();
+        self.task.iter().for_each(tokio::task::JoinHandle::abort);
     }
 }
 
@@ -100,11 +119,16 @@ impl Net {
 
     /// Forwards connections from a new port to `member`, which listens at `target`.
     pub fn start_proxy(&self, member: usize, target: SocketAddr) -> MemberProxy {
-        let door = Bound::bind((Ipv4Addr::LOCALHOST, free_port())).expect("a free port");
-        let url = format!("http://{}", door.local_addr().unwrap());
+        let port = free_port();
+        let task = Some(self.accept_connections(member, port, target));
+        MemberProxy { url: format!("http://127.0.0.1:{port}"), net: self.clone(), member, port, target, task }
+    }
+
+    fn accept_connections(&self, member: usize, port: u16, target: SocketAddr) -> tokio::task::JoinHandle<()> {
+        let door = Bound::bind((Ipv4Addr::LOCALHOST, port)).expect("a free port");
         door.set_nonblocking(true).unwrap();
         let state = Arc::clone(&self.state);
-        let task = RUNTIME.spawn(async move {
+        RUNTIME.spawn(async move {
             let listener = TcpListener::from_std(door).unwrap();
             while let Ok((stream, from)) = listener.accept().await {
                 let state = Arc::clone(&state);
@@ -119,8 +143,7 @@ impl Net {
                     }
                 });
             }
-        });
-        MemberProxy { url, task }
+        })
     }
 
     pub fn set_link_rule(&self, links: &[(usize, usize)], rule: LinkRule) {

@@ -99,8 +99,14 @@ impl Question {
     }
 
     pub(super) async fn ask_leader<T: DeserializeOwned>(self, core: &Core, timeout: Duration) -> Result<T, Failure> {
-        let question = codec::encode(&self.scope_to_namespace(core.namespace.id))?;
-        let answer = core.parts().consensus.questions().ask_leader(question.into(), timeout).await?;
+        let is_repeatable = matches!(self, Self::KeepAlive { .. } | Self::KeepAlives(_) | Self::Left(_));
+        let question = codec::encode(&self.scope_to_namespace(core.namespace.id))?.into();
+        let questions = core.parts().consensus.questions();
+        let answer = if is_repeatable {
+            questions.ask_newest_leader(question, timeout).await?
+        } else {
+            questions.ask_leader(question, timeout).await?
+        };
         Ok(codec::decode("answer of the leader", &answer)?)
     }
 }

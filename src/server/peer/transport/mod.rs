@@ -14,7 +14,7 @@ use super::exchange::{Exchange, ResponseReader};
 use super::frames::{self, StreamOpener};
 use super::hello::{HandshakeError, Hello, Identity, check_incarnation};
 use super::introduction::Introduction;
-use super::link::{ConnectOptions, Dialler, find_connect_error};
+use super::link::{ConnectOptions, Dialler, find_connect_error, parse_authority};
 use super::server::{EXCHANGE, INTRODUCTION_HEADER, NOT_READY_MESSAGE, add_endorsement_header, lane_path};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::model::limits;
@@ -488,6 +488,15 @@ pub(super) fn describe_status(status: &Status) -> String {
 }
 
 impl Transport for PeerTransport {
+    fn is_port_closed(&self, peer: Peer) -> BoxFuture<'static, bool> {
+        let timeouts = self.0.settings.dial_timeouts();
+        Box::pin(async move {
+            let Ok(authority) = parse_authority(&peer.member.peer_url) else { return false };
+            let dialled = Security::Plain.dial(&authority, timeouts).await;
+            dialled.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+        })
+    }
+
     fn was_removed(&self) -> bool {
         self.0.removed.load(Ordering::Relaxed)
     }

@@ -83,6 +83,13 @@ fn check_response(response: Result<Bytes, TransportError>) -> Result<Bytes, Tran
 }
 
 impl Transport for GroupTransport {
+    fn is_port_closed(&self, peer: Peer) -> BoxFuture<'static, bool> {
+        match self.find_member(&peer) {
+            Ok(member) => self.members.is_port_closed(member),
+            Err(_) => Box::pin(std::future::ready(false)),
+        }
+    }
+
     fn call(
         &self,
         peer: Peer,

@@ -12,10 +12,11 @@ use crate::model::{Failure, Fault, NamespaceId, Why};
 use crate::raft::handle::backup_work::BackupWork;
 use crate::raft::handle::disk_scrub;
 use crate::raft::handle::integrity::Integrity;
+use crate::raft::handle::leadership::elections::Elections;
+use crate::raft::handle::leadership::reachability::Reachability;
 use crate::raft::handle::leadership::{self, Leadership};
 use crate::raft::handle::membership::Membership;
 use crate::raft::handle::questions::Questions;
-use crate::raft::handle::reachability::Reachability;
 use crate::raft::handle::reads::Reads;
 use crate::raft::handle::repair::Repairs;
 use crate::raft::handle::replica::{Replica, State};
@@ -26,8 +27,9 @@ use crate::raft::handle::roster::Roster;
 use crate::raft::handle::storage::Storage;
 use crate::raft::handle::unblock;
 use crate::raft::link::agreement::Agreement;
+use crate::raft::link::leader_contact::LeaderContact;
 use crate::raft::link::network::Network;
-use crate::raft::link::{LeaderContact, Link, stall};
+use crate::raft::link::{Link, stall};
 use crate::raft::log::store::LogStore;
 use crate::raft::proposals::batcher::Batcher;
 use crate::raft::protocol::transport::Transport;
@@ -110,6 +112,7 @@ struct Inner {
     reads: Reads,
     roster: Arc<Roster>,
     leadership: Arc<Leadership>,
+    elections: Arc<Elections>,
     reachability: Arc<Reachability>,
     membership: Arc<Membership>,
     questions: Questions,
@@ -176,7 +179,7 @@ impl Consensus {
             },
         ));
 
-        let network = Network::new(transport.clone(), log.clone(), metrics.peers.clone());
+        let network = Network::new(transport.clone(), log.clone(), metrics.peers.clone(), options.election_max);
         let start_raft = || {
             let state_machine = StateMachine { applier: applier.clone(), snapshots: snapshots.clone() };
             Raft::new(options.id, raft_config.clone(), network.clone(), log.clone(), state_machine)
@@ -210,7 +213,8 @@ impl Consensus {
             applier,
             log,
             transport,
-            leader_contact: heard,
+            leader_contact: Arc::new(heard),
+            election_max: options.election_max,
             has_lost_quorum: AtomicBool::new(false),
             outages: Mutex::default(),
             agreement,
@@ -231,6 +235,7 @@ impl Consensus {
             batcher,
             backup_work: BackupWork::default(),
             erased_index: AtomicU64::new(0),
+            last_term_length: Mutex::default(),
             recovered,
             shutting_down: ending,
             rolled_back: CancellationToken::new(),
@@ -266,6 +271,8 @@ impl Consensus {
 
         let roster = Arc::new(Roster::new(replica.clone()));
         let leadership = Arc::new(Leadership::new(replica.clone(), roster.clone(), leading));
+        let elections = Arc::new(Elections::new(replica.clone(), roster.clone()));
+        replica.request_tasks.spawn_until_stop("elections", elections.clone().run());
         let reachability = Arc::new(Reachability::new(replica.clone(), roster.clone(), leadership.clone()));
         tasks.spawn_until_stop("reachability", reachability.clone().run());
         let membership = Arc::new(Membership::new(replica.clone(), roster.clone(), leadership.clone()));
@@ -290,6 +297,7 @@ impl Consensus {
             reads,
             roster,
             leadership,
+            elections,
             reachability,
             membership,
             questions,
@@ -418,7 +426,7 @@ impl Consensus {
         self.0.replica.state()
     }
 
-    /// The longest election timeout. If the leader is silent for this long, every member has started an election.
+    /// The longest election timeout. If the leader is silent for this long, every member supports an election.
     #[must_use]
     pub fn election_max(&self) -> Duration {
         self.0.replica.options.election_max
@@ -475,6 +483,10 @@ impl Consensus {
     #[must_use]
     pub fn storage(&self) -> &Storage {
         &self.0.storage
+    }
+
+    pub(super) fn elections(&self) -> &Elections {
+        &self.0.elections
     }
 
     pub(crate) fn reachability(&self) -> &Reachability {

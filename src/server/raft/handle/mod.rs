@@ -13,7 +13,6 @@ pub(super) mod leadership;
 pub(super) mod membership;
 pub(super) mod peers;
 pub(super) mod questions;
-mod reachability;
 pub(super) mod reads;
 pub(super) mod repair;
 pub(super) mod replica;

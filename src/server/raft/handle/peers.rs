@@ -12,7 +12,7 @@ use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Change, Head, Purpose};
 use crate::raft::protocol::transport::{Lane, ResponseStream, TransportError, to_transport_error};
 use crate::raft::protocol::types::{MemberId, Types};
-use crate::raft::protocol::wire::{self, Portable, WireHeartbeatResponse, WireVoteRequest};
+use crate::raft::protocol::wire::{self, Portable, WireHeartbeatResponse};
 use crate::raft::snapshots::spool::Spool;
 use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::state::restored::RestoreTarget;
@@ -21,7 +21,7 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use openraft::Snapshot;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, AppendError, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -53,11 +53,10 @@ impl Responder<'_> {
         }
 
         match call {
-            Call::Vote(vote) => encode_response(&self.answer_vote(vote).await?.to_wire()),
-            Call::PreVote(vote) => {
-                let vote = vote.into_request(None);
-                encode_response(&replica.link.raft.pre_vote(vote).await.map_err(to_transport_error)?.to_wire())
-            }
+            Call::Vote(vote) => encode_response(&consensus.elections().answer_vote(vote).await?.to_wire()),
+            Call::PreVote(vote) => encode_response(
+                &Box::pin(consensus.elections().answer_pre_vote(vote.into_request(None))).await?.to_wire(),
+            ),
             Call::TransferLeader(transfer) => {
                 consensus.leader().record_transfer_offer();
                 encode_response(
@@ -133,13 +132,6 @@ impl Responder<'_> {
         }
     }
 
-    async fn answer_vote(self, request: WireVoteRequest) -> Result<VoteResponse<Types>, TransportError> {
-        let raft = &self.0.replica().link.raft;
-        // Ask Raft directly: its metrics show a vote only once that is flushed.
-        let followed = raft.with_raft_state(|state| *state.vote_ref()).await.ok();
-        raft.vote(request.into_request(followed)).await.map_err(to_transport_error)
-    }
-
     /// Encodes a read index, and releases the commit notice that the follower needs to reach that index.
     fn release_and_encode_index(self, index: &Result<u64, Failure>) -> Result<Bytes, TransportError> {
         self.0.replica().link.commit_notices.release();
@@ -176,12 +168,13 @@ impl Responder<'_> {
             .map(|request| wire::decode::<AppendEntriesRequest<Types>>("peer's append", &request))
             .take_while(move |request| std::future::ready(request.is_ok() && receiver.replica().takes_part_in_raft()))
             .filter_map(|request| std::future::ready(request.ok()));
-        let consensus = self.0.clone();
+        let (contact, mut open_stream) = (self.0.replica().link.leader_contact.clone(), None);
         let answers = self.0.replica().link.raft.stream_append(requests).map(move |answer| {
             let answer = answer.map_err(to_transport_error)?;
             // A conflict also counts as contact with the leader. Only a sender with an older term does not.
             if !matches!(answer, Err(AppendError::HigherVote(_))) {
-                consensus.replica().link.leader_contact.record();
+                contact.record();
+                open_stream.get_or_insert_with(|| contact.track_stream());
             }
             encode_response(&answer.to_wire())
         });

@@ -56,17 +56,28 @@ impl Questions {
     /// # Errors
     /// The handler's error, or an unknown outcome after `timeout` or if the answer was lost.
     pub async fn ask_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
+        retry_until_leader(timeout, RETRY_PAUSE, || self.ask_leader_once(&question, timeout)).await
+    }
+
+    /// Like `ask_leader`, for a question that is harmless to repeat. If the leader is replaced before it answers, the
+    /// next one is asked.
+    pub(crate) async fn ask_newest_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
         let attempt = || async {
-            match self.replica.link.route_to_leader() {
-                Route::Here { .. } => self.answer_as_leader(question.clone(), timeout).await,
-                Route::To(leader) => {
-                    let call = Call::Ask { question: question.clone(), remaining_ms: to_millis(timeout) };
-                    self.replica.link.call_leader(leader, Lane::Control, &call, timeout).await
-                }
-                Route::Nowhere => Err(Failure::not_proposed(Why::NoLeader)),
-            }
+            let answer = self.replica.link.run_until_leader_is_replaced(self.ask_leader_once(&question, timeout)).await;
+            answer.unwrap_or(Err(Failure::not_proposed(Why::NoLeader)))
         };
         retry_until_leader(timeout, RETRY_PAUSE, attempt).await
+    }
+
+    async fn ask_leader_once(&self, question: &Bytes, timeout: Duration) -> Result<Bytes, Failure> {
+        match self.replica.link.route_to_leader() {
+            Route::Here { .. } => self.answer_as_leader(question.clone(), timeout).await,
+            Route::To(leader) => {
+                let call = Call::Ask { question: question.clone(), remaining_ms: to_millis(timeout) };
+                self.replica.link.call_leader(leader, Lane::Control, &call, timeout).await
+            }
+            Route::Nowhere => Err(Failure::not_proposed(Why::NoLeader)),
+        }
     }
 
     /// Asks all other members at the same time. Members that do not answer, or cannot, are left out.

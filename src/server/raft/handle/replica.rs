@@ -13,6 +13,7 @@ use crate::raft::snapshots::Snapshots;
 use crate::telemetry::metrics::Metrics;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -60,6 +61,8 @@ pub(super) struct Replica {
     pub(super) backup_work: BackupWork,
     /// An erasure needs the log up to this index gone, even if another member still needs it.
     pub(super) erased_index: AtomicU64,
+    /// See `Leadership::last_term_length`.
+    pub(super) last_term_length: Mutex<Option<Duration>>,
     pub(super) recovered: watch::Receiver<bool>,
     /// Set at shutdown. From then on it is not a fault if Raft ends.
     pub(super) shutting_down: AtomicBool,
@@ -67,7 +70,7 @@ pub(super) struct Replica {
     pub(super) rolled_back: CancellationToken,
     pub(super) metrics: Metrics,
     pub(super) tasks: TaskSet,
-    /// Runs the batcher and the barriers. Requests are answered until the end, so it outlasts `tasks`.
+    /// Runs the batcher, the barriers and the elections. Requests are answered until the end, so it outlasts `tasks`.
     pub(super) request_tasks: TaskSet,
 }
 

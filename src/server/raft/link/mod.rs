@@ -3,17 +3,18 @@
 pub(super) mod agreement;
 pub(super) mod barrier;
 pub(super) mod commit_notices;
+pub(super) mod leader_contact;
 pub(super) mod network;
 pub(super) mod read_index;
 pub(super) mod send_snapshot;
 pub(super) mod stall;
 pub(super) mod transfer;
 
-use crate::env::Clock;
 use crate::model::log::Command;
 use crate::model::{Failure, Outcome, Why, codec};
 use crate::raft::link::agreement::Agreement;
 use crate::raft::link::commit_notices::CommitNotices;
+use crate::raft::link::leader_contact::LeaderContact;
 use crate::raft::link::stall::TransferLeadership;
 use crate::raft::log::store::LogStore;
 use crate::raft::proposals::answer::ProposalResult;
@@ -35,12 +36,14 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 /// The timeout for asking a member for its wall clock, after which all members are asked again. The first batch of a
 /// term waits for these responses.
 const WALL_CLOCK_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a replaced leader may take to answer a call, after this member has applied its successor's first entry.
+const REPLACED_LEADER_GRACE: Duration = Duration::from_millis(50);
 
 pub(crate) struct Link {
     pub(crate) id: MemberId,
@@ -51,7 +54,8 @@ pub(crate) struct Link {
     pub(crate) applier: Arc<Applier>,
     pub(crate) log: LogStore,
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) leader_contact: LeaderContact,
+    pub(crate) leader_contact: Arc<LeaderContact>,
+    pub(crate) election_max: Duration,
     /// Set while this member leads but no quorum has responded to it within `LeaderContact::timeout`.
     pub(crate) has_lost_quorum: AtomicBool,
     pub(crate) outages: Mutex<Outages>,
@@ -61,35 +65,6 @@ pub(crate) struct Link {
     pub(crate) confirmed_by: Mutex<BTreeSet<MemberId>>,
     #[cfg(feature = "planted-bugs")]
     pub(crate) acceptances: tokio::sync::watch::Sender<()>,
-}
-
-/// Tracks when this member last heard from a leader.
-pub(crate) struct LeaderContact {
-    pub(crate) clock: Arc<dyn Clock>,
-    /// The monotonic time of the last contact in ms, plus one. 0 means never.
-    last_contact_ms: AtomicU64,
-    /// A leader that is silent for this long is considered lost.
-    pub(crate) timeout: Duration,
-}
-
-impl LeaderContact {
-    pub(crate) fn new(clock: Arc<dyn Clock>, patience: Duration) -> Self {
-        Self { clock, last_contact_ms: AtomicU64::new(0), timeout: patience }
-    }
-
-    pub(crate) fn record(&self) {
-        self.last_contact_ms.store(to_millis(self.clock.monotonic()).saturating_add(1), Ordering::Relaxed);
-    }
-
-    /// Returns the time since the last contact, or `None` if there was none.
-    pub(crate) fn elapsed(&self) -> Option<Duration> {
-        let at = self.last_contact_ms.load(Ordering::Relaxed).checked_sub(1)?;
-        Some(self.clock.monotonic().saturating_sub(Duration::from_millis(at)))
-    }
-
-    pub(crate) fn is_recent(&self) -> bool {
-        self.elapsed().is_some_and(|age| age <= self.timeout)
-    }
 }
 
 /// The times in which this member was paused, or led without being able to serve. Moments are monotonic.
@@ -158,6 +133,28 @@ impl Link {
         let question = codec::encode(question).map_err(to_transport_error)?;
         let answer = self.transport.call(peer, lane, question.into(), timeout).await?;
         codec::decode("peer's answer", &answer).map_err(to_transport_error)
+    }
+
+    /// Waits for a call to the current leader. Returns `None` if that leader is replaced and does not answer, because it
+    /// hangs or is cut off. The call may still have taken effect.
+    pub(crate) async fn run_until_leader_is_replaced<T>(&self, call: impl Future<Output = T>) -> Option<T> {
+        let (contact, term) = (&self.leader_contact, self.term());
+        let replaced = async {
+            // A leader that has handed over is healthy and will answer, so wait until an election timeout after it was
+            // last heard.
+            tokio::time::sleep(self.election_max.saturating_sub(contact.elapsed().unwrap_or_default())).await;
+            let mut progress = self.applier.watch_progress();
+            drop(progress.wait_for(|progress| progress.applied.is_some_and(|at| at.term > term)).await);
+            // A long command counts as applied when it starts, and may take longer on the old leader than here.
+            let began = contact.clock.monotonic();
+            self.applier.wait_for_long_commands().await;
+            tokio::time::sleep(REPLACED_LEADER_GRACE + contact.clock.monotonic().saturating_sub(began)).await;
+        };
+        tokio::select! {
+            biased;
+            answer = call => Some(answer),
+            () = replaced => None,
+        }
     }
 
     /// Like `call`, but a call that was never sent fails as not proposed, and one whose response was lost as unknown.
@@ -234,7 +231,10 @@ impl batcher::Log for Link {
         batch: Vec<Forwarded>,
         timeout: Duration,
     ) -> Result<Vec<ProposalResult>, TransportError> {
-        self.call(to, Lane::Append, &Call::Propose(batch), timeout).await
+        let call = Call::Propose(batch);
+        // The batch holds one of very few slots, so all later writes through this member wait for it.
+        let answer = self.run_until_leader_is_replaced(self.call(to, Lane::Append, &call, timeout)).await;
+        answer.unwrap_or_else(|| Err(to_transport_error("the leader was replaced")))
     }
 }
 

@@ -4,6 +4,9 @@
 //! unreachable peer never counts as granting a vote (openraft's default for pre-vote would count it); the appends of
 //! one stream are answered in order, and the responses end when the stream does; a member that has lost entries that
 //! it acknowledged counts as unreachable.
+//!
+//! openraft takes a late response for one to its newest heartbeat, so it may overestimate how recently a quorum answered.
+//! Its own linearizable reads and lease reads must therefore never be used. `read_index` replaces them.
 
 use crate::model::{Fault, codec};
 use crate::raft::link::commit_notices::CommitNotices;
@@ -19,6 +22,8 @@ use crate::storage::mutant::PlantedBug;
 use crate::telemetry::peers::{PeerCalls, PeerMetrics};
 use bytes::Bytes;
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, FuturesUnordered};
 use openraft::alias::SnapshotOf;
 use openraft::base::{BoxFuture as RaftFuture, BoxStream as RaftStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -38,6 +43,10 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// How long a vote or a transfer may take, in multiples of the longest election timeout. The voter has to flush first,
+/// and a late answer does no harm.
+const VOTE_TIMEOUT_FACTOR: u32 = 8;
+
 /// The last entry that a member has acknowledged to this leader.
 type Acknowledged = Arc<Mutex<Option<LogId>>>;
 
@@ -47,6 +56,7 @@ pub(crate) struct Network {
     log: LogStore,
     /// Records the round-trip times of heartbeats.
     metrics: PeerMetrics,
+    election_max: Duration,
     pub(crate) commit_notices: CommitNotices,
     /// By term and member. It outlives a client, because openraft replaces that when the member's details change.
     acknowledged: BTreeMap<(u64, MemberId), Acknowledged>,
@@ -56,11 +66,17 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    pub(crate) fn new(transport: Arc<dyn Transport>, log: LogStore, metrics: PeerMetrics) -> Self {
+    pub(crate) fn new(
+        transport: Arc<dyn Transport>,
+        log: LogStore,
+        metrics: PeerMetrics,
+        election_max: Duration,
+    ) -> Self {
         Self {
             transport,
             log,
             metrics,
+            election_max,
             commit_notices: CommitNotices::default(),
             acknowledged: BTreeMap::new(),
             #[cfg(feature = "planted-bugs")]
@@ -77,6 +93,8 @@ impl Network {
             transport: self.transport.clone(),
             peer: Peer { id, member: member.clone() },
             append_lane,
+            election_max: self.election_max,
+            heartbeats: Mutex::default(),
             acknowledged: self.acknowledged.entry((term, id)).or_default().clone(),
             has_refreshed_snapshot: false,
             call_metrics: self.metrics.calls_to(id),
@@ -107,6 +125,9 @@ pub(crate) struct Client {
     transport: Arc<dyn Transport>,
     peer: Peer,
     append_lane: Lane,
+    election_max: Duration,
+    /// The heartbeats that are not answered yet. The mutex is never locked: it only makes the client `Sync`.
+    heartbeats: Mutex<FuturesUnordered<BoxFuture<'static, AppendResponse>>>,
     acknowledged: Acknowledged,
     /// Whether a fresh snapshot was already written for this member. Once is enough, however fast the log grows.
     has_refreshed_snapshot: bool,
@@ -117,44 +138,72 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    async fn call<T: DeserializeOwned>(&self, call: &Call, timeout: Duration) -> Result<T, RPCError<Types>> {
-        let request = codec::encode(call).map_err(map_codec_error)?;
-        let answer = self.transport.call(self.peer.clone(), Lane::Control, request.into(), timeout);
-        codec::decode("peer's answer", &answer.await.map_err(map_transport_error)?).map_err(map_codec_error)
-    }
-
-    async fn call_and_convert<T: Portable>(&self, call: &Call, option: RPCOption) -> Result<T, RPCError<Types>> {
-        T::from_wire(self.call(call, option.soft_ttl()).await?).map_err(map_codec_error)
-    }
-
-    /// Sends a heartbeat as a single call, because openraft would otherwise open a new stream for each one.
-    async fn send_heartbeat(
+    fn call<T: DeserializeOwned>(
         &self,
-        beat: AppendEntriesRequest<Types>,
+        call: &Call,
         timeout: Duration,
-    ) -> Result<AppendResult<Types>, RPCError<Types>> {
-        let (prev_log_id, begun) = (beat.prev_log_id, Types::now());
-        let answer = self.call(&Call::Heartbeat(beat), timeout).await?;
-        self.call_metrics.round_trip.observe(begun.elapsed().as_secs_f64());
-        match answer {
-            WireHeartbeatResponse::Success | WireHeartbeatResponse::PartialSuccess(_) => Ok(Ok(prev_log_id)),
-            WireHeartbeatResponse::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.into()))),
-            // A heartbeat names the last entry that the member has acknowledged.
-            WireHeartbeatResponse::Conflict => Err(lost_entries_error()),
+    ) -> impl Future<Output = Result<T, RPCError<Types>>> + use<T> {
+        let send = |request: Vec<u8>| self.transport.call(self.peer.clone(), Lane::Control, request.into(), timeout);
+        let sent = codec::encode(call).map(send);
+        async move {
+            let answer = sent.map_err(map_codec_error)?.await.map_err(map_transport_error)?;
+            codec::decode("peer's answer", &answer).map_err(map_codec_error)
         }
     }
 
-    /// For a planted bug: reports each response that accepts its request.
-    #[cfg(feature = "planted-bugs")]
-    fn report_acceptances<'s>(&self, answers: AppendResults<'s>) -> AppendResults<'s> {
-        let acceptances = self.acceptances.clone();
-        Box::pin(answers.inspect(move |answer| {
-            acceptances.send_if_modified(|()| matches!(answer, Ok(Ok(_))));
-        }))
+    async fn call_and_convert<T: Portable>(&self, call: &Call, timeout: Duration) -> Result<T, RPCError<Types>> {
+        T::from_wire(self.call(call, timeout).await?).map_err(map_codec_error)
+    }
+
+    /// Sends a heartbeat, and returns the last response that arrives within `interval`, even one to an earlier heartbeat.
+    ///
+    /// openraft sends the next heartbeat only when this returns. If it waited for a slow response, a long round trip or a
+    /// lost packet would also hold up the heartbeats after it.
+    async fn send_heartbeat(&mut self, beat: AppendEntriesRequest<Types>, interval: Duration) -> AppendResponse {
+        let call = self.start_heartbeat_call(beat);
+        let unanswered = self.heartbeats.get_mut();
+        unanswered.push(call);
+        let mut responses = std::pin::pin!(unanswered.take_until(tokio::time::sleep(interval)));
+        let mut last = None;
+        while let Some(response) = responses.next().await {
+            if response.is_ok() || last.is_none() {
+                last = Some(response);
+            }
+        }
+        last.unwrap_or_else(|| Err(late_heartbeat_error()))
+    }
+
+    /// A heartbeat is a single call, because openraft would otherwise open a new stream for each one.
+    fn start_heartbeat_call(&self, beat: AppendEntriesRequest<Types>) -> BoxFuture<'static, AppendResponse> {
+        let (prev_log_id, begun, timeout) = (beat.prev_log_id, Types::now(), self.election_max);
+        let (call, round_trip) = (self.call(&Call::Heartbeat(beat), timeout), self.call_metrics.round_trip.clone());
+        Box::pin(async move {
+            let answer = call.await?;
+            // After a pause of this process, an old response must not pass for a new one.
+            if begun.elapsed() > timeout {
+                return Err(late_heartbeat_error());
+            }
+            round_trip.observe(begun.elapsed().as_secs_f64());
+            match answer {
+                WireHeartbeatResponse::Success | WireHeartbeatResponse::PartialSuccess(_) => Ok(Ok(prev_log_id)),
+                WireHeartbeatResponse::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.into()))),
+                // A heartbeat names the last entry that the member has acknowledged.
+                WireHeartbeatResponse::Conflict => Err(lost_entries_error()),
+            }
+        })
     }
 }
 
-type AppendResults<'s> = RaftStream<'s, Result<AppendResult<Types>, RPCError<Types>>>;
+/// For a planted bug: reports each response that accepts its request.
+#[cfg(feature = "planted-bugs")]
+fn report_acceptances(acceptances: tokio::sync::watch::Sender<()>, answers: AppendResults<'_>) -> AppendResults<'_> {
+    Box::pin(answers.inspect(move |answer| {
+        acceptances.send_if_modified(|()| matches!(answer, Ok(Ok(_))));
+    }))
+}
+
+type AppendResponse = Result<AppendResult<Types>, RPCError<Types>>;
+type AppendResults<'s> = RaftStream<'s, AppendResponse>;
 
 /// Records an acknowledgement, and turns a conflict with an acknowledged entry into an error. openraft would count such
 /// a conflict as a sign of life.
@@ -168,6 +217,10 @@ fn check_append_result(
         Err(_) => {}
     }
     Ok(result)
+}
+
+fn late_heartbeat_error() -> RPCError<Types> {
+    RPCError::Network(NetworkError::from_string("no heartbeat was answered in time"))
 }
 
 fn lost_entries_error() -> RPCError<Types> {
@@ -192,20 +245,17 @@ impl NetBackoff<Types> for Client {
 }
 
 impl NetVote<Types> for Client {
-    async fn vote(
-        &mut self,
-        rpc: VoteRequest<Types>,
-        option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.call_and_convert(&Call::Vote(rpc.into()), option).await
+    async fn vote(&mut self, rpc: VoteRequest<Types>, _: RPCOption) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.call_and_convert(&Call::Vote(rpc.into()), self.election_max * VOTE_TIMEOUT_FACTOR).await
     }
 
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.call_and_convert(&Call::PreVote(rpc.into()), option).await
+        // A pre-vote needs no flush, and an old grant could start an election that is no longer wanted.
+        self.call_and_convert(&Call::PreVote(rpc.into()), self.election_max).await
     }
 }
 
@@ -213,9 +263,9 @@ impl NetTransferLeader<Types> for Client {
     async fn transfer_leader(
         &mut self,
         req: TransferLeaderRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        self.call_and_convert(&Call::TransferLeader(req), option).await
+        self.call_and_convert(&Call::TransferLeader(req), self.election_max * VOTE_TIMEOUT_FACTOR).await
     }
 }
 
@@ -228,14 +278,20 @@ impl NetStreamAppend<Types> for Client {
     where
         S: futures_util::Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let this = &*self;
-        if this.append_lane == Lane::Control {
+        #[cfg(feature = "planted-bugs")]
+        let acceptances = self.acceptances.clone();
+        if self.append_lane == Lane::Control {
+            let interval = option.hard_ttl();
             let answers: AppendResults<'s> =
-                Box::pin(input.then(move |beat| this.send_heartbeat(beat, option.hard_ttl())));
+                Box::pin(stream::unfold((self, input), move |(this, mut input)| async move {
+                    let response = this.send_heartbeat(input.next().await?, interval).await;
+                    Some((response, (this, input)))
+                }));
             #[cfg(feature = "planted-bugs")]
-            let answers = this.report_acceptances(answers);
+            let answers = report_acceptances(acceptances, answers);
             return Box::pin(std::future::ready(Ok(answers)));
         }
+        let this = &*self;
         #[cfg(feature = "planted-bugs")]
         let (input, sent) = track_sent_appends(input);
         // A request that cannot be encoded ends the request stream, and so the response stream too.
@@ -252,7 +308,7 @@ impl NetStreamAppend<Types> for Client {
             #[cfg(feature = "planted-bugs")]
             let answers = match PlantedBug::AckBeforeQuorum.is_active() {
                 true => ack_appends_on_send(sent, answers),
-                false => this.report_acceptances(answers),
+                false => report_acceptances(acceptances, answers),
             };
             Ok(answers)
         })
@@ -282,7 +338,6 @@ where
 /// For a planted bug: acknowledges appends as soon as they are sent, and discards the peer's real responses.
 #[cfg(feature = "planted-bugs")]
 fn ack_appends_on_send(sent: SentLogIds, answers: AppendResults<'_>) -> AppendResults<'_> {
-    use futures_util::stream;
     let sent = stream::unfold(sent, |mut sent| async move { Some((Some(Ok(Ok(sent.recv().await?))), sent)) });
     let forgotten = answers.map(|answer| answer.err().map(Err));
     Box::pin(stream::select(sent, forgotten).filter_map(std::future::ready))

@@ -21,8 +21,6 @@ use std::time::Duration;
 
 /// How long the leader may take to confirm a read index for this member.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout for asking a member whether it has seen a later term, after which all members are asked again.
-const TERM_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait for the members that were asked first before also asking the rest.
 const HEDGE_DELAY: Duration = Duration::from_millis(5);
 /// How many times to fall back to `ReadIndex` before trying `ReadIndexFor` again. A leader that fails to answer
@@ -133,7 +131,7 @@ impl Link {
     }
 
     async fn confirm_term_with_peer(&self, peer: Peer, term: u64) -> (MemberId, Result<bool, TransportError>) {
-        (peer.id, self.call(peer, Lane::Control, &Call::IsLatestTerm(term), TERM_CHECK_TIMEOUT).await)
+        (peer.id, self.call(peer, Lane::Control, &Call::IsLatestTerm(term), self.election_max).await)
     }
 }
 
@@ -177,7 +175,8 @@ impl FollowerReadIndex {
                 Call::ReadIndex { remaining_ms }
             }
         };
-        let answer = self.link.call::<Result<u64, Failure>>(leader, Lane::Control, &question, READ_INDEX_TIMEOUT).await;
+        let call = self.link.call::<Result<u64, Failure>>(leader, Lane::Control, &question, READ_INDEX_TIMEOUT);
+        let answer = self.link.run_until_leader_is_replaced(call).await.ok_or_else(no_leader_error)?;
         // The leader may run a release that does not know `ReadIndexFor`. Without the fallback, every linearizable read
         // on this member would then fail.
         if let Err(TransportError::Failed(_)) = answer {

@@ -17,8 +17,8 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many times the watchdog checks the disk within the stall threshold.
-const CHECKS_PER_THRESHOLD: u32 = 10;
+/// How many times the watchdog checks the disk within the stall threshold. By default, that is at each heartbeat.
+const CHECKS_PER_THRESHOLD: u32 = 12;
 /// The shortest interval between two checks.
 const TICK_MIN: Duration = Duration::from_millis(10);
 

@@ -59,13 +59,14 @@ impl Link {
         let (heir_at, mut passed) = (Peer { id: heir, member }, TransferOutcome::Declined);
         let (term, mut server) = (self.term(), self.raft.server_metrics());
 
+        let mut give_up = pin!(tokio::time::sleep(patience));
         for _ in 0..TRANSFER_ATTEMPTS {
-            let mut round = pin!(tokio::time::sleep(patience / TRANSFER_ATTEMPTS));
+            let round = tokio::time::sleep(patience / TRANSFER_ATTEMPTS);
             // Ask first, because a leader that has started a transfer accepts no more writes in its term, even if the
-            // target never takes over.
+            // target never takes over. A distant target may take longer than a round to answer.
             let willing = tokio::select! {
                 willing = self.call(heir_at.clone(), Lane::Control, &Call::WouldLead, patience) => willing,
-                () = &mut round => continue,
+                () = &mut give_up => break,
             };
             match willing {
                 Ok(true) => {}
@@ -88,12 +89,13 @@ impl Link {
             }
         }
 
-        if passed == TransferOutcome::Declined || (self.is_leader() && self.term() == term) {
+        if passed == TransferOutcome::Declined {
             return passed;
         }
         match self.wait_for_leader_after(term, patience).await {
             // The target did not take over, and this member was elected again.
             Some(leader) if leader == self.id => TransferOutcome::Incomplete,
+            None if self.is_leader() && self.term() == term => TransferOutcome::Incomplete,
             _ => TransferOutcome::SteppedDown,
         }
     }

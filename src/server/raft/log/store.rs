@@ -47,8 +47,9 @@ impl LogStore {
     /// # Errors
     /// A fault if the recovered log cannot be read or is inconsistent.
     pub(crate) fn new(wal: Wal, recovered: &Recovered) -> Result<Self, Fault> {
+        // A member starts without a leader. Otherwise it would wait out the lease of one that may have stopped too.
         let vote = match &recovered.vote {
-            Some(bytes) => Some(wire::decode("vote", bytes)?),
+            Some(bytes) => Some(Vote { committed: false, ..wire::decode("vote", bytes)? }),
             None => None,
         };
         let committed = decode_position(recovered.committed.as_deref())?;
@@ -240,11 +241,15 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let bytes = wire::encode(vote).map_err(to_io_error)?;
-        let (done, wait) = new_flush_waiter();
-        self.wal.save_vote(bytes.into(), done);
-        wait.await?;
-        // Only a durable vote may be visible, because a crash would take back any other.
+        // openraft saves a vote again, as `committed`, when its candidate has won. `LogStore::new` clears that flag, so it
+        // needs no flush, which on a slow disk would use up the new leader's lease.
+        if self.state.lock().vote.is_none_or(|saved| saved.leader_id != vote.leader_id) {
+            let bytes = wire::encode(vote).map_err(to_io_error)?;
+            let (done, wait) = new_flush_waiter();
+            self.wal.save_vote(bytes.into(), done);
+            wait.await?;
+        }
+        // The term and the candidate may be visible only once they are durable, because a crash would take them back.
         self.state.lock().vote = Some(*vote);
         Ok(())
     }

@@ -61,6 +61,12 @@ pub trait Transport: Debug + Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<ResponseStream, TransportError>>;
 
+    /// Dials the peer once, and returns whether its host refused the connection. Not part of the supported API.
+    #[doc(hidden)]
+    fn is_port_closed(&self, _peer: Peer) -> BoxFuture<'static, bool> {
+        Box::pin(std::future::ready(false))
+    }
+
     /// Whether a leader has refused a call because this member was removed from the cluster.
     fn was_removed(&self) -> bool {
         false

@@ -64,6 +64,8 @@ pub(crate) fn build_raft_config(options: &Options) -> Result<Arc<Config>, Fault>
         // openraft must do neither by itself.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
+        // `handle::leadership::elections` decides when to stand.
+        enable_elect: false,
         enable_pre_vote: Some(true),
         // A restarted leader must win a new election, because it knows neither its lease nor what other members have
         // seen.

@@ -671,10 +671,6 @@ async fn leader_resumes_writes_after_a_failed_transfer() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
-    // Only member 1 may start an election by itself.
-    for id in 2..=3 {
-        cluster.nodes[&id].consensus.raft().runtime_config().elect(false);
-    }
     *cluster.net.transfers_to_drop.lock() = usize::MAX;
     let term = first.consensus.state().term;
     let moved = first.consensus.membership().change(Change::Lead { to: Some(3) }, LONG).await;

@@ -54,7 +54,8 @@ async fn conflict_with_an_acknowledged_entry_is_an_error_for_the_rest_of_the_ter
     let (wal, recovered) = open_wal(&SimDisk::new(), &Arc::default(), Threading::Own);
     let mut log = LogStore::new(wal, &recovered).unwrap();
     let response = Arc::new(FixedResponse(Mutex::new(Ok(Some(log_id_at(5))))));
-    let (mut network, member) = (Network::new(response.clone(), log.clone(), PeerMetrics::default()), build_member(2));
+    let (mut network, member) =
+        (Network::new(response.clone(), log.clone(), PeerMetrics::default(), LONG), build_member(2));
     assert!(!is_unreachable(network.new_client(2, &member).await).await);
 
     *response.0.lock() = Err(AppendError::Conflict { log_id: log_id_at(5), hint: None });

@@ -198,7 +198,7 @@ impl Leases<'_> {
         let renew = |(caller, id): &(Caller, LeaseId)| {
             let lease = view.lease(*id)?;
             view.require_access(caller, &Command::LeaseRenew { id: *id }).ok()?;
-            let renewed = parts.lessor.renew(self.core.namespace.id, *id, lease.ttl_ms);
+            let renewed = parts.lessor.renew(self.core.namespace.id, &lease);
             matches!(renewed, LessorReply::Known(Renewal::Renewed)).then_some(lease.ttl_ms)
         };
         let renewed: Vec<Option<u64>> = asked.iter().map(renew).collect();
@@ -230,7 +230,7 @@ impl Leases<'_> {
         let view = self.core.view();
         let Some(lease) = view.lease(id) else { return Err(Rejection::LeaseNotFound(id).into()) };
         view.require_access(&context.caller, &Command::LeaseRenew { id })?;
-        match self.core.parts().lessor.renew(namespace, id, lease.ttl_ms) {
+        match self.core.parts().lessor.renew(namespace, &lease) {
             // A long command is being applied and may revoke this lease, so the answer waits for it. Each attempt keeps
             // the lease alive.
             _ if is_behind => {

@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::time::Duration;
 
-/// A deadline in ms, packed with three flags in the low bits.
+/// A deadline in ms, packed with four flags in the low bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Entry(u64);
 
@@ -20,7 +20,9 @@ const EXPIRING: u64 = 1;
 const CHECKPOINTED: u64 = 2;
 /// The lease was extended after an outage, and has not been renewed since.
 const EXTENDED: u64 = 4;
-const FLAG_BITS: u32 = 3;
+/// The lease was loaded when this term began, and has not been renewed since.
+const INHERITED: u64 = 8;
+const FLAG_BITS: u32 = 4;
 
 impl Entry {
     fn from_deadline(deadline_ms: u64) -> Self {
@@ -114,6 +116,17 @@ impl Deadlines {
         }
     }
 
+    /// Like `start_lease`, for a lease that was granted before this term.
+    pub(super) fn inherit_lease(&mut self, id: LeaseId, left_ms: u64, checkpointed: bool, now: Duration) {
+        self.start_lease(id, left_ms, checkpointed, now);
+        self.entries.entry(id).and_modify(|entry| entry.set_flag(INHERITED));
+    }
+
+    /// Whether the lease's holder has shown no sign of life in this term.
+    pub(super) fn is_inherited(&self, id: LeaseId) -> bool {
+        self.entries.get(&id).is_some_and(|entry| entry.has_flag(INHERITED))
+    }
+
     /// Gives a lease `left_ms` from the `end` of an outage, as a new leader would. Until it is renewed, later outages add
     /// only the time that was `lost`, or frequent short ones would keep a dead holder's lease for ever.
     pub(super) fn extend_lease(&mut self, id: LeaseId, left_ms: u64, end: Duration, lost: Duration) {
@@ -124,7 +137,8 @@ impl Deadlines {
         }
         if deadline_ms > entry.deadline_ms() {
             // The flags stay, because a checkpoint may be on its way into the log.
-            entry.0 = Entry::from_deadline(deadline_ms).0 | (entry.0 & (EXPIRING | CHECKPOINTED)) | EXTENDED;
+            entry.0 =
+                Entry::from_deadline(deadline_ms).0 | (entry.0 & (EXPIRING | CHECKPOINTED | INHERITED)) | EXTENDED;
         }
     }
 

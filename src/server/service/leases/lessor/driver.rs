@@ -1,13 +1,14 @@
-//! The lessor's only task. It wakes at the earliest deadline, expires due leases, and checkpoints long ones.
+//! The lessor's only task. It wakes at the earliest deadline, expires due leases, and logs checkpoints.
 //!
 //! Invariants: before an expiry is proposed, leadership is confirmed by a round that began after the deadlines passed,
 //! so a member that was stalled rechecks first; a proposal carries the term, and each lease's generation from a view
 //! whose changes the lessor has all seen, so apply skips leases that were restarted; proposals go one at a time per
 //! namespace and have a bounded size, so a storm of expiries blocks nothing else.
 
+use super::checkpoints::CheckpointPlan;
 use super::core::{Deadlines, DueLease};
 use super::{CHUNK_LEASES, DeadlinesByNamespace, Lessor, LessorReply, count_leases};
-use crate::machine::View;
+use crate::machine::{FEATURE_LEVEL_0_6, View};
 use crate::model::log::{Command, Outcome, Proposal, Reply};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
@@ -22,11 +23,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
 
-/// Leases with a longer TTL are checkpointed. After a leader change, a lease may outlive its deadline by up to this
-/// much, which covers `CHECKPOINT_INTERVAL` plus `CHECKPOINT_GAIN_MIN_MS`.
-const CHECKPOINT_TTL_MS: u64 = 60_000;
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(20);
-const CHECKPOINT_GAIN_MIN_MS: u64 = 30_000;
 /// How long a proposal or a leadership check may take before it is retried.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
@@ -67,23 +63,29 @@ struct Driver {
 impl Driver {
     /// Tracks and expires leases for one term. Never returns.
     async fn run_as_leader(&self, term: u64) {
-        loop {
+        let leases = loop {
             self.lessor.begin_loading();
             let cores = self.load_all_deadlines();
-            tracing::debug!(term, leases = count_leases(&cores), "loaded lease deadlines");
+            let leases = count_leases(&cores);
+            tracing::debug!(term, leases, "loaded lease deadlines");
             if self.lessor.finish_loading(term, cores) {
-                break;
+                break leases;
             }
             tokio::task::yield_now().await;
-        }
-        let mut sweep_at = self.now() + CHECKPOINT_INTERVAL;
+        };
+        // A leader of an older release can overlook a checkpoint from just before its election.
+        let mut plan = if self.consensus.reader().view().feature_level() >= FEATURE_LEVEL_0_6 {
+            CheckpointPlan::new(self.now(), self.consensus.leader().last_term_length(), leases)
+        } else {
+            CheckpointPlan::for_long_leases_only(self.now())
+        };
         let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         loop {
-            self.sleep_until_next_deadline(sweep_at).await;
+            self.sleep_until_next_deadline(plan.next_sweep).await;
             let ended = match self.expire_due_leases(term).await {
-                Ok(()) if self.now() >= sweep_at => {
-                    sweep_at = self.now() + CHECKPOINT_INTERVAL;
-                    self.checkpoint_long_leases(term).await
+                Ok(()) if self.now() >= plan.next_sweep => {
+                    plan.begin_sweep(self.now());
+                    self.checkpoint_leases(term, &plan).await
                 }
                 ended => ended,
             };
@@ -221,17 +223,22 @@ impl Driver {
         }
     }
 
-    /// Checkpoints the remaining time of long leases for which the log records far more.
-    async fn checkpoint_long_leases(&self, term: u64) -> Result<(), Failure> {
+    async fn checkpoint_leases(&self, term: u64, plan: &CheckpointPlan) -> Result<(), Failure> {
         // Run them concurrently, so that they share the rounds that confirm leadership.
         for together in self.lessor.list_namespaces().chunks(CONCURRENT_NAMESPACES) {
-            let swept = join_all(together.iter().map(|namespace| self.checkpoint_namespace(term, *namespace))).await;
+            let swept =
+                join_all(together.iter().map(|namespace| self.checkpoint_namespace(term, *namespace, plan))).await;
             swept.into_iter().collect::<Result<(), Failure>>()?;
         }
         Ok(())
     }
 
-    async fn checkpoint_namespace(&self, term: u64, namespace: NamespaceId) -> Result<(), Failure> {
+    async fn checkpoint_namespace(
+        &self,
+        term: u64,
+        namespace: NamespaceId,
+        plan: &CheckpointPlan,
+    ) -> Result<(), Failure> {
         let mut from: LeaseId = 0;
         loop {
             let Some(view) = self.take_confirmed_view(namespace).await? else { return Ok(()) };
@@ -239,10 +246,8 @@ impl Driver {
             let Some(next) = chunk.last().and_then(|last| last.id.checked_add(1)) else { return Ok(()) };
             from = next;
             let told = self.lessor.with_deadlines(namespace, |core, now| {
-                let long = chunk.iter().filter(|lease| lease.ttl_ms > CHECKPOINT_TTL_MS);
-                let checkpoints = long.filter_map(|lease| {
-                    let logged_ms = lease.checkpoint_ms.unwrap_or(lease.ttl_ms);
-                    let remaining_ms = core.checkpoint(lease.id, logged_ms, CHECKPOINT_GAIN_MIN_MS, now)?;
+                let checkpoints = chunk.iter().filter_map(|lease| {
+                    let remaining_ms = plan.checkpoint_lease(core, lease, now)?;
                     let start = LeaseStart { id: lease.id, generation: lease.generation };
                     Some(LeaseRemaining { start, remaining_ms })
                 });

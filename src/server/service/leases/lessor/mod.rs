@@ -7,6 +7,7 @@
 //! renewal is stored only here, so the caller must confirm leadership first (`Leases::keep_alive`). On a follower the
 //! lessor sleeps and holds nothing.
 
+mod checkpoints;
 mod core;
 mod driver;
 #[cfg(test)]
@@ -143,8 +144,13 @@ impl Lessor {
         }
     }
 
-    pub(in crate::service) fn renew(&self, namespace: NamespaceId, id: LeaseId, ttl_ms: u64) -> LessorReply<Renewal> {
-        self.with_deadlines(namespace, |core, now| core.renew(id, ttl_ms, now))
+    /// Renews a lease from a view that was taken after confirming leadership. Only that view is sure to show the last
+    /// leader's checkpoints, because the deadlines may be loaded before those are applied.
+    pub(in crate::service) fn renew(&self, namespace: NamespaceId, lease: &LeaseInfo) -> LessorReply<Renewal> {
+        self.with_deadlines(namespace, |core, now| match core.renew(lease.id, lease.ttl_ms, now) {
+            Renewal::Renewed if lease.checkpoint_ms.is_some() => Renewal::MustLog,
+            renewal => renewal,
+        })
     }
 
     /// Returns a lease's remaining time. `Known(None)` means that there is no such lease.
@@ -173,7 +179,7 @@ impl Lessor {
             for lease in &chunk {
                 let left_ms = find_logged_ms(lease);
                 let left_ms = if PlantedBug::NewLeaderCutsLeases.is_active() { left_ms / 4 } else { left_ms };
-                core.start_lease(lease.id, left_ms, lease.checkpoint_ms.is_some(), now);
+                core.inherit_lease(lease.id, left_ms, lease.checkpoint_ms.is_some(), now);
             }
         }
         core

@@ -1,4 +1,4 @@
-//! Makes a running member's system calls fail, using strace's fault injection.
+//! Makes a running member's system calls fail or take longer, using strace's fault injection.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -8,7 +8,7 @@ const DETACH_WITHIN: Duration = Duration::from_secs(2);
 
 /// An attached strace; detached when dropped.
 #[derive(Debug)]
-pub(crate) struct Injection {
+pub struct Injection {
     child: Child,
     log: PathBuf,
 }
@@ -16,7 +16,7 @@ pub(crate) struct Injection {
 impl Injection {
     /// Attaches strace. `fault` is the argument of its `inject=`, such as `fdatasync:error=EIO`. The error says why
     /// injection is not possible on this machine.
-    pub(crate) fn attach(pid: u32, fault: &str, scratch: &Path) -> Result<Self, String> {
+    pub fn attach(pid: u32, fault: &str, scratch: &Path) -> Result<Self, String> {
         let log = scratch.join("strace.log");
         let calls = fault.split(':').next().unwrap_or(fault);
         let child = Command::new("strace")
@@ -36,25 +36,29 @@ impl Injection {
     }
 
     fn wait_until_attached(&mut self, pid: u32) -> Result<(), String> {
-        super::eventually_blocking("strace is attached to every thread, or gives up", Duration::from_secs(10), || {
-            if self.child.try_wait().is_ok_and(|status| status.is_some()) {
-                use std::io::Read;
-                let mut problem = String::new();
-                self.child.stderr.as_mut()?.read_to_string(&mut problem).ok()?;
-                return Some(Err(format!("strace cannot attach: {}", problem.trim())));
-            }
-            let mut tasks = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?;
-            let traced = |task: std::io::Result<std::fs::DirEntry>| {
-                let status = std::fs::read_to_string(task.ok()?.path().join("status")).ok()?;
-                let tracer = status.lines().find_map(|line| line.strip_prefix("TracerPid:"))?.trim();
-                (tracer != "0").then_some(())
-            };
-            tasks.all(|task| traced(task).is_some()).then_some(Ok(()))
-        })
+        crate::wait::eventually_blocking(
+            "strace is attached to every thread, or gives up",
+            Duration::from_secs(10),
+            || {
+                if self.child.try_wait().is_ok_and(|status| status.is_some()) {
+                    use std::io::Read;
+                    let mut problem = String::new();
+                    self.child.stderr.as_mut()?.read_to_string(&mut problem).ok()?;
+                    return Some(Err(format!("strace cannot attach: {}", problem.trim())));
+                }
+                let mut tasks = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?;
+                let traced = |task: std::io::Result<std::fs::DirEntry>| {
+                    let status = std::fs::read_to_string(task.ok()?.path().join("status")).ok()?;
+                    let tracer = status.lines().find_map(|line| line.strip_prefix("TracerPid:"))?.trim();
+                    (tracer != "0").then_some(())
+                };
+                tasks.all(|task| traced(task).is_some()).then_some(Ok(()))
+            },
+        )
     }
 
     /// How many calls were made to fail.
-    pub(crate) fn injected_count(&self) -> usize {
+    pub fn injected_count(&self) -> usize {
         std::fs::read_to_string(&self.log).unwrap_or_default().matches("(INJECTED)").count()
     }
 }

@@ -1,5 +1,8 @@
 //! Tracks the current leader, and transfers leadership to a named voter or to the most up-to-date one.
 
+pub(super) mod elections;
+pub(super) mod reachability;
+
 use crate::env::start_aligned_interval;
 use crate::model::{Failure, Fault, Why};
 use crate::raft::handle::replica::Replica;
@@ -113,6 +116,11 @@ impl Leadership {
         *outages
     }
 
+    /// For how long this member was in contact with the leader before the current one. `None` if it has known no other.
+    pub(crate) fn last_term_length(&self) -> Option<Duration> {
+        *self.replica.last_term_length.lock()
+    }
+
     pub(super) fn record_transfer_offer(&self) {
         self.offered.store(true, Ordering::Relaxed);
     }
@@ -180,20 +188,32 @@ impl Leadership {
     }
 }
 
+/// The time in which this member was in contact with the leader of a term.
+struct ServedTerm {
+    term: u64,
+    since: Duration,
+    until: Duration,
+}
+
 /// Publishes the term in which this member leads, keeps the leadership metrics, and ends the process if Raft ends
 /// before shutdown.
 pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sender<Option<u64>>, fatal: Fatal) {
     let (link, metrics) = (&replica.link, &replica.metrics);
     let mut server = link.raft.server_metrics();
     let (mut known, mut leads_since) = (None, None);
+    let mut served: Option<ServedTerm> = None;
     let mut looks = start_aligned_interval(replica.options.heartbeat);
     loop {
         let (leader, leads, term) = {
             let server = server.borrow_watched();
             (server.current_leader, server.state == ServerState::Leader, server.vote.leader_id().term)
         };
-        let term = leads.then_some(term);
-        lead.send_if_modified(|leading| std::mem::replace(leading, term) != term);
+        // The lessor reads this as soon as it learns that this member leads.
+        if let Some(ended) = served.take_if(|served| served.term != term) {
+            *replica.last_term_length.lock() = Some(ended.until - ended.since);
+        }
+        let led_term = leads.then_some(term);
+        lead.send_if_modified(|leading| std::mem::replace(leading, led_term) != led_term);
 
         let now = link.leader_contact.clock.monotonic();
         leads_since = if leads { leads_since.or(Some(now)) } else { None };
@@ -206,9 +226,12 @@ pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sende
             None => link.leader_contact.is_recent(),
         };
         link.has_lost_quorum.store(leads && !heard, Ordering::Relaxed);
-        let is_unable = leads && (!heard || replica.ensure_ready().is_err());
+        let is_unable = leads && (!heard || replica.ensure_writable().is_err());
         link.outages.lock().record_check(now, is_unable, link.leader_contact.timeout);
 
+        if leader.is_some() && heard {
+            served.get_or_insert(ServedTerm { term, since: now, until: now }).until = now;
+        }
         metrics.has_leader.set(i64::from(leader.is_some() && heard));
         metrics.is_leader.set(i64::from(leads && heard));
         if leader.is_some() && leader != known {

@@ -1,0 +1,221 @@
+//! Checks progress around a change of leader, also with slow flushes and long round trips.
+//!
+//! Each seed has two faults. The first must depose nobody. The second replaces the leader, and every healthy member must
+//! then take writes again within a bound that follows from the run's disks and network.
+
+use super::client::Client;
+use super::net::{CallOutcome, Firewall, MemberHandles};
+use super::rng::Rng;
+use super::swarm::RunParameters;
+use super::world::{Report, World};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tenure::model::{Caller, Command, Proposal, Txn};
+use tenure::raft::MemberId;
+use tenure::service::FEATURE_LEVEL_MAX;
+
+/// Longer than every bound, so that a write that waits for the old leader is noticed.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
+const SETUP_TIMEOUT_US: u64 = 30_000_000;
+const DEAD_LEASE: i64 = 1;
+
+#[derive(Debug, Clone, Copy)]
+enum Nuisance {
+    FollowerStalls,
+    /// The connections between the leader and one follower are closed, and new ones refused.
+    LinkIsRejected,
+    LeadersProxyRestarts,
+    AllProxiesRestart,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Loss {
+    Killed,
+    Paused,
+    Isolated,
+    AllRestart,
+    /// Leadership is transferred again and again, while a lease's holder is dead.
+    Churn,
+}
+
+struct Run {
+    world: World,
+    rng: Rng,
+    /// For each member, when its last acknowledged write was sent.
+    written_us: Arc<Mutex<BTreeMap<MemberId, u64>>>,
+}
+
+pub(crate) fn run_seed(seed: u64) -> Report {
+    let mut rng = Rng::new(!seed);
+    let flush_us = *rng.pick(&[2_000, 2_000, 250_000, 500_000]).unwrap();
+    let one_way_us = *rng.pick(&[500, 500, 75_000, 150_000]).unwrap();
+    let world = World::start(seed, |swarm| RunParameters {
+        sync_us: (flush_us * 9 / 10, flush_us),
+        delay_us: (one_way_us * 9 / 10, one_way_us),
+        loss_rate: 0,
+        response_loss_rate: 0,
+        ..swarm
+    });
+    world.trace().record(format!("{} members, flush {flush_us} us, one way {one_way_us} us", world.swarm().members));
+    let mut run = Run { world, rng, written_us: Arc::default() };
+    run.commit(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_MAX });
+    let term = run.highest_term();
+    // Without writes, only heartbeats keep the leader in place.
+    run.pass_time(1_500_000);
+    run.start_clients();
+    run.cause_nuisance();
+    if run.highest_term() != term {
+        run.world.record_violation("stability: a healthy leader was replaced".to_owned());
+    }
+    run.replace_leader();
+    run.world.finish(seed, 2)
+}
+
+async fn propose(client: &Client, member: MemberId, command: Command) -> bool {
+    let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+    let write =
+        move |home: MemberHandles| async move { home.consensus.propose(&proposal, WRITE_TIMEOUT).await.is_ok() };
+    let outcome = client.net.call_member(member, WRITE_TIMEOUT, move |home| Box::pin(write(home))).await;
+    matches!(outcome, CallOutcome::Response(true))
+}
+
+impl Run {
+    fn commit(&mut self, command: Command) {
+        let (client, (done, mut is_done)) = (self.world.new_client("setup"), tokio::sync::oneshot::channel());
+        self.world.spawn_client(Box::pin(async move {
+            while !propose(&client, 1, command.clone()).await {}
+            done.send(()).ok();
+        }));
+        self.world.run_until("a command is committed", SETUP_TIMEOUT_US, |_| is_done.try_recv().is_ok());
+    }
+
+    /// Starts a writer on each member, and lease holders, whose leases must not end early.
+    fn start_clients(&mut self) {
+        for member in self.world.running_members() {
+            let (mut client, written_us) = (self.world.new_client("writer"), self.written_us.clone());
+            self.world.spawn_client(Box::pin(async move {
+                loop {
+                    let sent_us = client.net.now_us();
+                    if propose(&client, member, Command::Txn(Txn::default())).await {
+                        written_us.lock().insert(member, sent_us);
+                    }
+                    client.sleep_randomly(50, 100).await;
+                }
+            }));
+            let holder = self.world.new_client(&format!("l{member}"));
+            self.world.spawn_client(Box::pin(holder.run_lease_workload()));
+        }
+    }
+
+    fn list_handles(&self) -> Vec<MemberHandles> {
+        self.world.running_members().into_iter().filter_map(|id| self.world.net().member_handles(id)).collect()
+    }
+
+    fn highest_term(&self) -> Option<u64> {
+        self.list_handles().iter().map(|home| home.consensus.leader().term_and_leader().0).max()
+    }
+
+    fn pass_time(&mut self, duration_us: u64) {
+        let until_us = self.world.now_us() + duration_us;
+        self.world.run_until("time passes", u64::MAX / 2, |world| world.now_us() >= until_us);
+    }
+
+    fn list_followers(&self, leader: MemberId) -> Vec<MemberId> {
+        self.world.unremoved_members().into_iter().filter(|id| *id != leader).collect()
+    }
+
+    /// The time for an election and the first writes after it, once the leader is known to be lost.
+    fn recovery_us(&self) -> u64 {
+        let RunParameters { sync_us, delay_us, tick_us, .. } = self.world.swarm();
+        200_000 + 8 * sync_us.1 + 22 * (delay_us.1 + tick_us)
+    }
+
+    fn expect_writes(&mut self, members: &[MemberId], within_us: u64) {
+        let (since_us, written_us) = (self.world.now_us(), self.written_us.clone());
+        self.world.run_until(&format!("writes through {members:?} in {} ms", within_us / 1000), within_us, |_| {
+            members.iter().all(|id| written_us.lock().get(id).is_some_and(|sent_us| *sent_us > since_us))
+        });
+    }
+
+    fn cause_nuisance(&mut self) {
+        use Nuisance::*;
+        let Some(leader) = self.world.leader() else { return self.world.record_violation("no leader".to_owned()) };
+        let (all, followers) = (self.world.running_members(), self.list_followers(leader));
+        let follower = *self.rng.pick(&followers).unwrap();
+        let nuisance =
+            *self.rng.pick(&[FollowerStalls, LinkIsRejected, LeadersProxyRestarts, AllProxiesRestart]).unwrap();
+        self.world.trace().record(format!("{} ms: {nuisance:?}, leader {leader}", self.world.now_us() / 1000));
+        match nuisance {
+            FollowerStalls => {
+                for _ in 0..4 {
+                    let stall_us = self.rng.between(700_000, 1_500_000);
+                    self.world.pause(follower, self.world.now_us() + stall_us);
+                    self.pass_time(stall_us + 100_000);
+                }
+            }
+            LinkIsRejected => self.reject(&[(leader, follower), (follower, leader)], 1_000_000),
+            LeadersProxyRestarts => self.reject(&Vec::from_iter(followers.iter().map(|id| (*id, leader))), 1_000_000),
+            AllProxiesRestart => {
+                self.reject(&Vec::from_iter(all.iter().flat_map(|from| all.iter().map(|to| (*from, *to)))), 200_000);
+            }
+        }
+        self.pass_time(1_000_000);
+        self.expect_writes(&all, self.recovery_us());
+    }
+
+    fn reject(&mut self, calls: &[(MemberId, MemberId)], duration_us: u64) {
+        calls.iter().for_each(|(from, to)| self.world.net().set_firewall(*from, *to, Some(Firewall::Reject)));
+        self.pass_time(duration_us);
+        calls.iter().for_each(|(from, to)| self.world.net().set_firewall(*from, *to, None));
+    }
+
+    fn replace_leader(&mut self) {
+        use Loss::*;
+        const SILENCE_US: u64 = 900_000;
+        let Some(leader) = self.world.leader() else { return };
+        let (followers, loss) =
+            (self.list_followers(leader), *self.rng.pick(&[Killed, Paused, Isolated, AllRestart, Churn]).unwrap());
+        self.world.trace().record(format!("{} ms: {loss:?}, leader {leader}", self.world.now_us() / 1000));
+        let detection_us = match loss {
+            Killed => {
+                self.world.kill(leader, None, u64::MAX);
+                0
+            }
+            Paused => {
+                self.world.pause(leader, u64::MAX);
+                SILENCE_US
+            }
+            Isolated => {
+                for follower in &followers {
+                    self.world.net().cut_link(leader, *follower);
+                    self.world.net().cut_link(*follower, leader);
+                }
+                SILENCE_US
+            }
+            AllRestart => {
+                self.world.running_members().into_iter().for_each(|id| self.world.kill(id, None, 0));
+                0
+            }
+            Churn => return self.expect_dead_lease_to_end(),
+        };
+        self.expect_writes(&followers, detection_us + self.recovery_us());
+    }
+
+    fn expect_dead_lease_to_end(&mut self) {
+        const TERMS_PER_TTL: u64 = 3;
+        let term_us = self.recovery_us().max(700_000);
+        self.commit(Command::LeaseGrant { id: DEAD_LEASE, ttl_ms: TERMS_PER_TTL * term_us / 1000 });
+        for _ in 0..5 * TERMS_PER_TTL {
+            if let Some(home) = self.world.leader().and_then(|id| self.world.net().member_handles(id)) {
+                home.runtime.clone().spawn(async move { home.consensus.leader().transfer().await });
+            }
+            self.pass_time(term_us);
+            if self.list_handles().iter().all(|home| home.consensus.reader().view().lease(DEAD_LEASE).is_none()) {
+                return;
+            }
+        }
+        self.world.record_violation("leases: changes of leader kept a dead holder's lease for five TTLs".to_owned());
+    }
+}
