@@ -39,9 +39,9 @@ pub(in crate::node) fn load_or_generate_key(data_dir: &Path) -> Result<Arc<Membe
 /// The peer information that a member received when it entered its cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::node) struct Met {
-    /// The hashes of the other members' keys.
+    /// The hashes of the other members' keys. After an adoption, the founder's is the last.
     pub(in crate::node) members: Vec<u128>,
-    /// The endorsements that prove this member's membership to others.
+    /// The endorsements that prove this member's membership to others. An adopted member has none.
     pub(in crate::node) introduction: String,
 }
 

@@ -9,7 +9,7 @@
 //! With `--bootstrap-expect`, members that see different peers can each become a founder. So a founder looks at all
 //! members again after it has saved its id, and gives that id up for good if it sees another. Of two founders that can
 //! find each other, at least one does. An adopted member starts Raft only once its cluster has started, and is free
-//! again if its founder gives up.
+//! again if its founder gives up, or if it finds another cluster running.
 
 use super::client::{DiscoveredMember, FormingClient, PeerResponse};
 use super::discovery::{Discovery, discover_members, list_known_urls};
@@ -22,6 +22,7 @@ use crate::node::data_dir::member_key::Met;
 use crate::node::error::{NodeError, setting_error};
 use crate::node::recovery::restore_forming::{JoinOutcome, try_join_restored_cluster};
 use crate::raft::{Member, MemberId};
+use crate::storage::wal::Recovered;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -35,18 +36,23 @@ pub(in crate::node) struct FormedCluster {
     pub(in crate::node) members: Option<BTreeMap<MemberId, Member>>,
 }
 
+const NEVER_STARTED_HINT: &str =
+    "If this lasts and the cluster has never served, stop its members, empty their data directories, and start again";
+
 /// Waits until this member belongs to a cluster. Returns at once if it already has a log.
 pub(in crate::node) async fn form_or_join_cluster(
     forming: &Forming,
-    has_log: bool,
+    stored: &Recovered,
     reception: &JoinHandler,
     asker: &FormingClient,
 ) -> Result<FormedCluster, NodeError> {
     let identity = reception.identity();
     // A member that was adopted or has joined gets its log from the leader. A founder without a log still has to
-    // initialise Raft, so its cluster id alone does not count. With --bootstrap-expect, the founder may have given up.
-    let awaits_log = identity.cluster_id != 0 && !identity.founder && !matches!(forming, Forming::Expect { .. });
-    if has_log || identity.bootstrapped || awaits_log {
+    // initialise Raft, so its cluster id alone does not count.
+    let awaits_log = identity.cluster_id != 0 && !identity.founder;
+    // A vote shows that the cluster has started.
+    let may_founder_have_given_up = matches!(forming, Forming::Expect { .. }) && stored.vote.is_none();
+    if stored.has_log() || identity.bootstrapped || (awaits_log && !may_founder_have_given_up) {
         return Ok(FormedCluster { identity, members: None });
     }
     match forming {
@@ -227,7 +233,9 @@ async fn form_with_expected_count(
         }
         let is_bound = identity.cluster_id != 0;
         let founder_key = if is_bound { reception.load_founder_key()? } else { None };
-        if (is_bound && founder_key.is_none()) || reception.was_called_by(identity.cluster_id) {
+        // A member that has joined a running cluster has no founder that could give up.
+        let was_not_adopted_by_key = is_bound && founder_key.is_none();
+        if was_not_adopted_by_key || reception.was_called_by(identity.cluster_id) {
             return Ok(FormedCluster { identity, members: None });
         }
 
@@ -249,10 +257,14 @@ async fn form_with_expected_count(
         }
 
         if is_bound {
-            if found.iter().any(|found| found.key == founder_key && found.card.cluster_id != identity.cluster_id) {
+            let has_founder_given_up =
+                found.iter().any(|found| found.key == founder_key && found.card.cluster_id != identity.cluster_id);
+            if has_founder_given_up {
                 reception.leave_unformed_cluster().await?;
             } else {
-                progress.log_reason("waiting for the member that is creating the cluster to start it".to_owned());
+                progress.log_reason(format!(
+                    "waiting for the member that is creating the cluster to start it. {NEVER_STARTED_HINT}"
+                ));
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
             continue;
@@ -265,14 +277,15 @@ async fn form_with_expected_count(
                 own.name
             )));
         } else if let Some(card) = cards().find(|card| card.cluster_id != 0) {
-            progress.log_reason(format!("waiting for the cluster that {} is in to start", card.name));
+            progress
+                .log_reason(format!("waiting for the cluster that {} is in to start. {NEVER_STARTED_HINT}", card.name));
         } else if let Some(card) = cards().find(|card| card.name < own.name) {
             progress.log_reason(format!("waiting for {} to create the cluster", card.name));
         } else if seeds.is_empty() {
             progress.log_reason(format!("waiting for a member that --join names ({})", join.join(", ")));
         } else {
             // Founders may not hear of each other, because a restarted member forgets whom it has met. Each takes the
-            // members in --join first, so that they need the same ones and only one can succeed.
+            // members in --join first, so that two founders who reach the same one cannot both succeed.
             found.sort_by_key(|found| !seeds.contains(&found.card.node_id));
             if let Some(formed) = found_unless_contested(&found[..expect - 1], join, reception, asker).await? {
                 return Ok(formed);
@@ -346,8 +359,8 @@ async fn choose_cluster_id(
             // alone and has no users. A store formed with others can be stopped only while it is very new.
             wait_while_expected_elsewhere(reception, asker).await;
         }
-        // The id is saved before anybody hears of it. Members that have adopted it would refuse another one after a
-        // crash of the founder.
+        // The id is saved before anybody hears of it. With --initial-cluster, the founder needs it again after a crash.
+        // With --bootstrap-expect, other founders must see it.
         reception.try_become_founder(reception.identity().into_founder(&*asker.entropy)).await?;
     }
     Ok(reception.identity())

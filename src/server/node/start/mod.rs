@@ -222,7 +222,7 @@ pub(super) async fn wait_for_cluster(
     if reception.identity().bootstrapped && !has_log {
         return Err(NodeError::LogLost);
     }
-    let formed = Box::pin(form_or_join_cluster(&config.forming, has_log, reception, asker));
+    let formed = Box::pin(form_or_join_cluster(&config.forming, &stores.recovered, reception, asker));
     let formed = supervisor.report_ready_if_slow(waiting::serve_while_forming(listener, tasks, formed)).await?;
     Ok(JoinedMember { formed, stores, has_log })
 }

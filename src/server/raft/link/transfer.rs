@@ -85,7 +85,7 @@ impl Link {
             passed = TransferOutcome::Incomplete;
             tokio::select! {
                 _ = server.wait_until(|now| now.state != ServerState::Leader || now.vote.leader_id.term > term) => break,
-                () = round => {}
+                () = tokio::time::sleep(patience / TRANSFER_ATTEMPTS) => {}
             }
         }
 

@@ -70,7 +70,9 @@ pub(crate) fn build_raft_config(options: &Options) -> Result<Arc<Config>, Fault>
         // A restarted leader must win a new election, because it knows neither its lease nor what other members have
         // seen.
         enable_leader_restore: Some(false),
-        quorum_loss_probe_interval: Some(2 * election_max_ms),
+        // A leader without a quorum is silent for this long, so that followers that still hear it can elect another. They
+        // wait for both election timeouts, and then need time for a pre-vote.
+        quorum_loss_probe_interval: Some(election_max_ms + election_max_ms.max(to_millis(options.election_min) * 2)),
         // A member that lost its log must not be replicated to again under its old identity.
         allow_log_reversion: None,
         ..Config::default()

@@ -120,15 +120,22 @@ impl ClusterSettings<'_> {
         Err(Rejection::Invalid { field: "feature_level".to_owned(), problem }.into())
     }
 
-    /// A new cluster has this level until all its members have answered once.
+    /// A new cluster is below the level of 0.2.0 until all its members have answered once.
     fn has_initial_feature_level(self) -> bool {
         self.core.cluster_view().feature_level() < OWNERS_FEATURE_LEVEL
     }
 
-    /// Raises the feature level of a new cluster, if all its members answer.
+    /// Raises the feature level of a new cluster. It waits a little for members that start Raft later than the others.
     pub(in crate::service) async fn try_raise_initial_feature_level(self) {
-        if self.has_initial_feature_level() {
-            log_failure(self.ensure_feature_level(&Context::system(PROPOSE_TIMEOUT), OWNERS_FEATURE_LEVEL).await);
+        const ATTEMPTS: u32 = 10;
+        const PAUSE: Duration = Duration::from_millis(50);
+        for _ in 0..ATTEMPTS {
+            if !self.has_initial_feature_level()
+                || self.ensure_feature_level(&Context::system(PROPOSE_TIMEOUT), OWNERS_FEATURE_LEVEL).await.is_ok()
+            {
+                return;
+            }
+            tokio::time::sleep(PAUSE).await;
         }
     }
 

@@ -92,6 +92,9 @@ fn list_usage_of_member(replica: &Service, id: NamespaceId, view: &View) -> impl
     }))
 }
 
+/// Later probes do not wait for the feature level, because the member that holds it back is down or old.
+const FORMING_TIME_MAX: Duration = Duration::from_secs(30);
+
 impl<'a> Health<'a> {
     /// Reports this member's state. Does not wait for a barrier.
     #[must_use]
@@ -127,7 +130,7 @@ impl<'a> Health<'a> {
         }
     }
 
-    /// Runs the checks behind `/readyz` and `/health`, in a fixed order.
+    /// Runs the checks behind `/readyz` and `/health`, in a fixed order. In a new cluster, it also raises the feature level.
     pub async fn check_readiness(self, timeout: Duration) -> Vec<Check> {
         let state = self.core.parts().consensus.state();
         let leader = state.leader.map(|_| ()).ok_or_else(|| "no leader is known".to_owned());
@@ -136,7 +139,8 @@ impl<'a> Health<'a> {
         let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
         let groups = self.core.is_default().then(|| self.service.groups().check_replicas(timeout));
         let (barrier, groups) = tokio::join!(self.core.read_barrier(&context), OptionFuture::from(groups));
-        if barrier.is_ok() && self.core.is_default() {
+        let uptime = self.core.parts().clock.monotonic().saturating_sub(self.state.started);
+        if barrier.is_ok() && self.core.is_default() && uptime < FORMING_TIME_MAX {
             // A client that has waited for a new cluster expects all features. The member is ready even if this fails.
             let remaining = deadline.saturating_sub(self.core.parts().clock.monotonic());
             let raise = Box::pin(self.service.settings().try_raise_initial_feature_level());

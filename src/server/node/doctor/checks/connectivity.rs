@@ -18,6 +18,7 @@ const LOG_TIME_LEAD_MAX: Duration = Duration::from_secs(60);
 /// An upgrade does not explain leader changes that come more often than this and exceed `ELECTIONS_AT_START`.
 const MINUTES_PER_ELECTION_MIN: u64 = 10;
 const ELECTIONS_AT_START: f64 = 5.0;
+const RECENT_ELECTIONS_MAX: f64 = 5.0;
 const RESTART_ADVICE: &str = "start it again. If it is running, check its log and its network";
 
 fn quorum_size(examined: &ClusterFacts) -> usize {
@@ -166,10 +167,12 @@ pub(super) fn check_quorum(examined: &ClusterFacts) -> Vec<Finding> {
         .collect();
     let between = "check the members' logs and the network between their peer ports";
     let advice = match (advise_on_slow_voters(examined), missing.join("; ")) {
-        (Some(slow), missing) if missing.is_empty() => slow,
-        (Some(slow), missing) => format!("{slow}. Also, {missing}"),
+        (Some(slow), missing) if missing.is_empty() => {
+            format!("{slow}. Also check that no firewall blocks the peer ports")
+        }
+        (Some(slow), missing) => format!("{missing}: {between}. Also, {slow}"),
         // Heartbeats that time out are not measured.
-        (None, missing) if missing.is_empty() => format!("{between}. By default, a round trip may take about 500 ms"),
+        (None, missing) if missing.is_empty() => format!("{between}. By default, a round trip may take about 300 ms"),
         (None, missing) => format!("{missing}: {between}"),
     };
     vec![Finding::new(Level::Now, "no-leader", problem).with_advice(advice)]
@@ -483,13 +486,13 @@ pub(super) fn check_leader_changes(examined: &ClusterFacts) -> Vec<Finding> {
     first.into_iter().chain(others).collect()
 }
 
-/// Reports a burst of elections that a long uptime would hide. If nothing is slow, it may be planned maintenance.
+/// Reports a burst of elections that a long uptime would hide. It is only a note, because it may be planned maintenance.
 fn check_recent_elections(examined: &ClusterFacts, leader: &MemberReport) -> Option<Finding> {
     let changes = leader.metrics_after.value("tenure_recent_leader_changes");
-    let advice = advise_on_slow_voters(examined).filter(|_| changes > ELECTIONS_AT_START)?;
+    let advice = advise_on_slow_voters(examined).filter(|_| changes > RECENT_ELECTIONS_MAX)?;
     let problem =
         format!("the leader has changed {changes} times in the last ten minutes. Each election briefly pauses writes");
-    Some(Finding::new(Level::Soon, "elections", problem).with_advice(advice))
+    Some(Finding::new(Level::Note, "elections", problem).with_advice(advice))
 }
 
 fn check_election_rate(own: &MemberReport, changes: f64, leader: &str, cause: Option<String>) -> Option<Finding> {

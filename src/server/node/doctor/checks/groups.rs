@@ -54,7 +54,10 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
         };
         let has_quorum = voters().filter(is_up).count() > group.members.len() / 2;
         let slow = advise_on_latency(examined, |name| group.members.iter().any(|member| member == name));
-        let advice = slow.filter(|_| has_quorum).unwrap_or(advice);
+        let advice = match slow {
+            Some(slow) if has_quorum => format!("{slow}. Also, {advice}"),
+            _ => advice,
+        };
         let effect = if *namespaces > 0 {
             ", so its namespaces are unavailable"
         } else {

@@ -40,7 +40,7 @@ pub(super) fn advise_on_latency(examined: &ClusterFacts, is_involved: impl Fn(&s
         ));
     }
     let last_resort = "If you cannot fix that, raise --election-timeout on all members. The default allows for fsyncs \
-                       of up to about 1 s and round trips of up to about 500 ms";
+                       of up to about 500 ms and round trips of up to about 300 ms";
     (!steps.is_empty()).then(|| format!("{}. {last_resort}", steps.join(". Also, ")))
 }
 

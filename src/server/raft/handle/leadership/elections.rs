@@ -216,8 +216,8 @@ impl Elections {
         sleep(self.turn_length() * rank).await;
     }
 
-    /// A candidate asks for votes only after it has flushed its own, so this member gives it time. It does so just before
-    /// its own campaign, or a candidate that cannot win would keep it from standing.
+    /// A candidate asks for votes only after it has flushed its own, so this member gives it time. It waits only once,
+    /// so that a candidate that cannot win does not delay it for ever.
     async fn wait_for_supported_candidate(&self, vote: Vote) {
         let Some(granted_at) = *self.last_pre_vote_granted_at.lock() else { return };
         sleep((granted_at + self.replica.options.election_max).saturating_sub(self.replica.clock().monotonic())).await;
