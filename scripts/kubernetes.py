@@ -3,7 +3,8 @@
 
     scripts/kubernetes.py KUBE_APISERVER
 
-The API server runs without its watch cache, so every list and watch reaches the members. Needs openssl. TENURE_BIN
+The API server runs without its watch cache, so every list and watch reaches the members. In the end it starts with
+the cache, on a store of half a member's memory limit. Needs openssl. TENURE_BIN
 names the binary (default: target/debug/tenure).
 """
 
@@ -34,6 +35,7 @@ CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 PATIENCE = 120
 # A ConfigMap may hold 1 MiB.
 LARGE_BYTES = 1_000_000
+MEMORY_LIMIT_BYTES = 256 << 20
 LISTED_OBJECTS = 230
 PAGE_OBJECTS = 50
 
@@ -90,18 +92,19 @@ class Cluster:
             "listen-peer": self.peer_urls[name].removeprefix("http://"),
             "initial-cluster": ",".join(f"{member}={url}" for member, url in self.peer_urls.items()),
             "watch-progress-notify-interval": "5s",
+            "memory-limit": MEMORY_LIMIT_BYTES,
             # Longer than the default, so that a busy machine causes few elections.
             "election-timeout": "1s..2s",
         }
         self.spawn(name, [TENURE, "serve"], options)
 
-    def start_api_server(self, program: Path, compaction_interval: str) -> None:
+    def start_api_server(self, program: Path, compaction_interval: str, watch_cache: str = "false") -> None:
         subprocess.run(["openssl", "genrsa", "-out", self.directory / "accounts.key"], check=True, capture_output=True)
         (self.directory / "tokens.csv").write_text(f"{self.token},admin,1,system:masters\n")
         options: dict[str, object] = {
             "etcd-servers": ",".join(self.client_urls.values()),
             "etcd-compaction-interval": compaction_interval,
-            "watch-cache": "false",
+            "watch-cache": watch_cache,
             "bind-address": HOST,
             "advertise-address": HOST,
             "endpoint-reconciler-type": "none",
@@ -230,6 +233,17 @@ def check_compaction(cluster: Cluster, program: Path) -> None:
     cluster.get(f"{CONFIG_MAPS}/later")
 
 
+def check_large_store(cluster: Cluster, program: Path) -> None:
+    """An API server lists all objects of a kind in one request when it starts, and is not ready until that works."""
+    names = [f"bulk-{number:03}" for number in range(MEMORY_LIMIT_BYTES // 2 // LARGE_BYTES + 1)]
+    for name in names:
+        cluster.create(name, secrets.token_hex(LARGE_BYTES // 2))
+    cluster.kill("api-server")
+    cluster.start_api_server(program, compaction_interval="0", watch_cache="true")
+    path = f"{CONFIG_MAPS}?labelSelector=kind=bulk&resourceVersion=0"
+    wait_until("the cache has all objects", lambda: list_names({"items": []} | cluster.send("GET", path)[1]) == names)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("kube_apiserver", type=Path)
@@ -245,6 +259,8 @@ def main() -> None:
                 print(f"ok: {step.__name__}", flush=True)
             check_compaction(cluster, program)
             print("ok: check_compaction")
+            check_large_store(cluster, program)
+            print("ok: check_large_store")
         except CheckError as error:
             for log in sorted(Path(directory).glob("*.log")):
                 print(f"=== {log.name}", *log.read_text(errors="replace").splitlines()[-15:], sep="\n")

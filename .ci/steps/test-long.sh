@@ -3,6 +3,7 @@
 
 prepare() {
     install_c_compiler
+    require_program etcdctl etcd-client
 }
 
 check() {

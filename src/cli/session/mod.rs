@@ -11,7 +11,7 @@ use super::args::{Global, ReadFrom, Retry};
 use super::exit::{CliError, DENIED};
 use super::output::{Mode, Printer, escape_multiline};
 use crate::client::{
-    Answer, Client, Credentials, Endpoint, Options, Request, Stream, attach_message, curl_line, follow_tls_files,
+    Answer, Client, Credentials, Endpoint, Error, Options, Request, Stream, attach_message, curl_line, follow_tls_files,
 };
 use crate::net::tls::ClientFiles;
 use crate::node::config::parse;
@@ -19,15 +19,18 @@ use destination::{Destination, make_absolute, qualify_commands};
 use serde::de::DeserializeOwned;
 use std::io::Write as _;
 use std::time::Duration;
+use tenure_dial::internal::Backoff;
 
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+const THROTTLED_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) out: Printer,
     pub(crate) mode: Mode,
+    timeout: Duration,
     curl: bool,
     verbose: bool,
     /// The TLS files, for printing curl lines.
@@ -87,6 +90,7 @@ impl Session {
             client: attach_message(follow_tls_files(Client::new(options)?, &files), global.message.as_deref()),
             out: Printer::new(global.color),
             mode: global.output.or(context.output).unwrap_or_default(),
+            timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
             curl: global.curl,
             verbose: global.verbose,
             tls_files: files,
@@ -129,7 +133,7 @@ impl Session {
     }
 
     pub(crate) async fn send(&mut self, request: &Request) -> Result<Answer, CliError> {
-        Ok(self.client.send(request).await?)
+        self.retry_while_throttled(request, || self.client.send(request)).await
     }
 
     /// Sends the request. With `--curl`, prints it instead and returns `None`.
@@ -152,7 +156,25 @@ impl Session {
     }
 
     pub(crate) async fn open_stream(&mut self, request: &Request) -> Result<Stream, CliError> {
-        Ok(self.client.open_stream(request).await?)
+        self.retry_while_throttled(request, || self.client.open_stream(request)).await
+    }
+
+    /// Repeats a read that the members have no room for, until the command's timeout.
+    async fn retry_while_throttled<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        request: &Request,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, CliError> {
+        let (mut backoff, mut waited) = (THROTTLED_BACKOFF, Duration::ZERO);
+        loop {
+            match attempt().await {
+                Err(error) if request.read_only && error.has_code("throttled") && waited < self.timeout => {}
+                settled => return Ok(settled?),
+            }
+            let pause = backoff.next_pause().min(self.timeout - waited);
+            tokio::time::sleep(pause).await;
+            waited += pause;
+        }
     }
 
     /// Finishes the command: flushes the output and, with `--verbose`, lists the attempts.

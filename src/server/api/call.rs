@@ -16,7 +16,7 @@ use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
 use crate::model::{Caller, Fence};
 use crate::service::audit::Trail;
-use crate::service::{Admission, Consistency, Context, DryRun, Header, ReadOptions, Service};
+use crate::service::{Admission, Consistency, Context, DryRun, Header, Priority, ReadOptions, Service};
 use bytes::Bytes;
 use hyper::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
@@ -176,9 +176,10 @@ impl Call {
     /// Reserves part of the member's byte budget for a response of this size.
     pub(crate) fn reserve_response_budget(&self, bytes: usize) -> Result<Admission, Problem> {
         let bytes = bytes.saturating_add(RESPONSE_OVERHEAD_BYTES);
+        let priority = if self.operation.reads_one_key() { Priority::Ordinary } else { Priority::Bulk };
         self.service
             .admission()
-            .admit(bytes)
+            .admit_as(priority, bytes)
             .map_err(|failure| explain_exhausted_budget(&self.service, &failure, bytes))
     }
 
@@ -201,15 +202,18 @@ impl Call {
         problem.with_admission(share)
     }
 
-    /// Builds a JSON response. A read is refused if the byte budget is exhausted. Completed writes and public
-    /// operations, such as health checks, are always answered.
+    /// Builds a JSON response. A read is refused if the byte budget is exhausted. Completed writes, and essential or
+    /// public operations such as health checks, are always answered.
     pub(crate) fn json_response(&mut self, status: StatusCode, header: Option<Header>, json: Writer) -> Outcome {
         let mut text = json.into_bytes();
         if self.pretty {
             text = pretty_print(&text);
         }
         text.push(b'\n');
-        let is_owed = self.admission.is_some() || self.operation.effect.is_write() || self.operation.is_public();
+        let is_owed = self.admission.is_some()
+            || self.operation.effect.is_write()
+            || self.operation.is_public()
+            || self.operation.is_essential;
         let admission =
             if is_owed { self.force_charge_response(text.len()) } else { self.reserve_response_budget(text.len())? };
         let mut response = Response::new(Body::from_bytes(text).with_admission(Some(admission)));

@@ -21,11 +21,12 @@ use super::rest::codec::message;
 use super::routes::{Operation, ROUTES, RouteMatch};
 use super::{State, console, rest};
 use crate::model::group::GroupId;
+use crate::model::limits::CONNECTIONS_MAX;
 use crate::model::{AuthRefusal, Failure, Rejection};
 use crate::net::relay::{RelayHandler, RelayTransport};
 use crate::net::{OverCapacity, Unprotected};
 use crate::service::audit::{Ending, Request as Told, Trail};
-use crate::service::{Header, Service};
+use crate::service::{Header, Priority, Service};
 use axum::Router;
 use axum::extract::Request;
 use axum::response::Response;
@@ -265,7 +266,8 @@ async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, mut request: 
     if !is_relayed {
         Continuation::remove_from(request.headers_mut());
     }
-    let admit = || LongRequest::admit(&api.state.service);
+    OverCapacity::waive_for_essential(&mut request, |request| is_essential(operation, request.uri()));
+    let admit = || LongRequest::admit(&api.state.service, choose_long_priority(operation, request.uri()));
     let long = match is_long(operation, request.uri()).then(admit).transpose() {
         Ok(long) => long,
         Err(failure) => {
@@ -304,10 +306,33 @@ async fn answer_and_follow_moves(api: Arc<RestApi>, operation: Operation, rest: 
 /// A claim's renewal does not wait, and must get through while waiters fill their share of the memory.
 fn is_long(operation: Operation, uri: &Uri) -> bool {
     use Operation::{ElectionHold, ElectionObserve, KvImport, LeaseHold, LockHold, SemaphoreHold, WatchGet};
+    matches!(operation, WatchGet | ElectionObserve | LeaseHold | LockHold | SemaphoreHold | ElectionHold | KvImport)
+        || asks_to_wait(uri)
+}
+
+fn asks_to_wait(uri: &Uri) -> bool {
     let waits =
         |pair: &str| pair.strip_prefix("wait=").is_some_and(|wait| wait.bytes().any(|b| matches!(b, b'1'..=b'9')));
-    matches!(operation, WatchGet | ElectionObserve | LeaseHold | LockHold | SemaphoreHold | ElectionHold | KvImport)
-        || uri.query().is_some_and(|query| query.split('&').any(waits))
+    uri.query().is_some_and(|query| query.split('&').any(waits))
+}
+
+/// Whether an overloaded member refuses this request last.
+fn is_essential(operation: Operation, uri: &Uri) -> bool {
+    let has_param = |wanted: &str| uri.query().is_some_and(|query| query.split('&').any(|pair| pair == wanted));
+    match operation {
+        Operation::KvPut => has_param("renew") || has_param("renew=true"),
+        Operation::LeaseHold if has_param("renew=false") => false,
+        _ => operation.def().is_essential && !asks_to_wait(uri),
+    }
+}
+
+fn choose_long_priority(operation: Operation, uri: &Uri) -> Priority {
+    match operation {
+        _ if is_essential(operation, uri) => Priority::Essential,
+        // A claim that waits keeps its place in the queue only by repeating this request.
+        Operation::LockClaimPut | Operation::SemaphoreClaimPut | Operation::ElectionProclaim => Priority::Write,
+        _ => Priority::Bulk,
+    }
 }
 
 fn has_wait_param(uri: &Uri) -> bool {
@@ -578,12 +603,11 @@ fn precheck_request(parts: &Parts, found: RouteMatch, state: &State) -> RouteDec
         RouteMatch::Operation { operation, .. }
             if !operation.def().is_public() && parts.extensions.get::<OverCapacity>().is_some() =>
         {
-            let problem =
-                Problem::new(Code::Throttled, "too many connections to this member have requests in progress");
+            let problem = Problem::from(state.service.admission().reject_overloaded())
+                .with_detail("too many connections to this member have requests in progress".to_owned());
             let hint = format!(
-                "use HTTP/2 or another member; this one accepts as many connections as `ulimit -Hn` and its memory limit \
-                 allow, up to {}",
-                state.service.memory().shares().connections
+                "use HTTP/2 or another member; this one accepts as many connections as `ulimit -Hn` and its free memory \
+                 allow, up to {CONNECTIONS_MAX}"
             );
             NextStep::Reject(problem.with_hint(hint))
         }

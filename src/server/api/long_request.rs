@@ -4,7 +4,7 @@
 use crate::model::Failure;
 use crate::model::limits::memory_shares::LONG_REQUEST_BYTES;
 use crate::net::Hangup;
-use crate::service::{Admission, Service, WatchClient};
+use crate::service::{Admission, Priority, Service, WatchClient};
 use axum::body::Body;
 use axum::response::Response;
 use http_body_util::BodyExt;
@@ -15,8 +15,8 @@ use std::sync::Arc;
 pub(super) struct LongRequest(Admission);
 
 impl LongRequest {
-    pub(super) fn admit(service: &Service) -> Result<Self, Failure> {
-        service.memory().admit_long_request(LONG_REQUEST_BYTES).map(Self)
+    pub(super) fn admit(service: &Service, priority: Priority) -> Result<Self, Failure> {
+        service.memory().admit_long_request(priority, LONG_REQUEST_BYTES).map(Self)
     }
 
     /// Keeps counting the request until the response's stream has ended.

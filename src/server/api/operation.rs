@@ -62,6 +62,9 @@ pub(crate) struct OperationDef {
     /// The operation only watches the cluster. It does not count as traffic, and its successful calls are not among the
     /// recent audit lines unless it is always audited.
     pub(crate) is_monitoring: bool,
+    /// The operation renews or releases something, or `doctor` needs it. An overloaded member refuses it last, unless the
+    /// request waits.
+    pub(crate) is_essential: bool,
     /// The operation may wait for a claim. Unlike other writes, it is abandoned if the caller's token is revoked.
     pub(crate) waits_for_claim: bool,
     /// The operation changes something outside the replicated state, so its errors say `applied` like those of a write.
@@ -80,6 +83,7 @@ impl OperationDef {
             audit_name: route.operation_id,
             is_always_audited: administers,
             is_monitoring: false,
+            is_essential: false,
             waits_for_claim: false,
             has_side_effect: false,
         }
@@ -91,6 +95,10 @@ impl OperationDef {
 
     pub(super) fn can_change_state(&self) -> bool {
         self.effect.is_write() || self.has_side_effect
+    }
+
+    pub(super) fn reads_one_key(&self) -> bool {
+        self.route.path == "/v1/kv/{key}"
     }
 
     pub(super) fn is_public(&self) -> bool {

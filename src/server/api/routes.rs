@@ -64,7 +64,7 @@ operations! {
     KvHead HEAD "/v1/kv/{key}" "kvHead": Reads, Users, Namespace, audit_name = "kvGet" => kv::get inline;
     KvPut PUT "/v1/kv/{key}" "kvPut": Writes, Users, Namespace => kv::put inline;
     KvPatch PATCH "/v1/kv/{key}" "kvPatch": Writes, Users, Namespace => kv::patch;
-    KvDelete DELETE "/v1/kv/{key}" "kvDelete": Writes, Users, Namespace => kv::delete;
+    KvDelete DELETE "/v1/kv/{key}" "kvDelete": Writes, Users, Namespace, is_essential = true => kv::delete;
     KvList GET "/v1/kv" "kvList": Reads, Users, Namespace, audit_name = "kvGet" => list::get;
     KvDeleteRange DELETE "/v1/kv" "kvDeleteRange": Writes, Users, Namespace, audit_name = "kvDelete" => list::delete;
     Txn POST "/v1/txn" "txn": Writes, Users, Namespace => txn::post;
@@ -81,16 +81,17 @@ operations! {
     CounterGet GET "/v1/counters/{key}" "counterGet": Reads, Users, Namespace => counters::get;
     CounterAdd POST "/v1/counters/{key}" "counterAdd": Writes, Users, Namespace => counters::add;
     TtlGet GET "/v1/ttl/{key}" "ttlGet": Reads, Users, Namespace => ttl::get;
-    TtlPut PUT "/v1/ttl/{key}" "ttlPut": Writes, Users, Namespace => ttl::put;
+    TtlPut PUT "/v1/ttl/{key}" "ttlPut": Writes, Users, Namespace, is_essential = true => ttl::put;
     TtlDelete DELETE "/v1/ttl/{key}" "ttlDelete": Writes, Users, Namespace => ttl::delete;
 
     LeaseGrant POST "/v1/leases" "leaseGrant": Writes, Users, Namespace => leases::grant;
     LeaseList GET "/v1/leases" "leaseList": Reads, Users, Namespace => leases::list;
     LeaseGet GET "/v1/leases/{id}" "leaseGet": Reads, Users, Namespace => leases::get;
-    LeaseRevoke DELETE "/v1/leases/{id}" "leaseRevoke": Writes, Users, Namespace => leases::revoke;
+    LeaseRevoke DELETE "/v1/leases/{id}" "leaseRevoke": Writes, Users, Namespace, is_essential = true => leases::revoke;
     LeaseKeepalive POST "/v1/leases/{id}/keepalive" "leaseKeepalive":
-        WritesUnfenced, Users, Namespace => leases::keep_alive;
-    LeaseHold POST "/v1/leases/{id}/hold" "leaseHold": WritesUnfenced, Users, Namespace => hold::hold_lease;
+        WritesUnfenced, Users, Namespace, is_essential = true => leases::keep_alive;
+    LeaseHold POST "/v1/leases/{id}/hold" "leaseHold":
+        WritesUnfenced, Users, Namespace, is_essential = true => hold::hold_lease;
 
     RateGet GET "/v1/ratelimits/{key}" "rateGet": Reads, Users, Namespace => ratelimits::get;
     RateTake POST "/v1/ratelimits/{key}" "rateTake": Writes, Users, Namespace => ratelimits::take_permits;
@@ -106,9 +107,9 @@ operations! {
     LockClaimGet GET "/v1/locks/{name}/claims/{lease}" "lockClaimGet":
         Reads, Users, Namespace => claims::get_claim(Lock);
     LockClaimPut PUT "/v1/locks/{name}/claims/{lease}" "lockClaimPut":
-        WritesUnfenced, Users, Namespace, waits_for_claim = true => claims::put_claim(Lock);
+        WritesUnfenced, Users, Namespace, waits_for_claim = true, is_essential = true => claims::put_claim(Lock);
     LockRelease DELETE "/v1/locks/{name}/claims/{lease}" "lockRelease":
-        Writes, Users, Namespace => claims::release(Lock);
+        Writes, Users, Namespace, is_essential = true => claims::release(Lock);
 
     SemaphoreList GET "/v1/semaphores" "semaphoreList": Reads, Users, Namespace => claims::list_queues(Semaphore);
     SemaphoreGet GET "/v1/semaphores/{name}" "semaphoreGet": Reads, Users, Namespace => claims::get_queue(Semaphore);
@@ -121,9 +122,9 @@ operations! {
     SemaphoreClaimGet GET "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimGet":
         Reads, Users, Namespace => claims::get_claim(Semaphore);
     SemaphoreClaimPut PUT "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimPut":
-        WritesUnfenced, Users, Namespace, waits_for_claim = true => claims::put_claim(Semaphore);
+        WritesUnfenced, Users, Namespace, waits_for_claim = true, is_essential = true => claims::put_claim(Semaphore);
     SemaphoreRelease DELETE "/v1/semaphores/{name}/claims/{lease}" "semaphoreRelease":
-        Writes, Users, Namespace => claims::release(Semaphore);
+        Writes, Users, Namespace, is_essential = true => claims::release(Semaphore);
 
     ElectionList GET "/v1/elections" "electionList": Reads, Users, Namespace => claims::list_queues(Election);
     ElectionGet GET "/v1/elections/{name}" "electionGet": Reads, Users, Namespace => claims::get_or_wait_for_leader;
@@ -135,22 +136,24 @@ operations! {
     ElectionClaimGet GET "/v1/elections/{name}/claims/{lease}" "electionClaimGet":
         Reads, Users, Namespace => claims::get_claim(Election);
     ElectionProclaim PUT "/v1/elections/{name}/claims/{lease}" "electionProclaim":
-        Writes, Users, Namespace, waits_for_claim = true => claims::put_or_proclaim;
+        Writes, Users, Namespace, waits_for_claim = true, is_essential = true => claims::put_or_proclaim;
     ElectionResign DELETE "/v1/elections/{name}/claims/{lease}" "electionResign":
-        Writes, Users, Namespace => claims::release(Election);
+        Writes, Users, Namespace, is_essential = true => claims::release(Election);
 
     KvImport POST "/v1/import" "kvImport": Writes, Users, Namespace => import::post;
     Compact POST "/v1/compact" "compact": Writes, Users, Namespace, is_always_audited = true => maintenance::compact;
     EraseStart POST "/v1/erase" "eraseStart": WritesUnfenced, Root, Cluster => erasure::start;
     EraseGet GET "/v1/erase" "eraseGet": Reads, Root, Cluster, is_monitoring = true => erasure::get_status;
 
-    ClusterGet GET "/v1/cluster" "clusterGet": Reads, Users, Cluster, is_monitoring = true => members::get;
+    ClusterGet GET "/v1/cluster" "clusterGet":
+        Reads, Users, Cluster, is_monitoring = true, is_essential = true => members::get;
     // The handler refuses a namespace's users, because the statuses describe `default`.
     ClusterStatusGet GET "/v1/cluster/status" "clusterStatusGet":
         Reads, Users, Cluster, is_monitoring = true => reports::get_statuses;
     ClusterMetricsGet GET "/v1/cluster/metrics" "clusterMetricsGet":
         Reads, Anybody, Cluster, is_monitoring = true => reports::get_samples;
-    MemberList GET "/v1/cluster/members" "memberList": Reads, Users, Cluster => members::list_members;
+    MemberList GET "/v1/cluster/members" "memberList":
+        Reads, Users, Cluster, is_essential = true => members::list_members;
     MemberAdd POST "/v1/cluster/members" "memberAdd": WritesUnfenced, Operators, Cluster => members::add_member;
     MemberGet GET "/v1/cluster/members/{id}" "memberGet": Reads, Users, Cluster => members::get_member;
     MemberPatch PATCH "/v1/cluster/members/{id}" "memberPatch": WritesUnfenced, Operators, Cluster => members::patch_member;
@@ -170,7 +173,8 @@ operations! {
     AutopilotGet GET "/v1/autopilot" "autopilotGet": Reads, Users, Cluster, is_monitoring = true => autopilot::get;
     AutopilotPatch PATCH "/v1/autopilot" "autopilotPatch": WritesUnfenced, Operators, Cluster => autopilot::patch;
 
-    GroupList GET "/v1/groups" "groupList": Reads, Users, Cluster, is_monitoring = true => groups::list;
+    GroupList GET "/v1/groups" "groupList":
+        Reads, Users, Cluster, is_monitoring = true, is_essential = true => groups::list;
     GroupAdd POST "/v1/groups" "groupAdd": WritesUnfenced, Operators, Cluster => groups::add;
     GroupGet GET "/v1/groups/{id}" "groupGet": Reads, Users, Cluster, is_monitoring = true => groups::get;
     GroupPatch PATCH "/v1/groups/{id}" "groupPatch": WritesUnfenced, Operators, Cluster => groups::patch;
@@ -181,14 +185,15 @@ operations! {
     AuthGet GET "/v1/auth" "authGet": Reads, Root, Namespace => auth::get_status;
     AuthPut PUT "/v1/auth" "authPut": WritesUnfenced, Root, Namespace => auth::set_enabled;
     AuthWays GET "/v1/auth/login" "authWays": Reads, Anybody, Namespace => auth::list_login_methods;
-    AuthLogin POST "/v1/auth/login" "authLogin": WritesUnfenced, Anybody, Namespace, is_always_audited = true => auth::login;
+    AuthLogin POST "/v1/auth/login" "authLogin":
+        WritesUnfenced, Anybody, Namespace, is_always_audited = true, is_essential = true => auth::login;
     AuthOidc POST "/v1/auth/oidc" "authOidc":
         Reads, Anybody, Namespace, is_always_audited = true, has_side_effect = true => oidc::start_or_poll_sign_in;
     AuthLogout POST "/v1/auth/logout" "authLogout":
         WritesUnfenced, Users, Namespace, is_always_audited = true => auth::logout;
     AuthWhoami GET "/v1/auth/whoami" "authWhoami": Reads, Users, Namespace => auth::whoami;
     AuthCheck POST "/v1/auth/check" "authCheck": Reads, Users, Namespace => auth::check_permission;
-    AuthWho POST "/v1/auth/who" "authWho": Reads, Users, Namespace => auth::list_who_has_access;
+    AuthWho POST "/v1/auth/who" "authWho": Reads, Users, Namespace, is_essential = true => auth::list_who_has_access;
 
     // Users may see their own record and roles, and change their own password. The auth tables decide that.
     UserList GET "/v1/users" "userList": Reads, Root, Namespace => accounts::list_users;
@@ -221,16 +226,18 @@ operations! {
     NamespaceMove POST "/v1/namespaces/{name}/move" "namespaceMove":
         WritesUnfenced, Root, Cluster => namespaces::move_to_group;
 
-    StatusGet GET "/v1/status" "statusGet": Reads, Users, Namespace, is_monitoring = true => maintenance::get_status;
+    StatusGet GET "/v1/status" "statusGet":
+        Reads, Users, Namespace, is_monitoring = true, is_essential = true => maintenance::get_status;
     // Needs root, because it reveals every user's keys.
     TopGet GET "/v1/top" "topGet": Reads, RootHere, Cluster, is_monitoring = true => top::get;
     AuditList GET "/v1/audit" "auditList": Reads, RootHere, Namespace, is_monitoring = true => reports::list_audit_lines;
     // Needs the right of `configGet`, because findings quote settings.
     DoctorGet GET "/v1/doctor" "doctorGet":
-        Reads, OperatorsHere, Cluster, is_on_call_duty = true, is_monitoring = true => reports::examine_cluster;
+        Reads, OperatorsHere, Cluster, is_on_call_duty = true, is_monitoring = true, is_essential = true
+        => reports::examine_cluster;
     HashGet GET "/v1/hash" "hashGet": Reads, OperatorsHere, Namespace, is_on_call_duty = true => maintenance::get_state_hash;
     ConfigGet GET "/v1/config" "configGet":
-        Reads, OperatorsHere, Cluster, is_on_call_duty = true => maintenance::get_config;
+        Reads, OperatorsHere, Cluster, is_on_call_duty = true, is_essential = true => maintenance::get_config;
     LogLevelPut PUT "/v1/log-level" "logLevelPut":
         Reads, OperatorsHere, Cluster, is_on_call_duty = true, has_side_effect = true => maintenance::set_log_level;
     SnapshotGet GET "/v1/snapshot" "snapshotGet":

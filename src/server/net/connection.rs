@@ -5,7 +5,7 @@
 //! for a request head that did not arrive in one piece.
 
 use super::authority::AuthorityRewriter;
-use super::counters::Counters;
+use super::counters::{Counters, Load};
 use super::drain::Drain;
 use super::ping::{ClientProbe, PingWriter, Pings};
 use super::upgrade::Takeover;
@@ -38,6 +38,18 @@ pub struct Client(pub IpAddr);
 /// requests that are answered immediately may be served.
 #[derive(Debug, Clone, Copy)]
 pub struct OverCapacity;
+
+impl OverCapacity {
+    /// Takes the mark off an essential request, if the port's reserve has room for it.
+    pub(crate) fn waive_for_essential<B>(
+        request: &mut hyper::Request<B>,
+        is_essential: impl FnOnce(&hyper::Request<B>) -> bool,
+    ) {
+        if request.extensions().get() == Some(&Load::OnReserve) && is_essential(request) {
+            request.extensions_mut().remove::<Self>();
+        }
+    }
+}
 
 /// State shared by a connection's socket, its requests and its task.
 #[derive(Debug, Default)]
@@ -88,11 +100,6 @@ impl Activity {
     /// Whether no request is in flight.
     pub(super) fn is_idle(&self) -> bool {
         self.in_flight.load(Relaxed) == 0
-    }
-
-    /// Whether the connection may serve long-running requests; see `OverCapacity`.
-    pub(super) fn is_within_limit(&self) -> bool {
-        !self.is_over_limit.load(Relaxed)
     }
 
     pub(super) fn has_partial_head(&self) -> bool {
@@ -162,24 +169,25 @@ impl Activity {
         self.is_reading_head.store(false, Relaxed);
         let is_first = self.in_flight.fetch_add(1, Relaxed) == 0;
         if is_first {
-            self.is_over_limit.store(!self.counters.mark_busy(), Relaxed);
+            self.counters.mark_busy();
         }
+        // A stream of renewals can keep a connection busy long after the port has room again, so it is judged anew.
+        let load = if is_first || self.is_over_limit.load(Relaxed) {
+            self.counters.measure_busy_load()
+        } else {
+            Load::HasRoom
+        };
+        self.is_over_limit.store(load != Load::HasRoom, Relaxed);
         // Every connection may have one request, so that a few HTTP/2 clients cannot keep all others out.
-        InFlight { is_within_limit: self.counters.begin_request() || is_first, activity: Arc::clone(self) }
+        let request_load = self.counters.begin_request();
+        InFlight { load: if is_first { load } else { load.max(request_load) }, activity: Arc::clone(self) }
     }
 }
 
 #[derive(Debug)]
 pub(super) struct InFlight {
     activity: Arc<Activity>,
-    is_within_limit: bool,
-}
-
-impl InFlight {
-    /// Whether this request is within the port's limit on open requests, counted across all clients.
-    pub(super) fn is_within_limit(&self) -> bool {
-        self.is_within_limit
-    }
+    pub(super) load: Load,
 }
 
 impl Drop for InFlight {

@@ -6,7 +6,7 @@
 //! It must not know what the requests are.
 
 use super::connection::Activity;
-use super::counters::{AddressCounters, Counters, PortCounters};
+use super::counters::{AddressCounters, Counters, PortCounters, PortShare};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -17,8 +17,6 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-/// One slot in this many is reserved for new connections, and another for addresses other than the busiest.
-const RESERVE_DIVISOR: usize = 16;
 /// The number of connections sampled, evenly spread, to pick one to evict. This takes a few microseconds.
 const EVICTION_SAMPLE_SIZE: usize = 1_024;
 /// Evictions per new connection. More than one, to make up for arrivals that found nothing to evict.
@@ -27,7 +25,8 @@ const EVICTIONS_PER_ARRIVAL: usize = 2;
 /// The connection slots of one port.
 #[derive(Debug)]
 pub(super) struct Slots {
-    capacity: usize,
+    /// The most slots that there may be, however much memory is spare.
+    capacity_max: usize,
     free: Arc<Semaphore>,
     port: Arc<PortCounters>,
     table: Mutex<Table>,
@@ -66,17 +65,27 @@ pub(super) struct Slot {
 }
 
 impl Slots {
-    pub(super) fn new(most: usize, requests_max: usize) -> Arc<Self> {
-        let part = (most / RESERVE_DIVISOR).max(1);
-        let at_work_max = most.saturating_sub(part).max(1);
-        let port = PortCounters {
-            busy_max: at_work_max,
-            requests_max,
-            busy_per_address_max: at_work_max.saturating_sub(part).max(1),
-            ..PortCounters::default()
-        };
-        let (free, table) = (Arc::new(Semaphore::new(most)), Mutex::default());
-        Arc::new(Self { capacity: most, free, port: Arc::new(port), table, has_warned: AtomicBool::new(false) })
+    pub(super) fn new(capacity_max: usize, share: PortShare) -> Arc<Self> {
+        let (free, port) = (Arc::new(Semaphore::new(0)), Arc::new(PortCounters { share, ..PortCounters::default() }));
+        Arc::new(Self { capacity_max, free, port, table: Mutex::default(), has_warned: AtomicBool::new(false) })
+    }
+
+    fn capacity(&self) -> usize {
+        self.port.capacity.load(Relaxed)
+    }
+
+    /// Follows the port's share. Slots are given up only as far as that leaves a reserve for new connections.
+    fn resize(&self) {
+        let (table, PortShare { connections, extra, .. }) = (self.table.lock(), &self.port.share);
+        let wanted = connections.saturating_add(extra.load(Relaxed)).min(self.capacity_max);
+        if let Some(added) = wanted.checked_sub(self.capacity()) {
+            self.free.add_permits(added);
+            self.port.capacity.store(wanted, Relaxed);
+        } else if table.retained < self.port.busy_max() {
+            let removed =
+                self.free.forget_permits((self.capacity() - wanted).min(self.port.busy_max() - table.retained));
+            self.port.capacity.fetch_sub(removed, Relaxed);
+        }
     }
 
     /// Takes a slot for a connection that closes on `stop`. If needed, evicts an idle connection and waits for it to
@@ -87,6 +96,7 @@ impl Slots {
         stop: &CancellationToken,
         within: Duration,
     ) -> Option<Slot> {
+        self.resize();
         self.evict_idle();
         let counted = tokio::time::timeout(within, Arc::clone(&self.free).acquire_owned()).await.ok()?.ok()?;
         self.port.arrivals.fetch_add(1, Relaxed);
@@ -103,7 +113,7 @@ impl Slots {
     fn evict_idle(&self) {
         let mut table = self.table.lock();
         for _ in 0..EVICTIONS_PER_ARRIVAL {
-            if table.retained < self.port.busy_max {
+            if table.retained < self.port.busy_max() {
                 return;
             }
             let Some(other) = table.pick_eviction_victim() else { return };
@@ -119,7 +129,7 @@ impl Slots {
     fn warn_full_once(&self, what_happens: &str, address: IpAddr, held: usize) {
         if !self.has_warned.swap(true, Relaxed) {
             tracing::warn!(
-                most = self.capacity,
+                most = self.capacity(),
                 %address,
                 held,
                 "connection limit reached: {what_happens}; check whether a client at this address leaks connections"
@@ -129,7 +139,7 @@ impl Slots {
 
     /// Waits until all slots are free.
     pub(super) async fn wait_until_all_free(&self) {
-        let all = u32::try_from(self.capacity).unwrap_or(u32::MAX);
+        let all = u32::try_from(self.capacity()).unwrap_or(u32::MAX);
         // This cannot fail, because the semaphore is never closed.
         drop(self.free.acquire_many(all).await);
     }
@@ -181,7 +191,7 @@ impl Drop for Slot {
     fn drop(&mut self) {
         let mut table = self.slots.table.lock();
         table.remove(self.index);
-        if table.retained < self.slots.capacity / 2 {
+        if table.retained < self.slots.capacity() / 2 {
             self.slots.has_warned.store(false, Relaxed);
         }
     }
@@ -190,6 +200,7 @@ impl Drop for Slot {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::net::counters::Load;
 
     const SHORT_WAIT: Duration = Duration::from_millis(1);
 
@@ -201,7 +212,7 @@ mod tests {
 
     impl TestPort {
         fn new() -> Self {
-            Self(Slots::new(16, usize::MAX), CancellationToken::new())
+            Self(Slots::new(16, PortShare::default()), CancellationToken::new())
         }
 
         async fn acquire_slot(&self, from: u8) -> Option<Slot> {
@@ -250,7 +261,7 @@ mod tests {
         let port = TestPort::new();
         let mut held = port.acquire_slots(1, 15).await;
         let work: Vec<_> = held.iter().map(|place| place.activity.begin_request()).collect();
-        let has_place: Vec<_> = held.iter().map(|place| place.activity.is_within_limit()).collect();
+        let has_place: Vec<_> = work.iter().map(|request| request.load == Load::HasRoom).collect();
         assert_eq!(has_place.iter().filter(|has| **has).count(), 14, "the last is for another address");
         assert!(!has_place[14]);
         drop(work);
@@ -258,15 +269,37 @@ mod tests {
         let work: Vec<_> = held.iter().map(|place| place.activity.begin_request()).collect();
         let other = port.acquire_slot(2).await.unwrap();
         let other_work = other.activity.begin_request();
-        assert!(other.activity.is_within_limit());
+        assert_eq!(other_work.load, Load::HasRoom);
         let another = port.acquire_slot(3).await.unwrap();
         let another_work = another.activity.begin_request();
-        assert!(!another.activity.is_within_limit(), "it got in, for what does not last");
+        assert_eq!(another_work.load, Load::Full, "it got in, for what does not last");
+        assert_eq!(another.activity.begin_request().load, Load::Full);
         drop((work, other_work));
-        assert!(!another.activity.is_within_limit(), "as long as it is at it");
-        drop(another_work);
-        drop(another.activity.begin_request());
-        assert!(another.activity.is_within_limit());
+        assert_eq!(another.activity.begin_request().load, Load::HasRoom);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slots_follow_the_spare_memory_and_keep_a_reserve_for_essential_requests() {
+        let share = PortShare { connections: 32, ..PortShare::default() };
+        let port = TestPort(Slots::new(64, share.clone()), CancellationToken::new());
+        let mut held = Vec::new();
+        let mut begin_request = async || {
+            let slot = port.acquire_slot(1).await.unwrap();
+            let request = slot.activity.begin_request();
+            let load = request.load;
+            held.push((slot, request));
+            load
+        };
+        for _ in 0..28 {
+            assert_eq!(begin_request().await, Load::HasRoom);
+        }
+        assert_eq!([begin_request().await, begin_request().await], [Load::OnReserve, Load::Full]);
+        share.extra.store(1_000, Relaxed);
+        assert_eq!((begin_request().await, port.0.capacity()), (Load::HasRoom, 64));
+        held.clear();
+        share.extra.store(0, Relaxed);
+        port.acquire_slot(1).await.unwrap();
+        assert_eq!(port.0.capacity(), 32);
     }
 
     #[tokio::test(start_paused = true)]

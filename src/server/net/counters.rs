@@ -1,7 +1,48 @@
 //! The counters of connections and requests, per port and per client address. Requests update them without a lock.
 
+use crate::model::limits::OPEN_REQUESTS_MAX;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+
+/// One slot in this many is reserved for new connections, and another for addresses other than the busiest.
+const RESERVE_DIVISOR: usize = 16;
+/// Essential requests may take this part of the reserved slots, and exceed the limit on open requests by this part.
+const ESSENTIAL_SLOTS_DIVISOR: usize = 2;
+const ESSENTIAL_REQUESTS_DIVISOR: usize = 4;
+
+/// The connections and open requests that a port has memory for.
+#[derive(Debug, Clone)]
+pub(crate) struct PortShare {
+    pub(crate) connections: usize,
+    pub(crate) requests: usize,
+    /// How many more of each it may have at the moment.
+    pub(crate) extra: Arc<AtomicUsize>,
+}
+
+impl Default for PortShare {
+    fn default() -> Self {
+        Self { connections: usize::MAX, requests: OPEN_REQUESTS_MAX, extra: Arc::default() }
+    }
+}
+
+/// How full the port was when a request arrived. It is a request extension, unless the port had room.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Load {
+    HasRoom,
+    /// Only the reserve for renewals and other essential requests is left.
+    OnReserve,
+    Full,
+}
+
+impl Load {
+    fn from_count(count: usize, limit: usize, reserve: usize) -> Self {
+        match count.checked_sub(limit) {
+            None => Self::HasRoom,
+            Some(excess) if excess < reserve => Self::OnReserve,
+            Some(_) => Self::Full,
+        }
+    }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct PortCounters {
@@ -9,10 +50,20 @@ pub(super) struct PortCounters {
     pub(super) arrivals: AtomicU64,
     /// The number of connections with a request in flight.
     pub(super) busy: AtomicUsize,
-    pub(super) busy_max: usize,
-    pub(super) busy_per_address_max: usize,
+    /// The number of connection slots.
+    pub(super) capacity: AtomicUsize,
     pub(super) requests: AtomicUsize,
-    pub(super) requests_max: usize,
+    pub(super) share: PortShare,
+}
+
+impl PortCounters {
+    fn reserved_slots(&self) -> usize {
+        (self.capacity.load(Relaxed) / RESERVE_DIVISOR).max(1)
+    }
+
+    pub(super) fn busy_max(&self) -> usize {
+        self.capacity.load(Relaxed).saturating_sub(self.reserved_slots()).max(1)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -29,11 +80,25 @@ pub(super) struct Counters {
 }
 
 impl Counters {
-    /// Counts the connection as busy. Returns whether it is within the limits of the port and of its address.
-    pub(super) fn mark_busy(&self) -> bool {
-        let all = self.port.busy.fetch_add(1, Relaxed);
-        let own = self.address.busy.fetch_add(1, Relaxed);
-        all < self.port.busy_max && own < self.port.busy_per_address_max
+    pub(super) fn mark_busy(&self) {
+        self.port.busy.fetch_add(1, Relaxed);
+        self.address.busy.fetch_add(1, Relaxed);
+    }
+
+    /// For a busy connection, returns the load from the other busy ones of its port or its address, whichever is higher.
+    pub(super) fn measure_busy_load(&self) -> Load {
+        let (busy_max, reserved) = (self.port.busy_max(), self.port.reserved_slots());
+        let all = Load::from_count(
+            self.port.busy.load(Relaxed).saturating_sub(1),
+            busy_max,
+            reserved / ESSENTIAL_SLOTS_DIVISOR,
+        );
+        let own_max = busy_max.saturating_sub(reserved).max(1);
+        all.max(Load::from_count(
+            self.address.busy.load(Relaxed).saturating_sub(1),
+            own_max,
+            reserved / ESSENTIAL_SLOTS_DIVISOR,
+        ))
     }
 
     pub(super) fn mark_idle(&self) {
@@ -41,9 +106,11 @@ impl Counters {
         self.address.busy.fetch_sub(1, Relaxed);
     }
 
-    /// Counts an open request. Returns whether it is within the port's limit.
-    pub(super) fn begin_request(&self) -> bool {
-        self.port.requests.fetch_add(1, Relaxed) < self.port.requests_max
+    /// Counts an open request.
+    pub(super) fn begin_request(&self) -> Load {
+        let PortShare { requests, extra, .. } = &self.port.share;
+        let limit = requests.saturating_add(extra.load(Relaxed)).min(OPEN_REQUESTS_MAX);
+        Load::from_count(self.port.requests.fetch_add(1, Relaxed), limit, limit / ESSENTIAL_REQUESTS_DIVISOR)
     }
 
     pub(super) fn end_request(&self) {

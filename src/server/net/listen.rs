@@ -2,6 +2,7 @@
 
 use super::connection::{AckTimeout, Activity, Client, InFlightBody, OverCapacity, SilenceTracker, Socket, TickLimits};
 use super::connection_slots::{Slot, Slots};
+use super::counters::{Load, PortShare};
 use super::handshake::{Encrypted, Unprotected, negotiate_tls};
 use super::hangup::Hangup;
 use super::limits::Limits;
@@ -11,7 +12,6 @@ use super::proxies::{Proxies, read_proxy_header};
 use super::tls::ServerTls;
 use super::upgrade::Takeover;
 use crate::env::TaskSet;
-use crate::model::limits::OPEN_REQUESTS_MAX;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CONNECTION, HeaderName, HeaderValue};
 use hyper::service::service_fn;
@@ -83,7 +83,7 @@ pub struct Listener {
     proxies: Proxies,
     disconnect: CancellationToken,
     is_for_peers: bool,
-    requests_max: usize,
+    share: PortShare,
 }
 
 #[derive(Debug)]
@@ -114,7 +114,7 @@ impl Listener {
             proxies: Proxies::default(),
             disconnect: CancellationToken::new(),
             is_for_peers: false,
-            requests_max: OPEN_REQUESTS_MAX,
+            share: PortShare::default(),
         })
     }
 
@@ -142,9 +142,9 @@ impl Listener {
         Self { disconnect, ..self }
     }
 
-    /// Limits the open requests on all connections.
-    pub(crate) fn with_requests_max(self, requests_max: usize) -> Self {
-        Self { requests_max, ..self }
+    /// Limits the connections and the open requests to what the port has memory for.
+    pub(crate) fn with_share(self, share: PortShare) -> Self {
+        Self { share, ..self }
     }
 
     /// Expects HTTP/2 connections from other members, each of which carries the requests of many clients.
@@ -176,7 +176,7 @@ impl Listener {
             proxies: self.proxies.clone(),
             disconnect: self.disconnect.clone(),
             is_for_peers: self.is_for_peers,
-            requests_max: self.requests_max,
+            share: self.share.clone(),
         })
     }
 
@@ -196,7 +196,7 @@ impl Listener {
         B: Body<Data = hyper::body::Bytes> + Unpin + Send + 'static,
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
-        let places = Slots::new(limits.connections_max, self.requests_max);
+        let places = Slots::new(limits.connections_max, self.share);
         let (builder, cut) = (build_http_server(&limits, self.is_for_peers), CancellationToken::new());
         let shared =
             Arc::new(Shared { builder, limits, tls: self.tls, log_throttle: LogThrottle::default(), force_close: cut });
@@ -397,7 +397,8 @@ async fn serve_connection<H, F, B>(
             request.extensions_mut().insert(Unprotected);
         }
         let in_flight = activity.begin_request();
-        if !activity.is_within_limit() || !in_flight.is_within_limit() {
+        if in_flight.load != Load::HasRoom {
+            request.extensions_mut().insert(in_flight.load);
             request.extensions_mut().insert(OverCapacity);
             place.warn_over_limit(client.0);
         }

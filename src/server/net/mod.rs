@@ -24,6 +24,7 @@ mod upgrade;
 #[doc(hidden)]
 pub use crate::compat::renamed::net::*;
 pub use connection::{AckTimeout, Client, OverCapacity};
+pub(crate) use counters::PortShare;
 pub use handshake::{Encrypted, ServerName, Unprotected};
 pub(crate) use hangup::Hangup;
 pub use limits::Limits;

@@ -57,6 +57,7 @@ pub(super) fn read_totals(metrics: &Metrics, service: &Service, consensus: &Cons
         .map(|peer| (peer.member.name, DurationSum::from_histogram(&metrics.peers.calls_to(peer.id).round_trip)));
     Reading {
         leader_changes: metrics.leader_changes.get(),
+        refusals: logs.clone().map(|(_, of)| of.admission_refused.get()).sum(),
         flushes: logs.map(|(group, of)| (group, DurationSum::from_histogram(&of.wal_fsync))).collect(),
         round_trips: round_trips.collect(),
     }

@@ -31,7 +31,7 @@ pub use tasks::{reload, rescue};
 
 use crate::api;
 use crate::env::{TaskSet, set_timer_grid};
-use crate::net::{Limits, Listener};
+use crate::net::{Limits, Listener, PortShare};
 use crate::raft::Groups;
 use crate::telemetry::{self, LogControl, Metrics, Registry};
 use config::Settings;
@@ -135,6 +135,8 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     monitor.serve(&handlers, tasks);
 
     let listener = listener.with_disconnect_token(background.disconnect);
+    let (shares, extra) = (config.shares, service.memory().extra_slots());
+    let listener = listener.with_share(PortShare { connections: shares.connections, requests: shares.requests, extra });
     let result = serve_until_stopped(&node, listener, handlers, &raft.groups).await;
     if matches!(result, Err(NodeError::Removed))
         && service.autopilot().is_leaving()
@@ -169,11 +171,8 @@ async fn serve_until_stopped(
     let handler = handlers.for_clients();
     let allowed = Limits {
         streams_max: node.config.streams_max,
-        ..ports::limits::build_limits(
-            start::open_files::connection_limits().clients.min(node.config.shares.connections),
-        )
+        ..ports::limits::build_limits(start::open_files::connection_limits().clients)
     };
-    let listener = listener.with_requests_max(node.config.shares.requests);
     let serving = listener.serve(handler, allowed, connections.clone(), closing.clone(), drain);
     let mut serving = Box::pin(async {
         if !serving.await {

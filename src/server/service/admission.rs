@@ -1,10 +1,11 @@
 //! Byte budgets, which can be resized at run time, and the one for requests and responses in flight.
 //!
 //! Invariants: reserved bytes are released exactly once; a lone namespace may use the whole budget, and one of several
-//! at most as much as it leaves free, so that there is always room for another; responses that are not read keep no
-//! request out.
+//! at most as much as it leaves free, so that there is always room for another; a reservation is refused only after
+//! those of a lower priority.
 
 use super::Admitter;
+use super::cluster::lending::Account;
 use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
 use crate::model::{Failure, Why};
 use bytes::Bytes;
@@ -13,12 +14,35 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::Notify;
 
-/// Requests may exceed the budget by one part in this many, which responses cannot take.
-const REQUEST_RESERVE_SHARE: u64 = 4;
+/// The order in which reservations are refused. The later ones may exceed a budget's limit by a reserve.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Priority {
+    /// Reads of many keys, and new watch streams and waits.
+    Bulk,
+    /// Reads of one key, and watches on a stream that is already open.
+    Ordinary,
+    /// The replies to writes, and claims that wait in a queue.
+    Write,
+    /// The bodies of requests, and streams that renew a lease.
+    Essential,
+}
+
+impl Priority {
+    pub(super) fn add_reserve(self, limit: u64) -> u64 {
+        limit.saturating_add(match self {
+            Self::Bulk => 0,
+            Self::Ordinary => limit / 8,
+            Self::Write => limit / 8 * 2,
+            Self::Essential => limit / 8 * 3,
+        })
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct Budget {
     used: AtomicU64,
+    /// What the budget is guaranteed. `limit` also has what it may borrow.
+    share: AtomicU64,
     limit: AtomicU64,
     waiting: AtomicUsize,
     freed: Notify,
@@ -46,13 +70,24 @@ impl BudgetUser {
 
 impl Budget {
     pub(super) fn new(limit: u64) -> Self {
-        let (taken, limit) = (AtomicU64::new(0), AtomicU64::new(limit.max(1)));
-        Self { used: taken, limit, waiting: AtomicUsize::new(0), freed: Notify::new() }
+        let [used, share, limit] = [0, limit.max(1), limit.max(1)].map(AtomicU64::new);
+        Self { used, share, limit, waiting: AtomicUsize::new(0), freed: Notify::new() }
     }
 
-    /// Changes the limit. Existing reservations stay, even if they exceed it.
-    pub(super) fn resize(&self, limit: u64) {
-        self.limit.store(limit.max(1), Ordering::Relaxed);
+    /// Changes the share, and ends any loan. Existing reservations stay, even if they exceed it.
+    pub(super) fn resize(&self, share: u64) {
+        self.share.store(share.max(1), Ordering::Relaxed);
+        self.limit.store(share.max(1), Ordering::Relaxed);
+    }
+
+    /// Lets the budget grow by `spare_bytes` beyond what it holds now, but not beyond `ceiling`. It always keeps its share.
+    pub(super) fn lend(&self, spare_bytes: u64, ceiling: u64) {
+        let account = Account { share: self.share(), limit: self.limit(), used: self.used_bytes() };
+        self.limit.store(account.find_next_limit(spare_bytes, ceiling), Ordering::Relaxed);
+    }
+
+    pub(super) fn share(&self) -> u64 {
+        self.share.load(Ordering::Relaxed)
     }
 
     pub(super) fn used_bytes(&self) -> u64 {
@@ -66,13 +101,13 @@ impl Budget {
     /// Reserves `bytes` if they fit. A larger request than the namespace could ever get is capped, so that nothing is
     /// refused forever.
     pub(super) fn try_acquire(self: &Arc<Self>, by: &BudgetUser, bytes: usize) -> Option<Admission> {
-        self.try_acquire_with_reserve(by, bytes, 0)
+        self.try_acquire_as(Priority::Bulk, by, bytes)
     }
 
-    fn try_acquire_with_reserve(self: &Arc<Self>, by: &BudgetUser, bytes: usize, reserve: u64) -> Option<Admission> {
+    fn try_acquire_as(self: &Arc<Self>, priority: Priority, by: &BudgetUser, bytes: usize) -> Option<Admission> {
         let limit = self.limit();
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX).clamp(1, by.max_bytes(limit));
-        self.try_reserve(by, bytes, limit.saturating_add(reserve)).then(|| Admission {
+        self.try_reserve(by, bytes, priority.add_reserve(limit)).then(|| Admission {
             budget: Arc::clone(self),
             namespace_bytes: Arc::clone(&by.held_bytes),
             bytes,
@@ -151,6 +186,14 @@ impl Pool {
         self.budget.try_acquire(&self.user, bytes)
     }
 
+    pub(super) fn try_take_as(&self, priority: Priority, bytes: usize) -> Option<Admission> {
+        self.budget.try_acquire_as(priority, &self.user, bytes)
+    }
+
+    pub(super) fn budget(&self) -> &Budget {
+        &self.budget
+    }
+
     pub(super) async fn take(&self, bytes: usize) -> Admission {
         self.budget.acquire(&self.user, bytes).await
     }
@@ -176,17 +219,19 @@ impl Admitter<'_> {
     /// Reserves `bytes`, or fails at once with `Overloaded` if they are more than a few KiB and exceed the budget. Hold
     /// the permit until the answer has been sent.
     pub fn admit(self, bytes: usize) -> Result<Admission, Failure> {
-        self.admit_with_reserve(bytes, 0)
+        self.admit_as(Priority::Bulk, bytes)
     }
 
     /// Like `admit`, for a request's body.
     pub(crate) fn admit_request(self, bytes: usize) -> Result<Admission, Failure> {
-        self.admit_with_reserve(bytes, self.limit() / REQUEST_RESERVE_SHARE)
+        self.admit_as(Priority::Essential, bytes)
     }
 
-    fn admit_with_reserve(self, bytes: usize, reserve: u64) -> Result<Admission, Failure> {
+    pub(crate) fn admit_as(self, priority: Priority, bytes: usize) -> Result<Admission, Failure> {
+        // On a busy member the budget is never quite empty, so a huge reply must not need all of it.
+        let limit = usize::try_from(self.limit()).unwrap_or(usize::MAX);
         let by = self.budget_user();
-        match self.state.try_acquire_with_reserve(&by, bytes, reserve) {
+        match self.state.try_acquire_as(priority, &by, bytes.min(limit - limit / 8)) {
             Some(admission) => Ok(admission),
             // The number of open requests bounds these.
             None if bytes <= SMALL_MESSAGE_BYTES_MAX => Ok(self.state.force_acquire(&by, 0)),
@@ -196,8 +241,12 @@ impl Admitter<'_> {
 
     /// Adds `bytes` to a permit, or fails like `admit`.
     pub fn extend(self, admission: &mut Admission, bytes: usize) -> Result<(), Failure> {
-        let grows = self.state.try_extend(admission, self.core.has_other_namespaces(), bytes);
-        if grows { Ok(()) } else { Err(self.reject_overloaded()) }
+        if self.try_extend(admission, bytes) { Ok(()) } else { Err(self.reject_overloaded()) }
+    }
+
+    /// Like `extend`, for a caller that has another way and refuses nothing.
+    pub(crate) fn try_extend(self, admission: &mut Admission, bytes: usize) -> bool {
+        self.state.try_extend(admission, self.core.has_other_namespaces(), bytes)
     }
 
     /// Counts bytes that can no longer be refused, such as the answer to a committed write. `admit` refuses other
@@ -226,7 +275,8 @@ impl Admitter<'_> {
         }
     }
 
-    fn reject_overloaded(self) -> Failure {
+    /// Counts a refusal for the metrics and `doctor`, and returns its failure.
+    pub(crate) fn reject_overloaded(self) -> Failure {
         self.core.parts().metrics.admission_refused.inc();
         Failure::not_proposed(Why::Overloaded)
     }
@@ -336,6 +386,14 @@ mod tests {
         drop(all);
         assert_eq!(waiting.await.bytes, 50);
         assert_eq!((budget.used_bytes(), budget.waiting.load(Ordering::Relaxed)), (0, 0));
+    }
+
+    #[test]
+    fn lower_priorities_leave_room_for_higher_ones() {
+        let (budget, by) = (Arc::new(Budget::new(800)), sole_namespace());
+        let fill = |priority| Vec::from_iter(std::iter::from_fn(|| budget.try_acquire_as(priority, &by, 1)));
+        let held = [Priority::Bulk, Priority::Ordinary, Priority::Write, Priority::Essential].map(fill);
+        assert_eq!(held.each_ref().map(Vec::len), [800, 100, 100, 100]);
     }
 
     #[test]

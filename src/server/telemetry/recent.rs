@@ -21,6 +21,7 @@ const DURATIONS_MIN: f64 = 3.0;
 #[derive(Debug, Default)]
 pub(crate) struct Reading {
     pub(crate) leader_changes: u64,
+    pub(crate) refusals: u64,
     /// By group.
     pub(crate) flushes: BTreeMap<u64, DurationSum>,
     /// By the peer's name.
@@ -38,6 +39,9 @@ where
         let (now, history) = (read_now(), history.lock());
         let changes = now.leader_changes.saturating_sub(history.back().map_or(0, |oldest| oldest.leader_changes));
         encode_gauge(encoder, "tenure_recent_leader_changes", "Leader changes in the last ten minutes", changes)?;
+
+        let refusals = now.refusals.saturating_sub(history.back().map_or(0, |oldest| oldest.refusals));
+        encode_gauge(encoder, "tenure_recent_refusals", "Requests shed in the last ten minutes", refusals)?;
 
         let flushes = now.flushes.iter().map(|(group, sum)| {
             compute_latest_mean(*sum, history.iter().map(|then| then.flushes.get(group).copied().unwrap_or_default()))

@@ -1,16 +1,20 @@
 //! Puts each line of the table in `docs/internals/memory.md` at ten times its share, on a member with 256 MiB, while
 //! another client writes. The member must stay below its limit, take that client's writes, and get its memory back.
+//! The bystanders must lose nothing.
 
+mod bystanders;
 mod clients;
+mod served;
 
-use crate::support::grpc::{EtcdClient, etcd, prefix_range_request, prefix_watch_request, to_request_op};
+use crate::support::grpc::{EtcdClient, etcd, prefix_range_request, prefix_watch_request, put_op, to_request_op};
 use crate::support::members::Cluster;
 use crate::support::rest_client::Api;
 use crate::support::{Node, TempDataDir, eventually};
+use bystanders::{Bystanders, run_doctor, write_mark};
 use clients::{Call, Stalled, encode_frame, format_request, stall_over_grpc, stall_over_http_1};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use hyper::body::Bytes;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -38,13 +42,22 @@ struct Member {
     address: String,
     pid: u32,
     namespace: Option<&'static str>,
+    bystanders: Option<Bystanders>,
 }
 
 impl Member {
-    fn from_node(node: &Node) -> Self {
+    fn new(address: String, pid: u32, namespace: Option<&'static str>) -> Self {
         let files = getrlimit(Resource::Nofile);
         setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
-        Self { address: node.address().to_owned(), pid: node.pid(), namespace: None }
+        Self { address, pid, namespace, bystanders: None }
+    }
+
+    fn from_node(node: &Node) -> Self {
+        Self::new(node.address().to_owned(), node.pid(), None)
+    }
+
+    fn with_bystanders(self) -> Self {
+        Self { bystanders: Some(Bystanders::start(&self)), ..self }
     }
 
     fn client(&self) -> Client {
@@ -89,6 +102,11 @@ impl Member {
         });
         let held = load.await;
         tokio::time::sleep(Duration::from_secs(1)).await;
+        if let Some(bystanders) = &self.bystanders {
+            bystanders.assert_leases_are_renewed(self);
+            bystanders.assert_watch_is_complete(self);
+            run_doctor(self);
+        }
         is_over.store(true, Relaxed);
         let (written, measured) = tokio::task::block_in_place(|| (writer.join().unwrap(), meter.join()));
         drop(held);
@@ -149,7 +167,7 @@ fn call_watch(body: Bytes) -> Call {
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn store_of_four_times_the_limit_can_be_read_in_every_way() {
     let node = Node::start_with(&TempDataDir::new(), &LIMIT).await;
-    let (member, values) = (Member::from_node(&node), 1_075);
+    let (member, values) = (Member::from_node(&node).with_bystanders(), 1_075);
     member.put_values("big/", values, VALUE_BYTES);
     let export = async {
         let request = reqwest::Client::new().get(format!("{}/v1/kv?prefix=big/", node.url()));
@@ -165,12 +183,17 @@ async fn store_of_four_times_the_limit_can_be_read_in_every_way() {
     let descending = etcd::RangeRequest { sort_order: 2, ..all.clone() };
     let by_value = etcd::RangeRequest { sort_order: 1, sort_target: 4, limit: 1, ..all.clone() };
     let large_replies = async {
+        for range in [&all, &descending] {
+            let reply = etcd.kv().max_decoding_message_size(usize::MAX).range(range.clone()).await;
+            assert_eq!(reply.unwrap().into_inner().kvs.len(), values);
+        }
+        let mut refusals = vec![etcd.range(by_value.clone()).await.err()];
         for range in [&all, &descending, &by_value] {
             let success = vec![to_request_op(etcd::request_op::Request::RequestRange(range.clone()))];
-            let in_txn = etcd.txn(etcd::TxnRequest { success, ..Default::default() }).await.err();
-            for refusal in [etcd.range(range.clone()).await.err(), in_txn] {
-                assert!(refusal.expect("it is refused").message().contains("raise the member's memory limit"));
-            }
+            refusals.push(etcd.txn(etcd::TxnRequest { success, ..Default::default() }).await.err());
+        }
+        for refusal in refusals {
+            assert!(refusal.expect("it is refused").message().contains("raise the member's memory limit"));
         }
         assert_eq!(etcd.range(etcd::RangeRequest { limit: 3, ..descending }).await.unwrap().kvs.len(), 3);
         let deleted = member.client().request("DELETE", "/v1/kv?prefix=big/&prev", &[], b"").unwrap();
@@ -189,6 +212,14 @@ async fn store_of_four_times_the_limit_can_be_read_in_every_way() {
     let body = encode_frame(&etcd::RangeRequest { limit: 2, ..all });
     let range = Call { path: "/etcdserverpb.KV/Range", body, ends: true };
     member.refuse("ranges", 100_000, stall_over_grpc(address, 4, 50, &range)).await;
+    let read_first = to_request_op(etcd::request_op::Request::RequestRange(etcd::RangeRequest {
+        key: "big/0".into(),
+        ..Default::default()
+    }));
+    let body =
+        encode_frame(&etcd::TxnRequest { success: vec![put_op("other", "v", 0), read_first], ..Default::default() });
+    let write = Call { path: "/etcdserverpb.KV/Txn", body, ends: true };
+    member.refuse("small writes with large replies", 100_000, stall_over_grpc(address, 12, 50, &write)).await;
     let from_history = format_request("GET /v1/watch?prefix=big/&after=1", "");
     member.survive("watches that catch up", 100_000, stall_over_http_1(address, 300, &from_history)).await;
     let listing = format_request("GET /v1/watch?prefix=big/&initial", "");
@@ -199,7 +230,7 @@ async fn store_of_four_times_the_limit_can_be_read_in_every_way() {
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn member_survives_ten_times_its_connections_and_requests() {
     let node = Node::start_with(&TempDataDir::new(), &LIMIT).await;
-    let (member, address) = (Member::from_node(&node), node.address());
+    let (member, address) = (Member::from_node(&node).with_bystanders(), node.address());
     member.survive("idle connections", 100_000, stall_over_http_1(address, 13_650, b"")).await;
     for (line, request) in [
         ("watches", "GET /v1/watch?prefix=quiet/"),
@@ -230,6 +261,41 @@ async fn member_survives_ten_times_its_connections_and_requests() {
     member.refuse("uploads over gRPC", 100, stall_over_grpc(address, 40, 10, &upload)).await;
 }
 
+/// The overload takes its places while the bystanders are paused, so they have to get in last.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+async fn bystanders_come_back_to_a_member_that_is_overloaded_after_its_restart() {
+    let mut cluster = Cluster::start(1, &LIMIT).await;
+    let mut member = Member::new(cluster.client_address(0), cluster.pid(0), None);
+    member.put_values("big/", 8, VALUE_BYTES);
+    let (bystanders, address) = (Bystanders::start(&member), &member.address.clone());
+    let [watch, page] = ["GET /v1/watch?prefix=quiet/", "GET /v1/kv?prefix=big/"].map(|line| format_request(line, ""));
+    let unfinished = Call { path: "/etcdserverpb.KV/Put", body: Bytes::from_static(b"\0\0\0\0\x09"), ends: false };
+    let loads: [(&str, LocalBoxFuture<'_, Stalled>); 3] = [
+        ("watches", Box::pin(stall_over_http_1(address, 4_000, &watch))),
+        ("pages", Box::pin(stall_over_http_1(address, 40, &page))),
+        ("open requests", Box::pin(stall_over_grpc(address, 20, 250, &unfinished))),
+    ];
+    for (line, load) in loads {
+        bystanders.signal(Signal::STOP);
+        cluster.kill(0);
+        cluster.restart(0).await;
+        member.pid = cluster.pid(0);
+        let load = async {
+            let stalled = load.await;
+            write_mark(&member);
+            bystanders.signal(Signal::CONT);
+            bystanders.assert_leases_are_renewed(&member);
+            assert!(run_doctor(&member).contains(&"refused".to_owned()), "doctor does not report the {line}");
+            stalled
+        };
+        member.stay_below_limit(line, 100_000, load).await;
+        // A watch may have to wait for room, but misses nothing.
+        bystanders.assert_watch_is_complete(&member);
+        bystanders.assert_leases_are_renewed(&member);
+    }
+}
+
 /// Writes more than the kernel buffers for stalled watchers, and checks that one that reads gets every value.
 async fn write_to_stalled_watchers(member: &Member, stalled: Stalled) -> Stalled {
     let query = member.namespace.map(|name| format!("&ns={name}")).unwrap_or_default();
@@ -250,7 +316,7 @@ async fn write_to_stalled_watchers(member: &Member, stalled: Stalled) -> Stalled
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn member_survives_watchers_that_stop_reading() {
     let node = Node::start_with(&TempDataDir::new(), &LIMIT).await;
-    let (member, address) = (Member::from_node(&node), node.address());
+    let (member, address) = (Member::from_node(&node).with_bystanders(), node.address());
     // `app/` and `app0` in base64.
     let create = r#"{"create_request":{"key":"YXBwLw==","range_end":"YXBwMA=="}}"#;
     for (line, request) in [
@@ -269,7 +335,7 @@ async fn member_survives_watchers_that_stop_reading() {
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn member_survives_many_plans_and_schemas() {
     let node = Node::start_with(&TempDataDir::new(), &LIMIT).await;
-    let (member, api) = (Member::from_node(&node), Api::new(node.address()));
+    let (member, api) = (Member::from_node(&node).with_bystanders(), Api::new(node.address()));
     member.put_values("plan/", 8, VALUE_BYTES);
     let items =
         |count: usize| (0..count).map(|at| json!({"key": format!("plan/{at}"), "value": "v"})).collect::<Vec<_>>();
@@ -317,7 +383,7 @@ async fn start_relay_and_holder(namespaces: &[&str]) -> Cluster {
 async fn members_survive_eight_groups_and_relayed_watchers() {
     const NAMESPACES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
     let cluster = start_relay_and_holder(&NAMESPACES).await;
-    let select = |at, name| Member { address: cluster.client_address(at), pid: cluster.pid(at), namespace: Some(name) };
+    let select = |at, name| Member::new(cluster.client_address(at), cluster.pid(at), Some(name));
     let fill = async { NAMESPACES.into_iter().for_each(|name| select(1, name).put_values("big/", 400, 100_000)) };
     // What a group has of its own is caches, which stay full.
     select(1, "a").stay_below_limit("eight groups", 100_000, fill).await;
@@ -333,7 +399,7 @@ async fn members_survive_eight_groups_and_relayed_watchers() {
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn stalled_relayed_watchers_give_up_their_buffers() {
     let cluster = start_relay_and_holder(&["a"]).await;
-    let relay = Member { address: cluster.client_address(0), pid: cluster.pid(0), namespace: Some("a") };
+    let relay = Member::new(cluster.client_address(0), cluster.pid(0), Some("a"));
     // Twenty watchers use up the memory for unread events. With hundreds, most would time out while waiting for it.
     let stalled = stall_over_http_1(&relay.address, 20, &format_request("GET /v1/watch?prefix=app/&ns=a", "")).await;
     let stalled = write_to_stalled_watchers(&relay, stalled).await;

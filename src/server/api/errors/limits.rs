@@ -37,7 +37,7 @@ pub(in crate::api) fn add_limit_details(mut problem: Problem, operation: Operati
     match problem.take_cause() {
         Some(Failure::Rejected(rejection)) => explain_rejection(problem, &rejection, operation, service),
         Some(Failure::Unavailable { why: Why::Overloaded, outcome: Outcome::NotProposed }) => {
-            explain_overload(problem, operation, service)
+            explain_overload(problem, operation)
         }
         Some(Failure::Unavailable { why: Why::TooManyStreams, outcome: Outcome::NotProposed }) => {
             explain_watch_limit(problem, service)
@@ -134,7 +134,7 @@ fn explain_large_backup(problem: Problem, service: &Service, what: &str, limit: 
         .with_hint(format!("restore a smaller backup, or {}", format_raise_limit_hint(service, what)))
 }
 
-fn explain_overload(problem: Problem, operation: Operation, service: &Service) -> Problem {
+fn explain_overload(problem: Problem, operation: Operation) -> Problem {
     let detail = match operation {
         Operation::AuthLogin | Operation::UserAdd | Operation::UserPatch => return explain_password_overload(problem),
         Operation::TopGet => {
@@ -144,11 +144,10 @@ fn explain_overload(problem: Problem, operation: Operation, service: &Service) -
             "this member is already writing a namespace backup, and can write only one at a time".to_owned()
         }
         Operation::Restore => "this member is already running a restore, and can run only one at a time".to_owned(),
-        Operation::WatchGet => {
-            let bytes = service.memory().shares().watch_buffer_bytes;
-            format!("slow readers have filled this member's {bytes} bytes of watch buffers")
+        Operation::WatchGet | Operation::ElectionObserve => {
+            "this member has no memory for another watch, or slow readers have filled its watch buffers".to_owned()
         }
-        Operation::Txn | Operation::KvDeleteRange => {
+        Operation::Txn | Operation::KvPut | Operation::KvPatch | Operation::KvDelete | Operation::KvDeleteRange => {
             let detail = "this member has too many large responses in flight, or the leader's queue of writes is full";
             return problem.with_detail(detail.to_owned()).with_hint("retry in a moment, or raise `admission-bytes`");
         }
@@ -177,9 +176,6 @@ fn explain_watch_limit(problem: Problem, service: &Service) -> Problem {
         Some(limit) => (limit, format_raise_limit_hint(service, "watches")),
         None => (fixed, "use another member; this limit is fixed".to_owned()),
     };
-    if (service.watches().count_in_namespace() as u64) < limit {
-        return explain_long_requests_limit(problem);
-    }
     let detail = format!("the namespace has reached its limit of {limit} watches and waiting requests on this member");
     problem.with_detail(detail).with_hint(format!("close some, or {remedy}"))
 }

@@ -8,10 +8,12 @@ use super::errors::failure_to_status;
 use super::methods::{SNAPSHOT, WATCH};
 use super::pb::etcdserverpb as pb;
 use super::pb::mvccpb::KeyValue;
+use super::{ResponseStream, unavailable_status};
 use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
 use crate::service::{Admission, Service};
 use axum::body::Body as Outgoing;
 use bytes::{BufMut, Bytes};
+use futures_util::StreamExt;
 use hyper::Response;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::{HeaderMap, HeaderValue};
@@ -23,6 +25,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::vec;
+use sync_wrapper::SyncWrapper;
 use tonic::Status;
 
 /// The length of a gRPC message's frame header: a flag and the message's length.
@@ -149,34 +152,82 @@ pub(super) struct ChunkedResponse {
     /// A large value to send before `next_piece_start`.
     pending_value: Option<Bytes>,
     remaining: MessageParts,
+    later_pages: Option<Box<LaterPages>>,
     /// The memory that the response holds until it has been sent.
     budget_bytes: usize,
     admission: Option<Admission>,
     ended: bool,
 }
 
+/// The pages of a streamed range that have not been read yet.
+#[derive(Debug)]
+struct LaterPages {
+    pages: SyncWrapper<ResponseStream<pb::RangeResponse>>,
+    /// How many bytes of the announced message they must have.
+    bytes: usize,
+}
+
 impl ChunkedResponse {
-    pub(super) fn from_message(message: impl SplittableMessage) -> Result<Self, Status> {
-        let length = message.encoded_len();
+    /// Begins a response with the frame header for a message of `length` bytes.
+    fn with_length(length: usize) -> Result<Self, Status> {
         let told = u32::try_from(length).map_err(|_| Status::resource_exhausted("an answer of more than 4 GiB"))?;
         let mut begun = Vec::with_capacity(FRAME_HEADER_BYTES + length.min(PIECE_BYTES));
         begun.put_u8(0);
         begun.put_u32(told);
-        let (mut rest, mut bytes) = (MessageParts::default(), length);
-        if length <= PIECE_BYTES {
-            append_encoded(&message, &mut begun);
-        } else {
-            message.split_into_parts(&mut rest);
-            bytes += rest.lists.iter().map(|list| size_of_val(list.kvs.as_slice())).sum::<usize>();
-        }
         Ok(Self {
             next_piece_start: begun,
             pending_value: None,
-            remaining: rest,
-            budget_bytes: bytes,
+            remaining: MessageParts::default(),
+            later_pages: None,
+            budget_bytes: length,
             admission: None,
             ended: false,
         })
+    }
+
+    pub(super) fn from_message(message: impl SplittableMessage) -> Result<Self, Status> {
+        let length = message.encoded_len();
+        let mut response = Self::with_length(length)?;
+        if length <= PIECE_BYTES {
+            append_encoded(&message, &mut response.next_piece_start);
+        } else {
+            message.split_into_parts(&mut response.remaining);
+            response.budget_bytes +=
+                response.remaining.lists.iter().map(|list| size_of_val(list.kvs.as_slice())).sum::<usize>();
+        }
+        Ok(response)
+    }
+
+    /// Sends `header` and `pages` as one message of `length` bytes. Each page is read when the one before has been sent.
+    pub(super) fn from_pages(
+        length: usize,
+        header: Option<pb::ResponseHeader>,
+        pages: ResponseStream<pb::RangeResponse>,
+    ) -> Result<Self, Status> {
+        let (mut response, start) = (Self::with_length(length)?, pb::RangeResponse { header, ..Default::default() });
+        append_encoded(&start, &mut response.next_piece_start);
+        response.later_pages =
+            Some(Box::new(LaterPages { pages: SyncWrapper::new(pages), bytes: length - start.encoded_len() }));
+        Ok(response)
+    }
+
+    /// Reads the next page of a streamed range. It fails if the revision was compacted meanwhile, or if the pages no longer
+    /// have the announced length, because a key's lease can change without a new revision.
+    fn poll_next_page(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        let Some(later) = &mut self.later_pages else { return Poll::Ready(Ok(())) };
+        let interrupted = || unavailable_status("the range changed while it was sent, try again");
+        let mut page = ready!(later.pages.get_mut().poll_next_unpin(cx)).ok_or_else(interrupted)??;
+        // Only the last page has a header, which was sent first. It also has the count, so it is never empty.
+        let is_last = page.header.take().is_some();
+        later.bytes = later.bytes.checked_sub(page.encoded_len()).ok_or_else(interrupted)?;
+        if is_last != (later.bytes == 0) {
+            return Poll::Ready(Err(interrupted()));
+        }
+        if is_last {
+            self.later_pages = None;
+        }
+        page.split_into_parts(&mut self.remaining);
+        Poll::Ready(Ok(()))
     }
 
     /// Returns the size to charge to the byte budget.
@@ -247,10 +298,21 @@ impl Body for ChunkedResponse {
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
+        cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Self::Data>, Self::Error>>> {
-        if let Some(piece) = self.next_piece() {
-            let share = if self.is_drained() {
+        let mut piece = self.next_piece();
+        if piece.is_none() && self.later_pages.is_some() {
+            if let Err(status) = ready!(self.poll_next_page(cx)) {
+                (self.later_pages, self.ended) = (None, true);
+                return Poll::Ready(Some(build_trailers(&status)));
+            }
+            piece = self.next_piece();
+        }
+        if let Some(piece) = piece {
+            let share = if self.later_pages.is_some() {
+                // The next page needs the same room.
+                None
+            } else if self.is_drained() {
                 self.admission.take()
             } else {
                 self.admission.as_mut().map(|all| all.split(piece.len()))

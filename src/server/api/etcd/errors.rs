@@ -67,6 +67,8 @@ pub(super) const TIMEOUT: EtcdError = (Code::Unavailable, "etcdserver: request t
 pub(super) const TIMEOUT_APPLY: EtcdError =
     (Code::Unavailable, "etcdserver: request timed out, waiting for the applied index took too long");
 pub(super) const UNHEALTHY: EtcdError = (Code::Unavailable, "etcdserver: unhealthy cluster");
+/// etcd has no such message. Its clients know `TOO_MANY_REQUESTS` by its text, and do not retry after it.
+pub(super) const OVERLOADED: EtcdError = (Code::Unavailable, "etcdserver: this member is overloaded, try again");
 pub(super) const DOWNGRADE_FORMAT: EtcdError =
     (Code::InvalidArgument, "etcdserver: wrong downgrade target version format");
 pub(super) const DOWNGRADE_TARGET: EtcdError = (Code::InvalidArgument, "etcdserver: invalid downgrade target version");
@@ -105,7 +107,7 @@ pub(super) fn asks_for_leader(headers: &HeaderMap) -> bool {
 /// `Unavailable`, except for "no leader". It never resumes a watch that was cancelled on the stream.
 pub(super) fn to_resumable_status(failure: &Failure, needs_leader: bool) -> Option<Status> {
     let Failure::Unavailable { why, outcome } = failure else { return None };
-    let error = unavailable_to_etcd_error(*why, *outcome);
+    let error = if *why == Why::Overloaded { OVERLOADED } else { unavailable_to_etcd_error(*why, *outcome) };
     let error = if error == NO_LEADER && !needs_leader { TIMEOUT } else { error };
     (error.0 == Code::Unavailable).then(|| etcd_error_to_status(error))
 }

@@ -1,26 +1,21 @@
 //! etcd's `KV`: ranges, writes, transactions and compaction.
 
-use super::chunked_response::{self, ChunkedResponse};
+use super::chunked_response::ChunkedResponse;
 use super::convert::{self, header_to_proto};
 use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::kv_server::Kv;
+use super::range_pages::{RangePager, to_read_options};
 use super::{GrpcHandler, ResponseStream};
-use crate::model::Failure;
-use crate::model::log::{Op, OpReply, Reply, TxnReply};
-use crate::model::{RangeOp, RangeSort, Revision, SortOrder};
-use crate::service::{Answer, CompactTarget, Consistency, Context, ReadOptions};
-use bytes::Bytes;
-use futures_util::{StreamExt, stream};
+use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
+use crate::model::{RangeOp, RangeSort};
+use crate::service::{Answer, CompactTarget, Context, Priority, ReadOptions, ReplyEncoding};
+use futures_util::{StreamExt, TryStreamExt};
 use prost::Message;
-use std::mem;
 use tonic::{Request, Response, Status};
 
 /// The number of keys in a stream's first chunk. Each later chunk has four times as many, up to a page.
 const CHUNK_KEYS_FIRST: u64 = 10;
-/// How many keys and bytes of a range are read before yielding to other tasks.
-const PAGE_KEYS: u64 = 1000;
-const PAGE_BYTES: u64 = 3 << 19;
 
 #[tonic::async_trait]
 impl Kv for GrpcHandler {
@@ -93,16 +88,7 @@ impl Kv for GrpcHandler {
 }
 
 fn stream_range_pages(door: GrpcHandler, rest: RangePager) -> ResponseStream<pb::RangeStreamResponse> {
-    let chunks = stream::try_unfold((door, rest), async |(door, mut rest)| {
-        let chunk = rest.next_page(&door).await?;
-        Ok(chunk.map(|chunk| (pb::RangeStreamResponse { range_response: Some(chunk) }, (door, rest))))
-    });
-    chunks.boxed()
-}
-
-fn to_read_options(serializable: bool) -> ReadOptions {
-    let consistency = if serializable { Consistency::Stale { max_staleness: None } } else { Consistency::Linearizable };
-    ReadOptions { consistency, min_revision: None }
+    rest.into_stream(door).map_ok(|page| pb::RangeStreamResponse { range_response: Some(page) }).boxed()
 }
 
 fn unexpected_reply_error() -> Status {
@@ -115,7 +101,7 @@ impl GrpcHandler {
         let request = request.into_inner();
         let read = to_read_options(request.serializable);
         let op = convert::parse_range_request(request)?;
-        if op.range.single_key().is_none() && !op.count_only && is_ascending_by_key(&op) {
+        if op.range.single_key().is_none() && !op.count_only && op.sort == RangeSort::Key {
             return Box::pin(self.read_range_by_pages(context, read, op)).await;
         }
         self.read_range_at_once(&context, read, op).await
@@ -139,7 +125,7 @@ impl GrpcHandler {
         let answer = self
             .service()
             .kv()
-            .run_txn(&context, txn, None)
+            .run_txn_for(ReplyEncoding::Streamed, &context, txn, None)
             .await
             .map_err(|failure| self.audit_failure_to_status(&failure))?;
         let Reply::Txn(reply) = answer.body else { return Err(unexpected_reply_error()) };
@@ -150,7 +136,8 @@ impl GrpcHandler {
             return Ok(reply.with_write_admission(admission));
         }
         drop(admission);
-        self.build_read_response(reply)
+        // The transaction has already passed at the priority that suits it.
+        self.build_read_response(reply, Priority::Write)
     }
 
     /// Returns the size of a write request, or an error if it exceeds the limit.
@@ -160,143 +147,42 @@ impl GrpcHandler {
     }
 
     /// Builds the response to a read, which is refused if the byte budget is exhausted.
-    fn build_read_response(&self, reply: ChunkedResponse) -> Result<ChunkedResponse, Status> {
-        let admission = self.reserve_response_budget(reply.budget_bytes())?;
+    pub(super) fn build_read_response(
+        &self,
+        reply: ChunkedResponse,
+        priority: Priority,
+    ) -> Result<ChunkedResponse, Status> {
+        let admission = self.reserve_response_budget(reply.budget_bytes(), priority)?;
         Ok(reply.with_admission(admission))
     }
 
-    async fn read_range_at_once(
+    pub(super) async fn read_range_at_once(
         &self,
         context: &Context,
         read: ReadOptions,
         op: RangeOp,
     ) -> Result<ChunkedResponse, Status> {
+        let priority = if op.range.single_key().is_some() { Priority::Ordinary } else { Priority::Bulk };
         let answer = self
             .service()
             .kv()
             .range(context, read, op)
             .await
             .map_err(|failure| self.audit_failure_to_status(&failure))?;
-        self.build_read_response(ChunkedResponse::from_message(convert::build_range_response(
-            Some(header_to_proto(&answer.header)),
-            answer.body,
-        ))?)
-    }
-
-    /// Like `read_range_at_once`, but reads page by page at one revision and yields in between. Reserves budget as the
-    /// response grows.
-    async fn read_range_by_pages(
-        &self,
-        context: Context,
-        read: ReadOptions,
-        op: RangeOp,
-    ) -> Result<ChunkedResponse, Status> {
-        let mut rest = RangePager::new(context, read, op.clone(), PAGE_KEYS);
-        let mut reply = rest.next_page(self).await?.unwrap_or_default();
-        if rest.ended {
-            return self.build_read_response(ChunkedResponse::from_message(reply)?);
-        }
-        let mut kvs = mem::take(&mut reply.kvs);
-        let (memory, mut bytes) = (self.service().memory(), chunked_response::estimate_memory_bytes(&kvs));
-        let (mut admission, largest_bytes) = (self.reserve_response_budget(bytes)?, memory.find_largest_bytes());
-        while !rest.ended {
-            tokio::task::yield_now().await;
-            reply = match rest.next_page(self).await {
-                Ok(page) => page.unwrap_or_default(),
-                // The first page's revision may have been compacted since, so read the newest state in one go.
-                Err(_) if op.revision == 0 => {
-                    drop((admission, kvs));
-                    return self.read_range_at_once(&rest.context, read, op).await;
-                }
-                Err(status) => return Err(status),
-            };
-            let more = chunked_response::estimate_memory_bytes(&reply.kvs);
-            bytes += more;
-            let fits = memory.ensure_fits(bytes as u64, largest_bytes).map_err(Failure::from);
-            fits.and_then(|()| self.service().admission().extend(&mut admission, more))
-                .map_err(|failure| self.audit_failure_to_status(&failure))?;
-            kvs.append(&mut reply.kvs);
-        }
-        Ok(ChunkedResponse::from_message(pb::RangeResponse { kvs, ..reply })?.with_admission(admission))
+        let response = convert::build_range_response(Some(header_to_proto(&answer.header)), answer.body);
+        self.build_read_response(ChunkedResponse::from_message(response)?, priority)
     }
 
     async fn run_write_op(&self, context: &Context, op: Op) -> Result<(pb::ResponseHeader, OpReply), Status> {
         let answer = self
             .service()
             .kv()
-            .run_single_op(context, op, None)
+            .run_txn_for(ReplyEncoding::Streamed, context, Txn { success: vec![op], ..Txn::default() }, None)
             .await
             .map_err(|failure| self.audit_failure_to_status(&failure))?;
         let Answer { header: at, body: Reply::Txn(TxnReply { mut results, .. }), .. } = answer else {
             return Err(unexpected_reply_error());
         };
         Ok((header_to_proto(&at), results.pop().ok_or_else(unexpected_reply_error)?))
-    }
-}
-
-fn is_ascending_by_key(op: &RangeOp) -> bool {
-    op.sort == RangeSort::Key && op.order == SortOrder::Ascending
-}
-
-/// The unread part of a range that is read in key order.
-struct RangePager {
-    context: Context,
-    read: ReadOptions,
-    op: RangeOp,
-    /// The first page's header and count, which the last page reports, and how many more keys the limit allows.
-    first_page_summary: Option<(pb::ResponseHeader, u64, u64)>,
-    /// The number of keys to read in the next page.
-    next_page_keys: u64,
-    ended: bool,
-}
-
-impl RangePager {
-    fn new(context: Context, read: ReadOptions, op: RangeOp, keys: u64) -> Self {
-        Self { context, read, op, first_page_summary: None, next_page_keys: keys, ended: false }
-    }
-
-    /// Reads the next page. Only the last page has the header, the count and `more`.
-    async fn next_page(&mut self, door: &GrpcHandler) -> Result<Option<pb::RangeResponse>, Status> {
-        if self.ended {
-            return Ok(None);
-        }
-        let left = match self.first_page_summary {
-            Some((_, _, left)) => left,
-            None if self.op.limit == 0 => u64::MAX,
-            None => self.op.limit,
-        };
-        let page = RangeOp { limit: self.next_page_keys.min(left), bytes_max: PAGE_BYTES, ..self.op.clone() };
-        let answer = door.service().kv().range(&self.context, self.read, page).await;
-        let answer = answer.map_err(|failure| door.audit_failure_to_status(&failure))?;
-        let page = answer.body;
-        self.next_page_keys = self.next_page_keys.saturating_mul(4).min(PAGE_KEYS);
-        let sent = u64::try_from(page.kvs.len()).unwrap_or(u64::MAX);
-        let (at, count, _) =
-            *self.first_page_summary.get_or_insert_with(|| (header_to_proto(&answer.header), page.count, left));
-        let left = left.saturating_sub(sent);
-        self.first_page_summary = Some((at, count, left));
-        let last_key = page.kvs.last().map(|kv| kv.key.clone());
-        let (more, kvs) = (page.more, page.kvs.into_iter().map(convert::key_value_into_proto).collect());
-        match last_key {
-            Some(last_key) if more && left > 0 => {
-                self.advance_past_key(&last_key, at.revision);
-                Ok(Some(pb::RangeResponse { kvs, ..pb::RangeResponse::default() }))
-            }
-            _ => {
-                self.ended = true;
-                Ok(Some(pb::RangeResponse { header: Some(at), kvs, more, count: convert::saturate_to_i64(count) }))
-            }
-        }
-    }
-
-    /// Moves the start past `last_key`, and pins the read to the first page's revision.
-    fn advance_past_key(&mut self, last_key: &Bytes, newest: Revision) {
-        let mut start = last_key.to_vec();
-        start.push(0);
-        self.op.range.start = start.into();
-        if self.op.revision == 0 {
-            self.op.revision = newest;
-        }
-        self.read = to_read_options(true);
     }
 }

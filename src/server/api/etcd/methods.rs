@@ -27,6 +27,8 @@ pub(super) struct MethodDef {
     pub(super) audit_name: Option<&'static str>,
     /// See `OperationDef::is_always_audited`.
     pub(super) is_always_audited: bool,
+    /// See `OperationDef::is_essential`.
+    pub(super) is_essential: bool,
     /// The value of the metrics label `grpc_type`.
     pub(super) grpc_type: &'static str,
     /// How the samples count the method.
@@ -106,6 +108,7 @@ const fn define_method(path: &'static str, admits: Admits) -> MethodDef {
         required_access: right,
         audit_name: None,
         is_always_audited: false,
+        is_essential: false,
         grpc_type: "unary",
         traffic_kind: None,
     }
@@ -126,13 +129,19 @@ const fn maintenance_method(path: &'static str, admits: Admits) -> MethodDef {
 }
 
 impl MethodDef {
-    /// Copies the audit settings, the kind of traffic and the on-call rule from the equivalent REST operation.
+    /// Copies the audit settings, the kind of traffic, the priority and the on-call rule from the equivalent REST operation.
     const fn inherit_from_rest(mut self, operation: Operation) -> Self {
         let def = operation.def();
         self.required_access.is_on_call_duty = def.is_on_call_duty;
         // The health service is no traffic, though it has a method that is audited like a watch.
         let traffic_kind = if matches!(self.required_access.scope, Scope::Member) { None } else { def.traffic_kind() };
-        Self { audit_name: Some(def.audit_name), is_always_audited: def.is_always_audited, traffic_kind, ..self }
+        Self {
+            audit_name: Some(def.audit_name),
+            is_always_audited: def.is_always_audited,
+            is_essential: def.is_essential,
+            traffic_kind,
+            ..self
+        }
     }
 
     const fn with_server_streaming(self) -> Self {

@@ -25,6 +25,7 @@ mod lease;
 mod maintenance;
 mod methods;
 mod pb;
+mod range_pages;
 mod relayed;
 mod watch;
 
@@ -39,10 +40,10 @@ use super::relay::{Continuation, Relay, Relayed, RepeatableRequest, resume_after
 use crate::api::headers::find_header;
 use crate::api::long_request::LongRequest;
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
-use crate::model::{AuthRefusal, Caller, Failure, Rejection, Why};
+use crate::model::{AuthRefusal, Caller, Failure, Rejection};
 use crate::net::{Encrypted, OverCapacity};
 use crate::service::audit::Trail;
-use crate::service::{Admission, Context, CountedRequest, Service};
+use crate::service::{Admission, Context, CountedRequest, Priority, Service};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -57,7 +58,7 @@ use hyper::body::{Body as _, Frame};
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
 use methods::{
-    AUTHENTICATE, CAMPAIGN, HEALTH_CHECK, KEEP_ALIVE, LOCK, OBSERVE, UNKNOWN_METHOD_ACCESS, WATCH, find_method,
+    AUTHENTICATE, CAMPAIGN, HEALTH_CHECK, KEEP_ALIVE, LOCK, OBSERVE, RANGE, UNKNOWN_METHOD_ACCESS, WATCH, find_method,
 };
 use pb::etcdserverpb as etcd;
 use std::convert::Infallible;
@@ -137,7 +138,7 @@ impl Etcd {
     }
 
     /// Handles a gRPC call to any service.
-    pub(super) async fn serve_grpc(self: &Arc<Self>, request: Request) -> Response {
+    pub(super) async fn serve_grpc(self: &Arc<Self>, mut request: Request) -> Response {
         // No gRPC client speaks HTTP/1.1, but a web page in a browser could.
         if request.version() != Version::HTTP_2 {
             return plain_text_response(StatusCode::HTTP_VERSION_NOT_SUPPORTED, "gRPC needs HTTP/2\n");
@@ -145,6 +146,7 @@ impl Etcd {
         if request.method() != http::Method::POST {
             return post_required_response();
         }
+        OverCapacity::waive_for_essential(&mut request, is_essential);
         if !matches!(request.uri().path(), LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE) {
             let is_login_to_retry = request.uri().path() == AUTHENTICATE && !errors::asks_for_leader(request.headers());
             let mut response = self.call_here_or_elsewhere(request, self.handler.service.groups().has_others()).await;
@@ -153,10 +155,11 @@ impl Etcd {
             }
             return response;
         }
-        match LongRequest::admit(&self.handler.service) {
+        let priority = if is_essential(&request) { Priority::Essential } else { Priority::Bulk };
+        match LongRequest::admit(&self.handler.service, priority) {
             // A long call may outlast the time in which the cluster has only one group.
             Ok(long) => long.attach_to(Box::pin(self.call_here_or_elsewhere(request, true)).await),
-            Err(failure) => status_response(failure_to_status(&failure)),
+            Err(failure) => status_response(refusal_to_status(&request, &failure)),
         }
     }
 
@@ -216,7 +219,7 @@ impl Etcd {
         let (path, headers, extensions) = (request.uri().path(), request.headers(), request.extensions());
         // Health checks are served even when the port is over its limits on connections or requests.
         if path != HEALTH_CHECK && extensions.get::<OverCapacity>().is_some() {
-            return Err(failure_to_status(&Failure::not_proposed(Why::Overloaded)));
+            return Err(refusal_to_status(request, &self.handler.service.admission().reject_overloaded()));
         }
         let named = resolve_namespace::resolve_namespace(request.uri(), headers, extensions, &self.handler.state);
         let named = named.map_err(|problem| Status::invalid_argument(format!("etcdserver: {}", problem.detail())))?;
@@ -350,6 +353,19 @@ impl Etcd {
     }
 }
 
+fn is_essential(request: &Request) -> bool {
+    find_method(request.uri().path()).is_some_and(|method| method.is_essential)
+}
+
+/// Returns the status for a call that the member has no room to open. If gRPC clients repeat such a call by themselves, it
+/// is the status that makes them do so. `net` also retires a connection that gets this status, and the first request
+/// of a new one has room.
+fn refusal_to_status(request: &Request, failure: &Failure) -> Status {
+    let is_repeated = matches!(request.uri().path(), WATCH | KEEP_ALIVE | OBSERVE | RANGE)
+        && request.extensions().get::<ByGateway>().is_none();
+    if is_repeated { etcd_error_to_status(errors::OVERLOADED) } else { failure_to_status(failure) }
+}
+
 /// A call that has passed the guard.
 struct AuthorizedCall {
     handler: GrpcHandler,
@@ -457,8 +473,8 @@ impl GrpcHandler {
         admitted.map_err(|failure| self.audit_failure_to_status(&failure))
     }
 
-    fn reserve_response_budget(&self, bytes: usize) -> Result<Admission, Status> {
-        let admitted = self.service().admission().admit(bytes.saturating_add(CALL_OVERHEAD_BYTES));
+    fn reserve_response_budget(&self, bytes: usize, priority: Priority) -> Result<Admission, Status> {
+        let admitted = self.service().admission().admit_as(priority, bytes.saturating_add(CALL_OVERHEAD_BYTES));
         admitted.map_err(|failure| self.audit_failure_to_status(&failure))
     }
 

@@ -60,6 +60,9 @@ pub(super) fn estimate_reply_bytes(root: &Root, op: &RangeOp) -> u64 {
         matches_revision_filters(op, &candidate)
             .then_some((size_of::<KeyValue>() + live.key.key.len()) as u64 + value_bytes)
     };
+    if let Some(key) = op.range.single_key() {
+        return root.index.get(key).and_then(|key| find_live_version(key, revision)).and_then(measure).unwrap_or(0);
+    }
     let sizes = iter_live_keys(root, &op.range, choose_direction(op), revision, 0).filter_map(measure);
     // A sort by value reads all values before it applies the limit.
     let limit = if op.limit == 0 || op.sort == RangeSort::Value { u64::MAX } else { op.limit };

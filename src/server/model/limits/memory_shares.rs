@@ -26,6 +26,8 @@ pub(crate) struct MemoryShares {
     /// The defaults of the two settings.
     pub(crate) value_cache_bytes: u64,
     pub(crate) admission_bytes: u64,
+    /// How far `admission-bytes` may grow by borrowing. It is 0 if the operator has set the size.
+    pub(crate) admission_ceiling_bytes: u64,
     pub(crate) connections: usize,
     /// Open requests on all connections.
     pub(crate) requests: usize,
@@ -81,6 +83,7 @@ impl MemoryShares {
         Self {
             value_cache_bytes: part(8).min(limits::VALUE_CACHE_BYTES_DEFAULT),
             admission_bytes: part(8).min(limits::ADMISSION_BYTES_DEFAULT),
+            admission_ceiling_bytes: 0,
             connections: (to_usize(part(8)) / CONNECTION_BYTES).min(limits::CONNECTIONS_MAX),
             requests: (to_usize(part(6)) / REQUEST_BYTES).min(limits::OPEN_REQUESTS_MAX),
             long_request_bytes: part(8),

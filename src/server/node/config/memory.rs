@@ -40,6 +40,7 @@ impl Settings {
             // The largest request has to fit, with room for its response.
             let least = (2 * self.max_request_bytes.max(limits::APPLY_BODY_BYTES_MAX) as u64).next_multiple_of(MIB);
             self.admission_bytes = self.admission_bytes.min(self.shares.admission_bytes.max(least));
+            self.shares.admission_ceiling_bytes = limits::ADMISSION_BYTES_DEFAULT;
             self.show_size("admission-bytes", self.admission_bytes);
         }
         self

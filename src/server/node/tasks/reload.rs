@@ -106,6 +106,7 @@ impl Targets {
                 now.auto_compact = new.auto_compact;
             }
             "admission-bytes" => {
+                self.service.memory().set_admission_ceiling(new.shares.admission_ceiling_bytes);
                 self.service.admission().set_limit(new.admission_bytes);
                 now.admission_bytes = new.admission_bytes;
             }

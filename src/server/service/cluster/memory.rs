@@ -80,6 +80,7 @@ impl Memory<'_> {
     /// Records the latest measurement, which is `None` if the member has no limit.
     pub(crate) fn note_use(self, memory: Option<MemoryUse>) {
         let previous = std::mem::replace(&mut *self.state.latest.lock(), memory);
+        self.lend_spare_memory(memory);
         let mut pressure = self.state.pressure.lock();
         if previous.map(|memory| memory.limit_bytes) != memory.map(|memory| memory.limit_bytes) {
             pressure.full_data_bytes = None;

@@ -1,27 +1,36 @@
 //! Takes memory for long requests, plans and large replies from the member's shares, before it is used.
 //!
-//! Invariant: a request that is larger than its whole share runs alone, and only if the member has twice that much
-//! memory left. This module must not measure memory, and apply never depends on it.
+//! Invariant: a request that is larger than its whole share runs alone, and only if the member has the memory
+//! left for it. This module must not measure memory, and apply never depends on it.
 
-use crate::model::limits::memory_shares::{MemoryShares, PLAN_BYTES};
+use super::lending::find_spare_bytes;
+use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
+use crate::model::limits::memory_shares::{LONG_REQUEST_BYTES, MemoryShares, PLAN_BYTES};
 use crate::model::log::{Op, Txn};
-use crate::model::{Failure, KeyRange, PutOp, RangeOp, Rejection, RejectionKind, Why};
+use crate::model::{Failure, KeyRange, PutOp, RangeOp, Rejection, RejectionKind};
 use crate::service::rules::cache::SchemaCache;
 use crate::service::watch::buffers::WatchBuffers;
-use crate::service::{Admission, Context, Memory, Pool};
+use crate::service::{Admission, Context, Memory, Pool, Priority};
+use crate::telemetry::memory::MemoryUse;
 use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A transaction that reads no more keys than this is not measured first.
-const UNMEASURED_KEYS_MAX: usize = 4;
-/// A transaction's reply may be in memory once more as JSON, which is larger.
-const TXN_REPLY_COPIES: u64 = 4;
+/// How a translator sends a transaction's reply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReplyEncoding {
+    /// It is built as JSON in memory, where base64 makes values a third larger.
+    Json,
+    /// The values are sent from the store's own buffers.
+    Streamed,
+}
 
 #[derive(Debug)]
 pub(super) struct Pools {
     shares: Mutex<MemoryShares>,
     long_requests: Pool,
+    extra_slots: Arc<AtomicUsize>,
     recordings: Pool,
     plans: Pool,
     watch_buffers: Arc<WatchBuffers>,
@@ -33,7 +42,15 @@ impl Pools {
         let shares = MemoryShares::default();
         let [long_requests, recordings, plans] =
             [shares.long_request_bytes, shares.recording_bytes, shares.plan_bytes].map(Pool::new);
-        Self { shares: Mutex::new(shares), long_requests, recordings, plans, watch_buffers, schemas }
+        Self {
+            shares: Mutex::new(shares),
+            long_requests,
+            extra_slots: Arc::default(),
+            recordings,
+            plans,
+            watch_buffers,
+            schemas,
+        }
     }
 }
 
@@ -53,12 +70,37 @@ impl Memory<'_> {
         pools.schemas.resize(shares);
     }
 
+    pub(crate) fn set_admission_ceiling(self, bytes: u64) {
+        self.state.pools.shares.lock().admission_ceiling_bytes = bytes;
+    }
+
+    /// Lets long requests, bodies and responses borrow the memory that a measurement has found unused. The other budgets
+    /// make their users wait, and do not refuse them.
+    pub(super) fn lend_spare_memory(self, memory: Option<MemoryUse>) {
+        let (pools, admission) = (&self.state.pools, self.service.admission().state);
+        let spare_bytes = memory.map_or(0, |memory| find_spare_bytes(memory, admission.used_bytes()));
+        let long_requests = pools.long_requests.budget();
+        long_requests.lend(spare_bytes, memory.map_or(0, |memory| memory.limit_bytes / 2));
+        admission.lend(spare_bytes, self.shares().admission_ceiling_bytes);
+
+        let extra_bytes = Priority::Essential.add_reserve(long_requests.limit()).saturating_sub(long_requests.share());
+        let extra_slots = usize::try_from(extra_bytes).unwrap_or(usize::MAX) / LONG_REQUEST_BYTES;
+        pools.extra_slots.store(extra_slots, Ordering::Relaxed);
+    }
+
+    /// Returns how many connections and requests the client port may have beyond their shares, which keeps changing. Each
+    /// long request beyond its own share needs one.
+    pub(crate) fn extra_slots(self) -> Arc<AtomicUsize> {
+        Arc::clone(&self.state.pools.extra_slots)
+    }
+
     /// Takes the memory that a watch, a wait or a hold needs for as long as it lasts.
-    pub(crate) fn admit_long_request(self, bytes: usize) -> Result<Admission, Failure> {
-        self.state.pools.long_requests.try_take(bytes).ok_or_else(|| {
-            self.core.parts().metrics.admission_refused.inc();
-            Failure::not_proposed(Why::TooManyStreams)
-        })
+    pub(crate) fn admit_long_request(self, priority: Priority, bytes: usize) -> Result<Admission, Failure> {
+        self.state
+            .pools
+            .long_requests
+            .try_take_as(priority, bytes)
+            .ok_or_else(|| self.service.admission().reject_overloaded())
     }
 
     /// Returns the memory for the copies that let a request follow its namespace to another group.
@@ -70,12 +112,12 @@ impl Memory<'_> {
     pub(crate) async fn admit_plan(self, context: &Context, parsed_bytes: usize) -> Result<Admission, Failure> {
         self.ensure_fits(parsed_bytes as u64, self.find_largest_bytes())?;
         let taken = self.state.pools.plans.take(PLAN_BYTES.saturating_add(parsed_bytes));
-        tokio::time::timeout(context.timeout, taken).await.map_err(|_| Failure::not_proposed(Why::Overloaded))
+        tokio::time::timeout(context.timeout, taken).await.map_err(|_| self.service.admission().reject_overloaded())
     }
 
     /// Returns the most memory that one request may take now.
     pub(crate) fn find_largest_bytes(self) -> u64 {
-        self.growth_bytes().map_or(u64::MAX, |bytes| bytes / 2).max(self.service.admission().limit())
+        self.growth_bytes().map_or(u64::MAX, |bytes| bytes / 4 * 3).max(self.service.admission().state.share())
     }
 
     /// `largest_bytes` is from before the request took any memory.
@@ -103,16 +145,34 @@ impl Memory<'_> {
         self,
         context: &Context,
         txn: &Txn,
+        encoding: ReplyEncoding,
     ) -> Result<Option<Admission>, Failure> {
-        let count_keys = |op: &RangeOp| if op.range.single_key().is_some() { 1 } else { u64::from(u32::MAX) };
-        if sum_over_reads(txn, &count_keys) <= UNMEASURED_KEYS_MAX as u64 {
+        let bytes = sum_over_reads(txn, &|op| self.core.view().estimate_reply_bytes(&context.caller, op));
+        if bytes <= SMALL_MESSAGE_BYTES_MAX as u64 {
             return Ok(None);
         }
-        let view = self.core.view();
-        let bytes = sum_over_reads(txn, &|op| view.estimate_reply_bytes(&context.caller, op));
-        self.ensure_fits(bytes.saturating_mul(TXN_REPLY_COPIES), self.find_largest_bytes())?;
-        self.service.admission().admit_request(usize::try_from(bytes).unwrap_or(usize::MAX)).map(Some)
+        let (sent_bytes, copies) = match encoding {
+            ReplyEncoding::Json => (bytes.saturating_add(bytes / 3), 2),
+            ReplyEncoding::Streamed => (bytes, 1),
+        };
+        self.ensure_fits(sent_bytes.saturating_mul(copies), self.find_largest_bytes())?;
+        let reads_a_range = sum_over_reads(txn, &|op| u64::from(op.range.single_key().is_none())) > 0;
+        let priority = if can_write(txn) {
+            Priority::Write
+        } else if reads_a_range {
+            Priority::Bulk
+        } else {
+            Priority::Ordinary
+        };
+        self.service.admission().admit_as(priority, usize::try_from(sent_bytes).unwrap_or(usize::MAX)).map(Some)
     }
+}
+
+fn can_write(txn: &Txn) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|op| match op {
+        Op::Txn(inner) => can_write(inner),
+        op => !matches!(op, Op::Range(_)),
+    })
 }
 
 /// Measures what each operation returns of the stored data, and returns the larger sum of the two branches.

@@ -3,9 +3,10 @@
 
 pub(crate) mod capacity;
 pub(super) mod join_tokens;
+pub(in crate::service) mod lending;
 pub(super) mod membership;
 pub(crate) mod memory;
-mod memory_pools;
+pub(in crate::service) mod memory_pools;
 mod replacement;
 pub mod replicated;
 pub(super) mod roster;

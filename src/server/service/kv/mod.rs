@@ -7,7 +7,7 @@ pub(super) mod history;
 pub(super) mod plans;
 pub(super) mod ratelimits;
 
-use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};
+use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, ReplyEncoding, WaitOp};
 use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, View};
 use crate::model::claim::is_valid_name;
 use crate::model::guard::GUARD_PREFIX;
@@ -21,8 +21,19 @@ use bytes::Bytes;
 
 impl Kv<'_> {
     /// Runs a transaction. One that writes nothing is answered like a read.
-    pub(crate) async fn run_txn(
+    pub(crate) fn run_txn(
         self,
+        context: &Context,
+        txn: Txn,
+        idempotency: Option<Idempotency>,
+    ) -> impl Future<Output = Result<Answer<Reply>, Failure>> {
+        self.run_txn_for(ReplyEncoding::Json, context, txn, idempotency)
+    }
+
+    /// Like `run_txn`. `encoding` decides how much memory the reply needs.
+    pub(crate) async fn run_txn_for(
+        self,
+        encoding: ReplyEncoding,
         context: &Context,
         txn: Txn,
         idempotency: Option<Idempotency>,
@@ -33,7 +44,7 @@ impl Kv<'_> {
         if let Some(keys) = self.service.memory().count_large_delete(&txn) {
             Box::pin(self.service.memory().wait_until_delete_fits(keys, context.timeout)).await?;
         }
-        let _reply_memory = self.service.memory().admit_txn_reply(context, &txn)?;
+        let _reply_memory = self.service.memory().admit_txn_reply(context, &txn, encoding)?;
         self.validate_new_guards(&txn)?;
         if can_set_rule(&txn) {
             Box::pin(self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_4)).await?;

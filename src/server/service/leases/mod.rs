@@ -283,18 +283,22 @@ impl Leases<'_> {
     }
 
     /// Waits until the end of `period`, which counts from now. Returns true only if the lease was certainly not renewed
-    /// during it. The barrier and the short timeout show that the cluster could have served a renewal.
+    /// during it. The barrier, the short timeout and the lack of refusals show that the cluster could have served a
+    /// renewal.
     pub(crate) async fn stays_unrenewed(self, id: LeaseId, period: std::ops::Range<Duration>) -> bool {
         let (clock, context) = (&self.core.parts().clock, Context::system(period.end / 2));
         let start = clock.monotonic() + period.start;
         // A lease that is revoked and granted again with the same id has another generation.
         let find_generation = || self.core.view().lease(id).map(|lease| lease.generation);
-        let generation = find_generation();
+        let count_refusals = || self.core.parts().metrics.admission_refused.get();
+        let (generation, refusals) = (find_generation(), count_refusals());
         let (barrier, ()) = tokio::join!(self.core.read_barrier(&context), tokio::time::sleep(period.end));
         let described = self.describe(&context, ReadOptions::default(), id, None).await;
         barrier.and(described).is_ok_and(|Answer { body: lease, .. }| {
             let since_renewal = Duration::from_millis(lease.ttl_ms.saturating_sub(lease.remaining_ms));
-            since_renewal > clock.monotonic().saturating_sub(start) && find_generation() == generation
+            since_renewal > clock.monotonic().saturating_sub(start)
+                && find_generation() == generation
+                && count_refusals() == refusals
         })
     }
 

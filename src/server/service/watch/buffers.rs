@@ -71,18 +71,21 @@ impl WatchBuffers {
         self.budget.used_bytes()
     }
 
-    fn cut_off_stalled_clients(&self, now: Duration) {
-        let mut clients = self.clients.lock();
+    /// Returns how many it has cut off.
+    fn cut_off_stalled_clients(&self, now: Duration) -> u64 {
+        let (mut clients, mut count) = (self.clients.lock(), 0);
         if now < clients.checked_at + STALL_TIME {
-            return;
+            return 0;
         }
         clients.checked_at = now;
         for client in clients.all.iter().filter_map(Weak::upgrade) {
             let mark = if client.held.load(Relaxed) > 0 { client.finished.load(Relaxed) + 1 } else { 0 };
             if client.mark_at_check.swap(mark, Relaxed) == mark && mark != 0 {
                 (client.cut_off)();
+                count += 1;
             }
         }
+        count
     }
 }
 
@@ -165,7 +168,8 @@ impl Watches<'_> {
         };
         let make_room = async {
             loop {
-                self.state.cut_off_stalled_clients(self.core.parts().clock.monotonic());
+                let cut_off = self.state.cut_off_stalled_clients(self.core.parts().clock.monotonic());
+                self.core.parts().metrics.admission_refused.inc_by(cut_off);
                 tokio::time::sleep(POLL_INTERVAL).await;
                 if let Some(buffer) = client.try_hold_uncounted(bytes) {
                     return buffer;

@@ -11,7 +11,9 @@ pub(super) mod publisher;
 
 use super::auth::RightsVersion;
 use super::questions::Question;
-use super::{Admission, Answer, Change, Context, OnCompacted, Service, WatchRequest, WatchStart, WatchStep, Watches};
+use super::{
+    Admission, Answer, Change, Context, OnCompacted, Priority, Service, WatchRequest, WatchStart, WatchStep, Watches,
+};
 use crate::machine::View;
 use crate::model::limits::memory_shares::WATCH_BYTES;
 use crate::model::{
@@ -108,7 +110,7 @@ impl Watches<'_> {
             3 * (ITEM_OVERHEAD_BYTES + target.start.len() + target.end.as_ref().map_or(0, Bytes::len))
         };
         let own_bytes = request.targets.iter().map(key_bytes).sum::<usize>().max(WATCH_BYTES);
-        let own_memory = self.service.memory().admit_long_request(own_bytes)?;
+        let own_memory = self.service.memory().admit_long_request(Priority::Ordinary, own_bytes)?;
         let (watcher, listing) = match is_from_other_store {
             true => self.start_with_listing(&view, &request, true)?,
             false => self.start_watcher(&view, &request)?,

@@ -81,6 +81,8 @@ impl Buf for Chunks {
 #[derive(Debug)]
 pub(super) struct JsonTranscoder {
     message: Chunks,
+    /// How many bytes of the message have not arrived yet.
+    missing_bytes: usize,
     has_started: bool,
     /// The stack of unfinished messages, outermost first.
     open_messages: Vec<OpenMessage>,
@@ -101,15 +103,47 @@ impl JsonTranscoder {
     pub(in crate::api::etcd) fn new(descriptor: &MessageDescriptor, message: Chunks) -> Self {
         let outermost =
             OpenMessage { descriptor: descriptor.clone(), bytes_after: 0, is_empty: true, open_list_field: None };
-        Self { message, has_started: false, open_messages: vec![outermost] }
+        Self { message, missing_bytes: 0, has_started: false, open_messages: vec![outermost] }
     }
 
-    /// Writes until `json` has `at_least` bytes or the message ends. Returns false if it has ended.
+    /// Makes the message `length` bytes long. The rest of it is passed to `push` whenever `needs_input` says so.
+    pub(super) fn with_length(self, length: usize) -> Self {
+        Self { missing_bytes: length.saturating_sub(self.message.remaining()), ..self }
+    }
+
+    pub(super) fn push(&mut self, chunk: Bytes) {
+        self.missing_bytes = self.missing_bytes.saturating_sub(chunk.len());
+        self.message.push(chunk);
+    }
+
+    fn unread_bytes(&self) -> usize {
+        self.message.remaining() + self.missing_bytes
+    }
+
+    /// Whether the next field has not arrived completely. Of a nested message, the start is enough.
+    pub(super) fn needs_input(&self) -> bool {
+        /// The most that a field's key and its number or length take.
+        const FIELD_START_BYTES: usize = 15;
+        let Some(open) = self.open_messages.last() else { return false };
+        if self.missing_bytes == 0 || self.unread_bytes() <= open.bytes_after {
+            return false;
+        }
+        let Some(after_start) = self.message.remaining().checked_sub(FIELD_START_BYTES) else { return true };
+        let mut bytes = self.message.chunks.iter().flatten().copied();
+        let start: [u8; FIELD_START_BYTES] = std::array::from_fn(|_| bytes.next().unwrap_or(0));
+        let mut start = &start[..];
+        let Ok((number, WireType::LengthDelimited)) = decode_key(&mut start) else { return false };
+        let is_message =
+            || open.descriptor.get_field(number).is_some_and(|field| matches!(field.kind(), Kind::Message(_)));
+        decode_varint(&mut start).is_ok_and(|length| length > after_start as u64) && !is_message()
+    }
+
+    /// Writes until `json` has `at_least` bytes, more input is needed, or the message ends. Returns false if it has ended.
     pub(super) fn write_at_least(&mut self, json: &mut Vec<u8>, at_least: usize) -> Result<bool, String> {
         if !mem::replace(&mut self.has_started, true) {
             json.push(b'{');
         }
-        while json.len() < at_least {
+        while json.len() < at_least && !self.needs_input() {
             if !self.write_next_field(json)? {
                 return Ok(false);
             }
@@ -119,8 +153,9 @@ impl JsonTranscoder {
 
     /// Writes one field, or the end of a message.
     fn write_next_field(&mut self, json: &mut Vec<u8>) -> Result<bool, String> {
+        let unread_bytes = self.unread_bytes();
         let Some(open) = self.open_messages.last_mut() else { return Ok(false) };
-        if self.message.remaining() <= open.bytes_after {
+        if unread_bytes <= open.bytes_after {
             if open.open_list_field.is_some() {
                 json.push(b']');
             }
@@ -154,11 +189,11 @@ impl JsonTranscoder {
     fn write_field_value(&mut self, kind: &Kind, wire: WireType, json: &mut Vec<u8>) -> Result<(), String> {
         let number = decode_varint(&mut self.message).map_err(|error| error.to_string())?;
         if wire == WireType::LengthDelimited {
-            let length = usize::try_from(number).ok().filter(|length| *length <= self.message.remaining());
+            let length = usize::try_from(number).ok().filter(|length| *length <= self.unread_bytes());
             let length = length.ok_or("a field is cut short")?;
             return match kind {
                 Kind::Message(descriptor) => {
-                    let behind = self.message.remaining() - length;
+                    let behind = self.unread_bytes() - length;
                     self.open_messages.push(OpenMessage {
                         descriptor: descriptor.clone(),
                         bytes_after: behind,

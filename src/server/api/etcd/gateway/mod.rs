@@ -324,8 +324,6 @@ fn json_stream_to_grpc_frames(
 struct GrpcMessageReader {
     body: Body,
     buffer: Chunks,
-    /// The length of the next message, once its frame header has arrived.
-    length: Option<usize>,
     final_status: Option<Status>,
     last_frame: Bytes,
 }
@@ -335,7 +333,7 @@ impl GrpcMessageReader {
         let (parts, body) = answer.into_parts();
         // A call that failed immediately has its status in the headers.
         let ended = Status::from_header_map(&parts.headers);
-        Self { body, buffer: Chunks::default(), length: None, final_status: ended, last_frame: Bytes::new() }
+        Self { body, buffer: Chunks::default(), final_status: ended, last_frame: Bytes::new() }
     }
 
     /// Returns the frame that ended the last message, unless an earlier message has taken it.
@@ -343,71 +341,95 @@ impl GrpcMessageReader {
         std::mem::take(&mut self.last_frame)
     }
 
+    /// Reads the next message's frame header, and returns its length.
+    async fn next_length(&mut self) -> Result<Option<usize>, Status> {
+        if !self.fill_buffer(FRAME_HEADER_BYTES).await? {
+            return Ok(None);
+        }
+        self.buffer.advance(1);
+        Ok(Some(usize::try_from(self.buffer.get_u32()).unwrap_or(usize::MAX)))
+    }
+
     async fn next_message(&mut self) -> Result<Option<Chunks>, Status> {
-        loop {
-            if self.length.is_none() && self.buffer.remaining() >= FRAME_HEADER_BYTES {
-                self.buffer.advance(1);
-                self.length = Some(usize::try_from(self.buffer.get_u32()).unwrap_or(usize::MAX));
-            }
-            if let Some(length) = self.length.take_if(|length| self.buffer.remaining() >= *length) {
-                return Ok(Some(self.buffer.split_to(length)));
-            }
-            if self.buffer.remaining() >= PIECE_BYTES {
-                // A large response is produced as it is read here, so let other tasks use this worker.
-                tokio::task::yield_now().await;
-            }
-            match self.body.frame().await {
-                Some(Ok(frame)) => match frame.into_data() {
-                    Ok(bytes) => {
-                        self.last_frame = bytes.clone();
-                        self.buffer.push(bytes);
-                    }
-                    Err(frame) => {
-                        self.final_status =
-                            frame.trailers_ref().and_then(Status::from_header_map).or(self.final_status.take());
-                    }
-                },
-                Some(Err(_)) => return Err(Status::internal("the response is incomplete")),
-                None => {
-                    return match self.final_status.take() {
-                        Some(status) if status.code() != Code::Ok => Err(status),
-                        _ => Ok(None),
-                    };
+        let Some(length) = self.next_length().await? else { return Ok(None) };
+        Ok(self.fill_buffer(length).await?.then(|| self.buffer.split_to(length)))
+    }
+
+    /// Returns false if the response ends before the buffer has this many bytes.
+    async fn fill_buffer(&mut self, bytes: usize) -> Result<bool, Status> {
+        while self.buffer.remaining() < bytes {
+            let Some(chunk) = self.next_chunk().await? else { return Ok(false) };
+            self.last_frame = chunk.clone();
+            self.buffer.push(chunk);
+        }
+        Ok(true)
+    }
+
+    async fn next_chunk(&mut self) -> Result<Option<Bytes>, Status> {
+        while let Some(frame) = self.body.frame().await {
+            match frame.map_err(|_| incomplete_response_status())?.into_data() {
+                Ok(chunk) => return Ok(Some(chunk)),
+                Err(frame) => {
+                    self.final_status =
+                        frame.trailers_ref().and_then(Status::from_header_map).or(self.final_status.take());
                 }
             }
         }
+        match self.final_status.take() {
+            Some(status) if status.code() != Code::Ok => Err(status),
+            _ => Ok(None),
+        }
+    }
+}
+
+fn incomplete_response_status() -> Status {
+    Status::internal("the response is incomplete")
+}
+
+/// A unary response that is read and converted piece by piece.
+struct JsonPieces {
+    frames: GrpcMessageReader,
+    transcoder: JsonTranscoder,
+    service: Service,
+    has_more: bool,
+}
+
+impl JsonPieces {
+    async fn next_piece(&mut self) -> Result<Bytes, Status> {
+        let mut json = Vec::new();
+        while self.has_more && json.len() < PIECE_BYTES {
+            if self.transcoder.needs_input() {
+                self.transcoder.push(self.frames.next_chunk().await?.ok_or_else(incomplete_response_status)?);
+            }
+            self.has_more = self.transcoder.write_at_least(&mut json, PIECE_BYTES).map_err(Status::internal)?;
+        }
+        Ok(self.service.admission().charge(json.len()).attach_to(json.into()))
     }
 }
 
 /// Converts a unary response to JSON. A large one is converted in pieces as the client reads it.
 async fn unary_response_to_json(answer: Response, method: &MethodDescriptor, service: Service) -> Response {
     let mut frames = GrpcMessageReader::new(answer);
-    let message = match frames.next_message().await {
-        Ok(Some(message)) => message,
+    let length = match frames.next_length().await {
+        Ok(Some(length)) => length,
         Ok(None) => return error_response(&Status::internal("the call returned no response")),
         Err(status) => return error_response(&status),
     };
-    drop(frames);
-    let mut transcript = JsonTranscoder::new(&method.output(), message);
-    let mut piece = move || {
-        let mut json = Vec::new();
-        let goes_on = transcript.write_at_least(&mut json, PIECE_BYTES)?;
-        Ok::<_, String>((service.admission().charge(json.len()).attach_to(json.into()), goes_on))
-    };
-    match piece() {
-        Ok((all, false)) => json_response(StatusCode::OK, Body::from(all)),
-        Ok((first, true)) => {
-            let rest = stream::try_unfold((piece, true), async |(mut piece, goes_on)| {
-                if !goes_on {
+    let transcoder = JsonTranscoder::new(&method.output(), frames.buffer.split_to(length)).with_length(length);
+    let mut pieces = JsonPieces { frames, transcoder, service, has_more: true };
+    match pieces.next_piece().await {
+        Ok(all) if !pieces.has_more => json_response(StatusCode::OK, Body::from(all)),
+        Ok(first) => {
+            let rest = stream::try_unfold(pieces, async |mut pieces| {
+                if !pieces.has_more {
                     return Ok(None);
                 }
                 tokio::task::yield_now().await;
-                let (json, goes_on) = piece().map_err(io::Error::other)?;
-                Ok(Some((json, (piece, goes_on))))
+                Ok(Some((pieces.next_piece().await.map_err(io::Error::other)?, pieces)))
             });
             json_response(StatusCode::OK, Body::from_stream(stream::iter([Ok::<_, io::Error>(first)]).chain(rest)))
         }
-        Err(problem) => error_response(&Status::internal(problem)),
+        Err(status) => error_response(&status),
     }
 }
 

@@ -30,9 +30,11 @@ use crate::api::long_request::register_watch_client;
 use crate::api::relay::{Continuation, Progress};
 use crate::model::limits::TIMEOUT_ETCD_MS;
 use crate::model::limits::WATCHES_PER_STREAM_MAX;
-use crate::model::{Caller, EventKind, Failure, Rejection, Revision};
+use crate::model::{Caller, EventKind, Failure, Rejection, Revision, Why};
 use crate::service::audit::Trail;
-use crate::service::{Change, Context, Kinds, OnCompacted, WatchClient, WatchGroup, WatchRequest, WatchStart};
+use crate::service::{
+    Answer, Change, Context, Kinds, OnCompacted, WatchClient, WatchGroup, WatchRequest, WatchStart, WatchStream,
+};
 use codec::SharedResponse;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -57,6 +59,9 @@ use tonic_prost::ProstCodec;
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a slow client gets to read its pending responses after a move.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often a new watch looks for memory. It must give up, because the cancellations behind it are not read meanwhile.
+const ROOM_ATTEMPTS: u32 = 30;
+const ROOM_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// etcd's id for "no particular watch".
 const NO_WATCH: i64 = -1;
 const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
@@ -370,6 +375,27 @@ impl Session {
         self.send(answer).await
     }
 
+    /// A refusal would end the stream, so a watch first waits for memory while the stream's other watches go on.
+    async fn open_when_there_is_room(
+        &self,
+        context: &Context,
+        request: WatchRequest,
+    ) -> Result<Answer<WatchStream>, Failure> {
+        let (service, mut attempts) = (self.shared.handler.service(), 1);
+        loop {
+            let opened = service.watches().open(context, request.clone()).await;
+            if attempts == ROOM_ATTEMPTS || !matches!(opened, Err(Failure::Unavailable { why: Why::Overloaded, .. })) {
+                return opened;
+            }
+            drop(opened);
+            attempts += 1;
+            let closed = Box::pin(tokio::time::timeout(ROOM_POLL_INTERVAL, self.shared.out.closed()));
+            if closed.await.is_ok() || service.stopping().is_cancelled() {
+                return Err(Failure::not_proposed(Why::ShuttingDown));
+            }
+        }
+    }
+
     async fn open_watch(&self, create: pb::WatchCreateRequest, opening: Opening) -> Result<(), StreamEnd> {
         let trail = self.trail.as_ref().map(|trail| Arc::new(trail.fork_for_stream_request()));
         let told = |code| {
@@ -419,7 +445,7 @@ impl Session {
         };
         let at = header_to_proto(&self.shared.handler.service().header());
 
-        let opened = self.shared.handler.service().watches().open(&context, request).await;
+        let opened = Box::pin(self.open_when_there_is_room(&context, request)).await;
         if let (Some(trail), Err(failure)) = (&trail, &opened) {
             trail.record_access_denial(failure);
         }

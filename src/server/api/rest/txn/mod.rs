@@ -66,6 +66,8 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         call.admission = None;
         call.admission = Some(call.reserve_response_budget(members.len())?);
     }
+    // The reply may be large, and only two copies of it were allowed for.
+    drop(reply);
     let mut json = Writer::with_capacity(members.len() + 64);
     json.begin_object();
     json.append_fields(&members);

@@ -261,20 +261,25 @@ pub(super) fn check_open_file_limit(examined: &ClusterFacts) -> Vec<Finding> {
     examined.member_reports().filter_map(short).collect()
 }
 
-/// Reports members that rejected requests between the two samples.
+/// Reports members that shed load between the two samples, or in the minutes before.
 pub(super) fn check_rejected_requests(examined: &ClusterFacts) -> Vec<Finding> {
     let refusing = |(name, own): (&str, &MemberReport)| {
         let [before, after] = [&own.metrics_before, &own.metrics_after]
             .map(|page| page.values_in_all_groups("admission_refused_total").iter().sum::<f64>());
-        if after <= before {
+        let recent = own.metrics_after.value("tenure_recent_refusals");
+        let (level, problem) = if after > before {
+            let requests = format_count(after - before, "request");
+            (Level::Soon, format!("{name} is shedding load: it refused {requests} in the last second"))
+        } else if recent > 0.0 {
+            let requests = format_count(recent, "request");
+            (Level::Note, format!("{name} has shed load: it refused {requests} in the last ten minutes"))
+        } else {
             return None;
-        }
-        let requests = format_count(after - before, "request");
-        let problem = format!("{name} is overloaded: it refused {requests} with status 429 in the last second");
-        let advice = "reduce the load. If the host has spare memory, you can instead raise admission-bytes in the \
-                      member's configuration file and send SIGHUP to reload it. To find the busiest clients, run:";
+        };
+        let advice = "it lacks memory or connections for its clients. Reduce the load, or raise the member's memory \
+                      limit, and admission-bytes if you have set it. To find the busiest clients, run:";
         Some(
-            Finding::new(Level::Soon, "refused", problem)
+            Finding::new(level, "refused", problem)
                 .with_members([name])
                 .with_advice(advice)
                 .with_command("tenure top --once"),
