@@ -33,10 +33,13 @@ const BUSY_LOOK_INTERVAL: Duration = Duration::from_millis(200);
 /// For how long a link must fail, in multiples of the longest election timeout. A member or a proxy that has restarted
 /// is dialled again within that time.
 const BROKEN_AFTER_FACTOR: u32 = 3;
+const LINK_RECHECKS: u32 = 4;
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The least time between this member's hand-overs. It doubles with each one, until there is none for `COOL_DOWN_RESET`.
 const COOL_DOWN: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(160));
 const COOL_DOWN_RESET: Duration = Duration::from_secs(300);
+
+type LinksByVoter = BTreeMap<MemberId, BTreeSet<MemberId>>;
 
 /// Checks the links between this member and the others.
 #[derive(Debug)]
@@ -168,8 +171,8 @@ impl Reachability {
             }
             let window = sleep((election_max * BROKEN_AFTER_FACTOR).saturating_sub(probe_time));
             let links = self.fetch_links(&missed).await;
-            tokio::join!(window, sleep(election_max));
-            links
+            // Another voter may have been the first to dial a member that has just come back.
+            tokio::join!(self.keep_steady_links(links, &missed), window, sleep(election_max * 3 / 2)).0
         };
         let mut probes: FuturesUnordered<_> = missed.iter().map(|peer| self.probe_until_linked(peer)).collect();
         let mut ask_voters = std::pin::pin!(ask_voters);
@@ -199,7 +202,7 @@ impl Reachability {
     }
 
     /// Asks the voters that could take over which links they have.
-    async fn fetch_links(&self, missed: &[Peer]) -> BTreeMap<MemberId, BTreeSet<MemberId>> {
+    async fn fetch_links(&self, missed: &[Peer]) -> LinksByVoter {
         let link = &self.replica.link;
         let call = Call::ListLinks { missed: missed.iter().map(|peer| peer.id).collect() };
         let ask = async |voter: Peer| {
@@ -215,10 +218,27 @@ impl Reachability {
         answers.into_iter().flatten().collect()
     }
 
+    /// Asks the voters again, and drops their links to `missed` that fail even once. If a member loses packets, some
+    /// voter's single probe usually gets through, and the leadership would go round.
+    async fn keep_steady_links(&self, mut links: LinksByVoter, missed: &[Peer]) -> LinksByVoter {
+        if links.values().all(BTreeSet::is_empty) {
+            return links;
+        }
+        let ask_again = async |round| {
+            sleep(self.replica.options.election_max / 2 * round / LINK_RECHECKS).await;
+            self.fetch_links(missed).await
+        };
+        for (voter, again) in join_all((1..=LINK_RECHECKS).map(ask_again)).await.into_iter().flatten() {
+            let is_steady = |id: &MemberId| again.contains(id) || missed.iter().all(|peer| peer.id != *id);
+            links.entry(voter).and_modify(|linked| linked.retain(is_steady));
+        }
+        links
+    }
+
     /// A probe that times out is followed by the next at once, so a stalled member finds one whenever it runs.
     async fn probe_until_linked(&self, peer: &Peer) -> MemberId {
         loop {
-            let pause = sleep(self.call_back_timeout());
+            let pause = sleep(self.replica.options.heartbeat);
             if !self.select_linked(vec![peer.clone()]).await.is_empty() {
                 return peer.id;
             }
