@@ -44,7 +44,7 @@ pub(super) fn advise_on_latency(examined: &ClusterFacts, is_involved: impl Fn(&s
     (!steps.is_empty()).then(|| format!("{}. {last_resort}", steps.join(". Also, ")))
 }
 
-fn format_if_slow(seconds: f64) -> Option<String> {
+pub(super) fn format_if_slow(seconds: f64) -> Option<String> {
     (seconds > SLOW_SECONDS).then(|| format!("{:.0} ms", seconds * 1_000.0))
 }
 

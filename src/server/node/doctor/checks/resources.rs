@@ -173,15 +173,20 @@ pub(super) fn check_disk_stalls(examined: &ClusterFacts) -> Vec<Finding> {
     stalled.map(finding).collect()
 }
 
-/// Reports members with too many slow WAL fsyncs since they started.
+/// Reports members with too many slow WAL fsyncs since they started, or whose latest ones were slow.
 pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
     const LOGS: [&str; 2] = ["tenure_wal_fsync_duration_seconds", "tenure_group_wal_fsync_duration_seconds"];
     let (bound, told) = SLOW_FSYNC_THRESHOLD;
     let slow = |(name, own): (&str, &MemberReport)| {
         let all: f64 = LOGS.iter().map(|log| own.metrics_after.histogram_count(log)).sum();
         let above: f64 = LOGS.iter().map(|log| own.metrics_after.count_above(log, bound)).sum();
+        let advice = "slow fsyncs can delay every write. Check what else uses the disk (`iostat -x 1`), or move the \
+                      data directory to a dedicated local SSD";
         if all < FSYNC_SAMPLES_MIN || above < all * SLOW_FSYNC_SHARE {
-            return None;
+            // A few slow flushes may pass, so they are only a note.
+            let time = super::latency::format_if_slow(own.metrics_after.value("tenure_recent_fsync_seconds"))?;
+            let problem = format!("the disk on {name} is slow: its latest fsyncs took {time} each");
+            return Some(Finding::new(Level::Note, "flush", problem).with_members([name]).with_advice(advice));
         }
         let uptime = format_rough_duration(own.status.uptime_ms);
         let problem = format!(
@@ -189,8 +194,6 @@ pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
              {uptime} ago",
             above / all * 100.0
         );
-        let advice = "slow fsyncs can delay every write. Check what else uses the disk (`iostat -x 1`), or move the \
-                      data directory to a dedicated local SSD";
         let far_above: f64 = LOGS.iter().map(|log| own.metrics_after.count_above(log, URGENT_FSYNC_BOUND)).sum();
         let level = if far_above < all * SLOW_FSYNC_SHARE { Level::Soon } else { Level::Now };
         Some(Finding::new(level, "flush", problem).with_members([name]).with_advice(advice))

@@ -690,7 +690,8 @@ fn slow_disks_and_links_are_named_only_when_elections_suffer() {
         };
         let mut examined = healthy_cluster(3);
         report_mut(&mut examined, 2).metrics_after = Metrics::parse(page);
-        assert_eq!(run_checks(&examined), []);
+        let found = Vec::from_iter(run_checks(&examined).into_iter().map(|finding| (finding.level, finding.check)));
+        assert_eq!(found, Vec::from_iter(page.contains("recent_fsync").then_some((Level::Note, "flush"))));
         for changes in ["tenure_raft_leader_changes_total 4000", "tenure_recent_leader_changes 6"] {
             report_mut(&mut examined, 1).metrics_after = Metrics::parse(changes);
             assert_named(&examined, "elections");
