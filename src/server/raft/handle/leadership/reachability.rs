@@ -33,6 +33,7 @@ const BUSY_LOOK_INTERVAL: Duration = Duration::from_millis(200);
 /// For how long a link must fail, in multiples of the longest election timeout. A member or a proxy that has restarted
 /// is dialled again within that time.
 const BROKEN_AFTER_FACTOR: u32 = 3;
+/// How many more probes a link must pass before the leadership moves for its sake.
 const LINK_RECHECKS: u32 = 4;
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The least time between this member's hand-overs. It doubles with each one, until there is none for `COOL_DOWN_RESET`.
@@ -172,7 +173,8 @@ impl Reachability {
             let window = sleep((election_max * BROKEN_AFTER_FACTOR).saturating_sub(probe_time));
             let links = self.fetch_links(&missed).await;
             // Another voter may have been the first to dial a member that has just come back.
-            tokio::join!(self.keep_steady_links(links, &missed), window, sleep(election_max * 3 / 2)).0
+            let redial = sleep(election_max * 3 / 2);
+            tokio::join!(self.keep_steady_links(links, &missed), window, redial).0
         };
         let mut probes: FuturesUnordered<_> = missed.iter().map(|peer| self.probe_until_linked(peer)).collect();
         let mut ask_voters = std::pin::pin!(ask_voters);
@@ -219,7 +221,8 @@ impl Reachability {
     }
 
     /// Asks the voters again, and drops their links to `missed` that fail even once. If a member loses packets, some
-    /// voter's single probe usually gets through, and the leadership would go round.
+    /// voter's single probe usually gets through, and the leadership would go round. A voter that does not answer keeps
+    /// its links, because it may be this leader that loses packets.
     async fn keep_steady_links(&self, mut links: LinksByVoter, missed: &[Peer]) -> LinksByVoter {
         if links.values().all(BTreeSet::is_empty) {
             return links;
