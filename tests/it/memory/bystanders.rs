@@ -14,7 +14,7 @@ use tenure_test_support::skip::is_skipped_without;
 use tenure_test_support::wait::eventually_blocking;
 use tokio::process::{Child, Command};
 
-const TTL_SECONDS: u32 = 20;
+pub(super) const TTL_SECONDS: u32 = 20;
 
 pub(super) struct Bystanders {
     processes: Vec<Child>,

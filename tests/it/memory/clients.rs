@@ -7,6 +7,7 @@ use hyper::client::conn::http2::SendRequest;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
 use std::convert::Infallible;
+use std::os::fd::AsFd;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
@@ -24,6 +25,17 @@ pub(super) struct Stalled {
     _sockets: Vec<TcpStream>,
     responses: Vec<hyper::Response<Incoming>>,
     tasks: JoinSet<()>,
+    grpc_sockets: Vec<ShutDownOnDrop>,
+}
+
+/// hyper keeps a connection open for as long as a request's body goes on, even if the response is dropped.
+#[derive(Debug)]
+struct ShutDownOnDrop(std::net::TcpStream);
+
+impl Drop for ShutDownOnDrop {
+    fn drop(&mut self) {
+        drop(self.0.shutdown(std::net::Shutdown::Both));
+    }
 }
 
 pub(super) fn format_request(method_and_target: &str, body: &str) -> Vec<u8> {
@@ -76,8 +88,9 @@ pub(super) async fn stall_over_grpc(address: &str, connections: usize, streams: 
     for _ in 0..connections {
         let mut client = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
         client.initial_stream_window_size(65_535);
-        let (sender, connection): (SendRequest<EndlessBody>, _) =
-            client.handshake(TokioIo::new(connect(address).await)).await.unwrap();
+        let socket = connect(address).await;
+        stalled.grpc_sockets.push(ShutDownOnDrop(socket.as_fd().try_clone_to_owned().unwrap().into()));
+        let (sender, connection): (SendRequest<EndlessBody>, _) = client.handshake(TokioIo::new(socket)).await.unwrap();
         stalled.tasks.spawn(async move { drop(connection.await) });
         let start = |_| {
             let rest = if call.ends { stream::empty().boxed() } else { stream::pending().boxed() };

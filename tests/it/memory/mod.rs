@@ -10,7 +10,7 @@ use crate::support::grpc::{EtcdClient, etcd, prefix_range_request, prefix_watch_
 use crate::support::members::Cluster;
 use crate::support::rest_client::Api;
 use crate::support::{Node, TempDataDir, eventually};
-use bystanders::{Bystanders, run_doctor, write_mark};
+use bystanders::{Bystanders, TTL_SECONDS, run_doctor, write_mark};
 use clients::{Call, Stalled, encode_frame, format_request, stall_over_grpc, stall_over_http_1};
 use futures_util::future::{LocalBoxFuture, join_all};
 use hyper::body::Bytes;
@@ -18,7 +18,7 @@ use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tenure_test_support::http::Client;
 
 const MIB: u64 = 1 << 20;
@@ -29,6 +29,8 @@ const USED_BYTES_MAX: u64 = 256 * MIB / 100 * 85;
 const KEPT_BYTES_MAX: u64 = 56 * MIB;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const VALUE_BYTES: usize = 1_000_000;
+/// While a test opens ten thousand connections, others take many times as long to connect.
+static MANY_CONNECTIONS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// Measures a member's memory as it does itself.
 fn read_used_bytes(pid: u32) -> u64 {
@@ -229,6 +231,7 @@ async fn store_of_four_times_the_limit_can_be_read_in_every_way() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn member_survives_ten_times_its_connections_and_requests() {
+    let _alone = MANY_CONNECTIONS.lock().await;
     let node = Node::start_with(&TempDataDir::new(), &LIMIT).await;
     let (member, address) = (Member::from_node(&node).with_bystanders(), node.address());
     member.survive("idle connections", 100_000, stall_over_http_1(address, 13_650, b"")).await;
@@ -265,6 +268,7 @@ async fn member_survives_ten_times_its_connections_and_requests() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn bystanders_come_back_to_a_member_that_is_overloaded_after_its_restart() {
+    let _alone = MANY_CONNECTIONS.lock().await;
     let mut cluster = Cluster::start(1, &LIMIT).await;
     let mut member = Member::new(cluster.client_address(0), cluster.pid(0), None);
     member.put_values("big/", 8, VALUE_BYTES);
@@ -278,12 +282,15 @@ async fn bystanders_come_back_to_a_member_that_is_overloaded_after_its_restart()
     ];
     for (line, load) in loads {
         bystanders.signal(Signal::STOP);
+        let paused_at = Instant::now();
         cluster.kill(0);
         cluster.restart(0).await;
         member.pid = cluster.pid(0);
         let load = async {
             let stalled = load.await;
             write_mark(&member);
+            let pause = paused_at.elapsed();
+            assert!(pause.as_secs() < u64::from(TTL_SECONDS) * 2 / 3, "the test paused the bystanders for {pause:?}");
             bystanders.signal(Signal::CONT);
             bystanders.assert_leases_are_renewed(&member);
             assert!(run_doctor(&member).contains(&"refused".to_owned()), "doctor does not report the {line}");
@@ -347,6 +354,8 @@ async fn member_survives_many_plans_and_schemas() {
         api.expect_problem((507, "memory-full"), "POST /v1/apply?plan_only", &huge).await;
     };
     member.survive("plans", 100, plans).await;
+    let unread = format_request("POST /v1/apply?plan_only&timeout=20s", &small);
+    member.refuse("unread plans", 100, stall_over_http_1(node.address(), 40, &unread)).await;
 
     let build_apply = |number: usize| {
         let rule =

@@ -37,12 +37,20 @@ async fn range_that_is_too_large_to_keep_is_streamed() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
-async fn watches_borrow_the_memory_of_an_empty_member() {
+async fn watches_borrow_memory_until_writes_need_it() {
     let node = Node::start_with(&TempDataDir::new(), &LIMIT).await;
     let member = Member::from_node(&node);
     let watchers = stall_over_http_1(&member.address, 2_000, &format_request("GET /v1/watch?prefix=quiet/", "")).await;
     assert_eq!(watchers.refused, 0);
     assert!(member.client().get("/metrics").unwrap().text().contains("tenure_admission_refused_total 0"));
+
+    // `quiet` in base64. The gateway's watches take the most memory.
+    let watch = format_request("POST /v3/watch", r#"{"create_request":{"key":"cXVpZXQ="}}"#);
+    let _more = stall_over_http_1(&member.address, 2_000, &watch).await;
+    for number in 0..60 {
+        let put = || member.client().request("PUT", &format!("/v1/kv/big/{number}"), &[], &vec![0; VALUE_BYTES]);
+        eventually("the watches make room for a write", TIMEOUT, async || put().unwrap().status < 300).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -25,7 +25,6 @@ mod lease;
 mod maintenance;
 mod methods;
 mod pb;
-mod range_pages;
 mod relayed;
 mod watch;
 

@@ -1,7 +1,7 @@
 //! Decides how far the clients' budgets may grow beyond their shares, from the memory that is in use. The code is pure.
 //!
-//! Invariants: nothing is lent while the member uses `LENDING_PERCENT` of its limit or more; a loan is never recalled, but
-//! shrinks as it is repaid, so the reserves above a budget's limit stay free for more urgent requests.
+//! Invariants: nothing is lent while the member uses `LENDING_PERCENT` of its limit or more; a budget's limit shrinks only
+//! as its loan is repaid, so the reserves above it stay free for more urgent requests.
 
 use crate::telemetry::memory::MemoryUse;
 

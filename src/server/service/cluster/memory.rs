@@ -81,6 +81,9 @@ impl Memory<'_> {
     pub(crate) fn note_use(self, memory: Option<MemoryUse>) {
         let previous = std::mem::replace(&mut *self.state.latest.lock(), memory);
         self.lend_spare_memory(memory);
+        if self.is_near_limit() {
+            self.recall_loan();
+        }
         let mut pressure = self.state.pressure.lock();
         if previous.map(|memory| memory.limit_bytes) != memory.map(|memory| memory.limit_bytes) {
             pressure.full_data_bytes = None;
@@ -118,7 +121,7 @@ impl Memory<'_> {
         *self.state.latest.lock()
     }
 
-    /// Returns whether the operator should be warned.
+    /// Returns whether the operator should be warned, and watches must give back what they have borrowed.
     pub(in crate::service) fn is_near_limit(self) -> bool {
         self.latest_use().is_some_and(|memory| memory.percent() >= WARN_PERCENT)
     }

@@ -16,6 +16,9 @@ use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+const OVERDRAWN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a translator sends a transaction's reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,6 +91,17 @@ impl Memory<'_> {
         pools.extra_slots.store(extra_slots, Ordering::Relaxed);
     }
 
+    /// Takes back what watch streams have borrowed, to make room for writes.
+    pub(super) fn recall_loan(self) {
+        let cut_off = self.state.pools.watch_buffers.cut_off_borrowers(self.count_borrowed_long_requests());
+        self.core.parts().metrics.admission_refused.inc_by(cut_off);
+    }
+
+    pub(in crate::service) fn count_borrowed_long_requests(self) -> usize {
+        let budget = self.state.pools.long_requests.budget();
+        usize::try_from(budget.used_bytes().saturating_sub(budget.share())).unwrap_or(usize::MAX) / LONG_REQUEST_BYTES
+    }
+
     /// Returns how many connections and requests the client port may have beyond their shares, which keeps changing. Each
     /// long request beyond its own share needs one.
     pub(crate) fn extra_slots(self) -> Arc<AtomicUsize> {
@@ -111,8 +125,22 @@ impl Memory<'_> {
     /// Waits for the memory of one plan, whose request takes `parsed_bytes`. Hold it until the response is built.
     pub(crate) async fn admit_plan(self, context: &Context, parsed_bytes: usize) -> Result<Admission, Failure> {
         self.ensure_fits(parsed_bytes as u64, self.find_largest_bytes())?;
-        let taken = self.state.pools.plans.take(PLAN_BYTES.saturating_add(parsed_bytes));
+        let taken = async {
+            let memory = self.state.pools.plans.take(PLAN_BYTES.saturating_add(parsed_bytes)).await;
+            // A plan's response is never refused, so those that slow clients have not read would pile up.
+            while self.is_overdrawn() {
+                tokio::time::sleep(OVERDRAWN_POLL_INTERVAL).await;
+            }
+            memory
+        };
         tokio::time::timeout(context.timeout, taken).await.map_err(|_| self.service.admission().reject_overloaded())
+    }
+
+    /// Whether bodies and responses exceed their budget with all its reserves, and no memory is spare.
+    fn is_overdrawn(self) -> bool {
+        let (used, limit) = (self.service.admission().used_bytes(), self.service.admission().limit());
+        used > Priority::Essential.add_reserve(limit)
+            && self.latest_use().is_some_and(|memory| find_spare_bytes(memory, used) == 0)
     }
 
     /// Returns the most memory that one request may take now.

@@ -1,8 +1,8 @@
 //! The budget for what watches have read, and their clients have not taken yet.
 //!
 //! Invariants: a client that keeps up gets small events whatever the others hold; a client is cut off only if another
-//! waits for the memory that it has held for a while. This module must not know what is sent, or how a client is cut
-//! off.
+//! waits for the memory that it has held for a while, or if its loan is recalled. This module must not know what is
+//! sent, or how a client is cut off.
 
 use crate::model::limits::SMALL_MESSAGE_BYTES_MAX;
 use crate::model::limits::memory_shares::MemoryShares;
@@ -11,7 +11,7 @@ use crate::service::admission::{Budget, BudgetUser};
 use crate::service::{Admission, Watches};
 use parking_lot::Mutex;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -43,6 +43,8 @@ pub(crate) struct WatchClient {
     mark_at_check: AtomicU64,
     /// The bytes of its small buffers that the budget had no room for.
     uncounted_bytes: AtomicUsize,
+    /// Whether the stream was opened beyond the guaranteed share of long requests.
+    is_on_loan: AtomicBool,
     cut_off: Box<dyn Fn() + Send + Sync>,
 }
 
@@ -71,6 +73,18 @@ impl WatchBuffers {
         self.budget.used_bytes()
     }
 
+    /// Cuts off up to `count_max` of the streams that use borrowed memory, the newest first. Returns how many.
+    /// They stay marked, because a stream whose response has not begun can only be cut off by a later call.
+    pub(in crate::service) fn cut_off_borrowers(&self, count_max: usize) -> u64 {
+        let (clients, mut count) = (self.clients.lock(), 0);
+        let newest_first = clients.all.iter().rev().filter_map(Weak::upgrade);
+        for client in newest_first.filter(|client| client.is_on_loan.load(Relaxed)).take(count_max) {
+            (client.cut_off)();
+            count += 1;
+        }
+        count
+    }
+
     /// Returns how many it has cut off.
     fn cut_off_stalled_clients(&self, now: Duration) -> u64 {
         let (mut clients, mut count) = (self.clients.lock(), 0);
@@ -91,8 +105,8 @@ impl WatchBuffers {
 
 impl WatchClient {
     pub(super) fn new(cut_off: impl Fn() + Send + Sync + 'static) -> Arc<Self> {
-        let (held, finished, mark_at_check, uncounted_bytes) = Default::default();
-        Arc::new(Self { held, finished, mark_at_check, uncounted_bytes, cut_off: Box::new(cut_off) })
+        let (held, finished, mark_at_check, uncounted_bytes, is_on_loan) = Default::default();
+        Arc::new(Self { held, finished, mark_at_check, uncounted_bytes, is_on_loan, cut_off: Box::new(cut_off) })
     }
 
     fn hold(self: &Arc<Self>, admission: Admission, bytes: usize) -> WatchBuffer {
@@ -136,10 +150,11 @@ impl Drop for WatchBuffer {
 }
 
 impl Watches<'_> {
-    /// Registers the client of a stream. `cut_off` is called if it stalls while others need its buffers, and should
-    /// close its connection.
+    /// Registers the client of a stream. `cut_off` is called if it stalls while others need its buffers, or if its
+    /// loan is recalled, and should close its connection.
     pub(crate) fn register_client(self, cut_off: impl Fn() + Send + Sync + 'static) -> Arc<WatchClient> {
         let (client, all) = (WatchClient::new(cut_off), &mut self.state.clients.lock().all);
+        client.is_on_loan.store(self.service.memory().count_borrowed_long_requests() > 0, Relaxed);
         if all.len() == all.capacity() {
             all.retain(|client| client.strong_count() > 0);
             // Growing now keeps the next sweep as far away as this one was long.

@@ -519,11 +519,14 @@ impl WatchStream {
     }
 }
 
+impl Change {
+    pub(crate) fn measure_bytes(&self) -> usize {
+        events_bytes(&self.events.events) + self.previous.iter().flatten().map(entry_bytes).sum::<usize>()
+    }
+}
+
 fn measure_changes(changes: &[Change]) -> usize {
-    let measure = |change: &Change| {
-        events_bytes(&change.events.events) + change.previous.iter().flatten().map(entry_bytes).sum::<usize>()
-    };
-    changes.iter().map(measure).sum()
+    changes.iter().map(Change::measure_bytes).sum()
 }
 
 /// Returns the watcher's next item, and requests progress whenever a tick is due.

@@ -6,9 +6,9 @@ use super::encode::{EventOptions, write_change_items, write_initial_item};
 use crate::api::call::{Call, Outcome};
 use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
-use crate::model::limits::{WAIT_MAX_MS, WATCH_POLL_BYTES_MAX};
+use crate::model::limits::{SMALL_MESSAGE_BYTES_MAX, WAIT_MAX_MS, WATCH_POLL_BYTES_MAX};
 use crate::model::{Failure, Rejection, Revision, Why};
-use crate::service::{Context, WatchRequest, WatchStep, WatchStream};
+use crate::service::{Change, Context, WatchRequest, WatchStep, WatchStream};
 use hyper::StatusCode;
 use std::time::Duration;
 
@@ -96,9 +96,21 @@ async fn collect_available_events(
     limit: u64,
 ) -> Result<(), Problem> {
     let (mut step, mut memory) = (first, None);
+    // A large response takes about twice its size while it grows and is copied.
+    let reserve = |bytes: usize| call.reserve_response_budget(bytes + bytes.saturating_sub(SMALL_MESSAGE_BYTES_MAX));
     loop {
         match step {
             Some(WatchStep::Changes(changes)) => {
+                let added_bytes: usize = changes.iter().filter(|_| shape.values).map(Change::measure_bytes).sum();
+                drop(memory.take());
+                match reserve(gathered.json.len() + added_bytes) {
+                    Ok(reserved) => memory = Some(reserved),
+                    Err(problem) if gathered.events == 0 => return Err(problem),
+                    Err(_) => {
+                        gathered.more = true;
+                        return Ok(());
+                    }
+                }
                 for change in changes {
                     if gathered.events >= limit || gathered.json.len() >= WATCH_POLL_BYTES_MAX {
                         gathered.more = true;
@@ -124,6 +136,8 @@ async fn collect_available_events(
                 if gathered.events > limit || gathered.json.len() > WATCH_POLL_BYTES_MAX {
                     return Err(too_many_entries_error().into());
                 }
+                drop(memory.take());
+                memory = Some(call.reserve_response_budget(gathered.json.len())?);
             }
             // The initial state is a complete response, so do not wait for changes.
             Some(WatchStep::Synced(revision)) => {
@@ -133,8 +147,9 @@ async fn collect_available_events(
             Some(WatchStep::Reset(_)) => {}
         }
         // The next step may have to wait, and the watch's buffer covers only the last one.
-        drop(memory.take());
-        memory = Some(call.reserve_response_budget(gathered.json.len())?);
+        if let Some(reserved) = &mut memory {
+            reserved.grow_to(gathered.json.len());
+        }
         stream.request_progress();
         step = stream.next().await;
     }

@@ -4,11 +4,11 @@
 //! finds any error while that can still be reported properly. No view is held in between, so a slow client keeps no
 //! history from being compacted.
 
-use super::chunked_response::{ChunkedResponse, estimate_memory_bytes};
-use super::convert::{self, header_to_proto};
-use super::errors::COMPACTED;
-use super::pb::etcdserverpb as pb;
-use super::{GrpcHandler, unavailable_status};
+use crate::api::etcd::chunked_response::{ChunkedResponse, estimate_memory_bytes};
+use crate::api::etcd::convert::{self, header_to_proto};
+use crate::api::etcd::errors::COMPACTED;
+use crate::api::etcd::pb::etcdserverpb as pb;
+use crate::api::etcd::{GrpcHandler, unavailable_status};
 use crate::model::{RangeOp, Revision, SortOrder};
 use crate::service::{Consistency, Context, Priority, ReadOptions};
 use bytes::Bytes;

@@ -1,17 +1,19 @@
 //! etcd's `KV`: ranges, writes, transactions and compaction.
 
+mod range_pages;
+
 use super::chunked_response::ChunkedResponse;
 use super::convert::{self, header_to_proto};
 use super::errors::{INVALID_SORT, TOO_LARGE, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::kv_server::Kv;
-use super::range_pages::{RangePager, to_read_options};
 use super::{GrpcHandler, ResponseStream};
 use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use crate::model::{RangeOp, RangeSort};
 use crate::service::{Answer, CompactTarget, Context, Priority, ReadOptions, ReplyEncoding};
 use futures_util::{StreamExt, TryStreamExt};
 use prost::Message;
+use range_pages::{RangePager, to_read_options};
 use tonic::{Request, Response, Status};
 
 /// The number of keys in a stream's first chunk. Each later chunk has four times as many, up to a page.
@@ -147,16 +149,12 @@ impl GrpcHandler {
     }
 
     /// Builds the response to a read, which is refused if the byte budget is exhausted.
-    pub(super) fn build_read_response(
-        &self,
-        reply: ChunkedResponse,
-        priority: Priority,
-    ) -> Result<ChunkedResponse, Status> {
+    fn build_read_response(&self, reply: ChunkedResponse, priority: Priority) -> Result<ChunkedResponse, Status> {
         let admission = self.reserve_response_budget(reply.budget_bytes(), priority)?;
         Ok(reply.with_admission(admission))
     }
 
-    pub(super) async fn read_range_at_once(
+    async fn read_range_at_once(
         &self,
         context: &Context,
         read: ReadOptions,
