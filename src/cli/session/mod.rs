@@ -11,7 +11,7 @@ use super::args::{Global, ReadFrom, Retry};
 use super::exit::{CliError, DENIED};
 use super::output::{Mode, Printer, escape_multiline};
 use crate::client::{
-    Answer, Client, Credentials, Endpoint, Error, Options, Request, Stream, attach_message, curl_line, follow_tls_files,
+    Answer, Client, Credentials, Endpoint, Options, Request, Stream, attach_message, curl_line, follow_tls_files,
 };
 use crate::net::tls::ClientFiles;
 use crate::node::config::parse;
@@ -133,7 +133,7 @@ impl Session {
     }
 
     pub(crate) async fn send(&mut self, request: &Request) -> Result<Answer, CliError> {
-        self.retry_while_throttled(request, || self.client.send(request)).await
+        Ok(self.client.send(request).await?)
     }
 
     /// Sends the request. With `--curl`, prints it instead and returns `None`.
@@ -155,19 +155,11 @@ impl Session {
         }
     }
 
+    /// A busy member refuses downloads first, so they are repeated until the command's timeout.
     pub(crate) async fn open_stream(&mut self, request: &Request) -> Result<Stream, CliError> {
-        self.retry_while_throttled(request, || self.client.open_stream(request)).await
-    }
-
-    /// Repeats a read that the members have no room for, until the command's timeout.
-    async fn retry_while_throttled<T, F: Future<Output = Result<T, Error>>>(
-        &self,
-        request: &Request,
-        attempt: impl Fn() -> F,
-    ) -> Result<T, CliError> {
         let (mut backoff, mut waited) = (THROTTLED_BACKOFF, Duration::ZERO);
         loop {
-            match attempt().await {
+            match self.client.open_stream(request).await {
                 Err(error) if request.read_only && error.has_code("throttled") && waited < self.timeout => {}
                 settled => return Ok(settled?),
             }
