@@ -198,14 +198,16 @@ async fn leaderless_member_stops_promptly_despite_pending_requests() {
         let client = client.clone();
         tokio::spawn(async move { client.request(method, target, "").await })
     };
-    let asked = Instant::now();
+    let count_pending = async || {
+        let metrics = String::from_utf8(client.get_bytes("/metrics").await).unwrap();
+        let count = metrics.lines().find_map(|line| line.strip_prefix("tenure_raft_proposals_pending "));
+        count.unwrap().parse::<u64>().unwrap()
+    };
+    // A member that has only just started may have a proposal of its own.
+    let (own, asked) = (count_pending().await, Instant::now());
     let write = ask("PUT", "/v1/kv/waits?timeout=1m");
     let read = ask("GET", "/v1/kv/waits?timeout=1m&consistency=linearizable");
-    eventually("the write waits", TIMEOUT, async || {
-        let metrics = String::from_utf8(client.get_bytes("/metrics").await).unwrap();
-        metrics.contains("tenure_raft_proposals_pending 1")
-    })
-    .await;
+    eventually("the write waits", TIMEOUT, async || count_pending().await > own).await;
     let began = Instant::now();
     cluster.terminate(left).await;
     assert!(asked.elapsed() < Duration::from_secs(60), "the member stopped only when the requests timed out");
