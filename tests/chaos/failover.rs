@@ -145,8 +145,8 @@ fn percentile_99(times: &mut [Duration]) -> Duration {
     times[(times.len() * 99).div_ceil(100) - 1]
 }
 
-/// Applies `fault` to the leader several times, and checks for how long writes stall. What it returns is dropped when
-/// they have resumed.
+/// Applies `fault` to the leader several times, and checks for how long writes stall. `fault` may return a guard,
+/// which is dropped once writes have resumed.
 fn assert_writes_resume<T>(what: &str, stall_max: Duration, fault: impl Fn(&mut Fleet, usize) -> T) {
     let _machine = lock_test_machine();
     let rounds = env_number("TENURE_KILLS").unwrap_or(5);

@@ -244,7 +244,7 @@ impl Admitter<'_> {
         if self.try_extend(admission, bytes) { Ok(()) } else { Err(self.reject_overloaded()) }
     }
 
-    /// Like `extend`, for a caller that has another way and refuses nothing.
+    /// Like `extend`, but returns false if the bytes do not fit, and does not count that as a refused request.
     pub(crate) fn try_extend(self, admission: &mut Admission, bytes: usize) -> bool {
         self.state.try_extend(admission, self.core.has_other_namespaces(), bytes)
     }

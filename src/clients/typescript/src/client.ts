@@ -359,7 +359,7 @@ export abstract class Client {
     let passing: string[] = [];
     let previous: Claim | undefined;
     const onQueued = (claim: Claim) => {
-      // If an outage kept it from being released, it has its whole TTL again, and nobody would lead until that ends.
+      // A previous claim that survived an outage has its whole TTL again, and would keep everyone from leading.
       void previous?.release().catch(ignore);
       previous = claim;
       passing = this.#cluster.hasFixedToken ? PASSING_REFUSALS : [...PASSING_REFUSALS, 'unauthenticated'];

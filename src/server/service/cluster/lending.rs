@@ -5,10 +5,10 @@
 
 use crate::telemetry::memory::MemoryUse;
 
-/// It is well below the mark at which writes are refused, because the guaranteed shares must still fit.
+/// Memory is lent up to this percentage of the limit. The rest is kept for writes and the guaranteed shares.
 const LENDING_PERCENT: u64 = 70;
 
-/// One budget at the moment of a measurement.
+/// A budget's guaranteed share, current limit and use, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::service) struct Account {
     pub(in crate::service) share: u64,

@@ -23,7 +23,7 @@ const OVERDRAWN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How a translator sends a transaction's reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReplyEncoding {
-    /// It is built as JSON in memory, where base64 makes values a third larger.
+    /// The reply is built as JSON in memory, where base64 makes values a third larger.
     Json,
     /// The values are sent from the store's own buffers.
     Streamed,
