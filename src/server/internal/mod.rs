@@ -8,6 +8,7 @@ pub use crate::backup::rebuild::RestoreRequest;
 pub use crate::backup::rebuild::summary::{Ending, GroupMoment, RestoreSummary, RestoredNamespace};
 pub use crate::backup::survey::{ImageStatus, TimelineStatus, describe_location, fetch_group_ends};
 pub use crate::backup::timeline::TimelineChoice;
+pub use crate::machine::recovery::{RecoveryOutcome, UncertainWrite};
 pub use crate::model::backup_periods::{Period, Restorable, RestorableGroup};
 pub use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};
 pub use crate::node::config::settings::Settings;
@@ -57,11 +58,16 @@ pub fn inspect_snapshot(file: &Path) -> Result<(SnapshotReport, Vec<NamespaceCon
     node::recovery::contents::inspect_with_namespaces(file)
 }
 
-/// Returns the keys whose value is lost to disk damage, each after the name of its namespace, and the number of writes
-/// that were left out because they depend on one.
+/// Returns the keys whose value is lost to disk damage, each after the name of its namespace.
 #[must_use]
-pub fn list_losses(source: &Source) -> (&[(Arc<str>, Bytes)], u64) {
-    (&source.lost_keys, source.skipped_writes)
+pub fn list_lost_keys(source: &Source) -> &[(Arc<str>, Bytes)] {
+    &source.lost_keys
+}
+
+/// Returns the writes that `recover` has left out, and those whose outcome that may have changed.
+#[must_use]
+pub fn list_uncertain_writes(source: &Source) -> &[UncertainWrite] {
+    &source.uncertain_writes
 }
 
 /// Returns the namespaces of a restored state that have named tokens.

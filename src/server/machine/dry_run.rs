@@ -4,7 +4,7 @@
 //! must not change, so it gets a `ValueCache` that does no accounting.
 
 use crate::machine::apply::CoveredWrites;
-use crate::machine::read::{ReadSource, View};
+use crate::machine::read::View;
 use crate::machine::state::values::ValueCache;
 use crate::machine::writer::Machine;
 use crate::model::key::rules::{Scope, is_rule_key};
@@ -86,11 +86,6 @@ impl Preview {
         Self { covered: CoveredWrites::find(&machine.root, &machine.pending_records), machine }
     }
 
-    fn read_source(&self) -> ReadSource<'_> {
-        let Machine { root, pending_records, .. } = &self.machine;
-        ReadSource { root, pending: pending_records, newest: root.numbers.revision }
-    }
-
     /// Returns the digest for a `SchemaCheck`.
     pub(crate) fn digest(&self) -> u128 {
         self.covered.digest
@@ -120,10 +115,10 @@ impl Preview {
     }
 
     pub(crate) fn read_schema(&self, scope: &Scope) -> Result<Option<KeyValue>, Fault> {
-        self.read_source().read_schema(scope)
+        self.machine.read_source().read_schema(scope)
     }
 
     pub(crate) fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
-        self.read_source().read_scope(scope)
+        self.machine.read_source().read_scope(scope)
     }
 }

@@ -38,6 +38,7 @@ pub(crate) use apply::{AppliedBatch, validate_command, validate_within_limit};
 pub(crate) use dry_run::{DryRunOutcome, Preview, Usage};
 pub(crate) use image::Image;
 pub(crate) use image::restore::verify::{Spill, Verified};
+pub(crate) use namespaces::recovery;
 pub use namespaces::{Changes, DetachedEntry, Images, Machines, Readers};
 pub(crate) use namespaces::{EntryResult, FinishedEntry, SINGLE_GROUP, must_wait_for};
 pub use new_history::LeftOut;

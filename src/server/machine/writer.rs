@@ -1,6 +1,6 @@
 //! The single writer. It owns the working state and publishes it after every batch.
 
-use crate::machine::read::Reader;
+use crate::machine::read::{ReadSource, Reader};
 use crate::machine::state::index::Place;
 use crate::machine::state::root::{PublishedRoot, Root};
 use crate::machine::state::values::ValueCache;
@@ -126,6 +126,11 @@ impl Machine {
         self.root.applied = Some(at);
         self.publish();
         Ok(())
+    }
+
+    /// Reads the working state, between two proposals.
+    pub(super) fn read_source(&self) -> ReadSource<'_> {
+        ReadSource { root: &self.root, pending: &self.pending_records, newest: self.root.numbers.revision }
     }
 
     pub(super) fn publish(&mut self) {

@@ -1,5 +1,6 @@
 //! The commands that take backups and get data back.
 
+mod losses;
 mod moments;
 mod outcome;
 pub(crate) mod recover;

@@ -1,11 +1,11 @@
 //! Tells the user what a restore gave, or why it failed. It must not know where the backup came from.
 
-use crate::client::quote;
+use super::losses::{add_loss_fields, warn_about_lost_values};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
-use crate::internal::{format_autopilot_command, list_losses, list_namespaces_with_tokens};
+use crate::internal::{format_autopilot_command, list_namespaces_with_tokens};
 use crate::node::restore::{LeftOut, Outcome, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
@@ -34,6 +34,7 @@ pub(super) fn print_restore_outcome(
             fields["missing_namespaces"] = json!(missing);
         }
         (fields["backup_time"], fields["left_out"]) = (json!(time), json!(outcome.left_out));
+        add_loss_fields(&outcome.source, &mut fields);
         out.print_json(&fields)?;
         return out.flush();
     }
@@ -76,20 +77,6 @@ pub(super) fn warn_about_missing_namespaces(names: &[String]) {
              --ns from another backup, or from a member of its group with `tenure recover --group`",
             names.join(", ")
         ));
-    }
-}
-
-pub(super) fn warn_about_lost_values(source: &Source) {
-    let (lost_keys, skipped_writes) = list_losses(source);
-    for (namespace, key) in lost_keys {
-        print_warning(&format!(
-            "the value of the key {} in the namespace {namespace} is lost to disk damage: overwrite or delete the key",
-            quote(key)
-        ));
-    }
-    if skipped_writes > 0 {
-        let writes = format_count(skipped_writes, "write that depends", "writes that depend");
-        print_warning(&format!("left out {writes} on a lost value"));
     }
 }
 

@@ -1,7 +1,8 @@
 //! `recover`: creates a new cluster, offline, from a surviving member of one that lost its quorum. With `--group`,
 //! it saves the survivor's replica of a lost group instead.
 
-use super::outcome::{print_restore_outcome, warn_about_lost_values};
+use super::losses::{add_loss_fields, warn_about_lost_values};
+use super::outcome::print_restore_outcome;
 use crate::args::Recover;
 use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
@@ -72,7 +73,9 @@ fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Resu
     warn_about_lost_values(&source);
     let (index, term) = (source.last.index, source.last.term);
     if mode != Mode::Human {
-        out.print_json(&json!({ "into": shown, "namespaces": names, "last_index": index, "last_term": term }))?;
+        let mut fields = json!({ "into": shown, "namespaces": names, "last_index": index, "last_term": term });
+        add_loss_fields(&source, &mut fields);
+        out.print_json(&fields)?;
         return out.flush();
     }
     let names = names.join(", ");

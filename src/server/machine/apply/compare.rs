@@ -62,7 +62,7 @@ impl ReadSource<'_> {
     }
 
     /// Checks that a compare holds for every key in its range. A range without keys is compared as one missing key.
-    fn evaluate_compare(&self, compare: Authorized<&Compare>) -> Result<bool, MachineError> {
+    pub(super) fn evaluate_compare(&self, compare: Authorized<&Compare>) -> Result<bool, MachineError> {
         let compare = compare.get();
         if let CompareTarget::Holder(fence) = &compare.target {
             return self.is_fence_held(fence);

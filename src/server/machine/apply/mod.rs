@@ -12,6 +12,7 @@ mod group_table;
 mod groups;
 mod guard;
 mod lease;
+mod left_out;
 mod namespaces;
 mod ops;
 mod patch;
@@ -28,7 +29,6 @@ pub(super) use schema::CoveredWrites;
 pub(crate) use validate::{validate_command, validate_within_limit};
 
 use crate::machine::error::MachineError;
-use crate::machine::read::ReadSource;
 use crate::machine::read::authority::{Authorized, Authorizer};
 use crate::machine::state::cluster::NamespaceScope;
 use crate::machine::state::idempotency::{Lookup, ScopedRequest};
@@ -157,9 +157,7 @@ impl Machine {
         self.schema_check = check;
         let (message, command) = command.split_message();
         self.message = message.map(Arc::from);
-        let source =
-            ReadSource { root: &self.root, pending: &self.pending_records, newest: self.root.numbers.revision };
-        let command = source.check_fencing(command)?;
+        let command = self.read_source().check_fencing(command)?;
         self.execute_command(command, events)
     }
 

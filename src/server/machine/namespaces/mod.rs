@@ -13,6 +13,7 @@ mod follow;
 mod gather;
 mod moves;
 mod readers;
+pub(crate) mod recovery;
 
 pub use detached::DetachedEntry;
 pub(crate) use detached::{FinishedEntry, must_wait_for};

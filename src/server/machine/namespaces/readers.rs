@@ -86,7 +86,7 @@ impl Readers {
         all.iter().filter(|(_, reader)| reader.view().has_named_tokens()).map(|(id, _)| self.find_name(*id)).collect()
     }
 
-    fn find_name(&self, id: NamespaceId) -> Arc<str> {
+    pub(super) fn find_name(&self, id: NamespaceId) -> Arc<str> {
         self.default.view().name_of_namespace(id).unwrap_or_else(|| DEFAULT_NAME.into())
     }
 

@@ -78,6 +78,11 @@ impl ReadSource<'_> {
         Ok(value)
     }
 
+    /// Whether a key exists, and no member has a copy of its value.
+    pub(crate) fn is_value_lost(&self, key: &KeyRecord) -> bool {
+        key.head.is_live() && self.read_current_value(key).is_err_and(|fault| fault.is_value_lost())
+    }
+
     /// Reads the record of an indexed version. It cannot be missing, because a root's records are not removed while the
     /// root is held.
     pub(crate) fn fetch_record(&self, place: Place) -> Result<Arc<Record>, Fault> {

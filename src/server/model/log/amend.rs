@@ -16,17 +16,24 @@ impl Proposal {
     pub(crate) fn drop_reads(&mut self) {
         // A retry of the request must not get that reply.
         self.idempotency.iter_mut().for_each(|idempotency| idempotency.fingerprint = [0; 16]);
-        let mut command = &mut self.command;
-        while let Command::In { command: inner, .. }
-        | Command::Fenced { command: inner, .. }
-        | Command::Annotated { command: inner, .. }
-        | Command::Checked { command: inner, .. } = command
+        if let Command::Txn(txn) = self.command.innermost_mut() {
+            txn.drop_reads();
+        }
+    }
+}
+
+impl Command {
+    /// Returns the command without its namespace, fences, message and schema check.
+    pub(crate) fn innermost_mut(&mut self) -> &mut Self {
+        let mut command = self;
+        while let Self::In { command: inner, .. }
+        | Self::Fenced { command: inner, .. }
+        | Self::Annotated { command: inner, .. }
+        | Self::Checked { command: inner, .. } = command
         {
             command = inner;
         }
-        if let Command::Txn(txn) = command {
-            txn.drop_reads();
-        }
+        command
     }
 }
 

@@ -61,8 +61,8 @@ pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, 
     let table = Arc::clone(state.reader().view().group_table());
     for group in table.groups.keys().filter(|group| group_dir(from, **group).exists()) {
         match load_replica(&group_dir(from, *group), &target.scratch_dir().join(format!("group-{group}"))) {
-            Ok((other, Source { cluster_id, skipped_writes, .. })) if cluster_id == source.cluster_id => {
-                source.skipped_writes += skipped_writes;
+            Ok((other, Source { cluster_id, uncertain_writes, .. })) if cluster_id == source.cluster_id => {
+                source.uncertain_writes.extend(uncertain_writes);
                 state.add_stores_of_group(other);
             }
             Ok(_) => tracing::warn!(group, "skipping a replica of another cluster"),
@@ -130,7 +130,7 @@ fn rebuild_state(old: &DataDir, cluster_id: u64, scratch: &Path) -> Result<(Mach
     });
     let recover =
         |wal: &Wal| OwnFiles::new(wal.clone(), snapshots, new_store, restore::machine_options()).recover_state();
-    let RecoveredState { machines, stopped_at, skipped_writes } = with_offline_log(old, recover)?;
-    let source = Source { stopped_at, skipped_writes, ..Source::new(cluster_id, &machines) };
+    let RecoveredState { machines, stopped_at, uncertain_writes } = with_offline_log(old, recover)?;
+    let source = Source { stopped_at, uncertain_writes, ..Source::new(cluster_id, &machines) };
     Ok((machines, source))
 }

@@ -10,6 +10,7 @@
 use super::restore_marker::{Mark, Origin};
 use crate::backup::RestorePoint;
 use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
+use crate::machine::recovery::UncertainWrite;
 use crate::machine::{self, Machines};
 use crate::model::group::autopilot::AutopilotSettings;
 use crate::model::log::LeasePolicy;
@@ -98,8 +99,7 @@ pub struct Source {
     pub missing_namespaces: Vec<String>,
     /// The keys whose value is lost to disk damage, each after the name of its namespace.
     pub(crate) lost_keys: Vec<(Arc<str>, Bytes)>,
-    /// How many writes `recover` has left out, because they depend on a lost value.
-    pub(crate) skipped_writes: u64,
+    pub(crate) uncertain_writes: Vec<UncertainWrite>,
     pub(crate) namespaces_with_tokens: Vec<Arc<str>>,
     /// A new cluster does not take these over, because they may not suit its members.
     pub(crate) autopilot: AutopilotSettings,
@@ -119,7 +119,7 @@ impl Source {
             stopped_at: None,
             missing_namespaces,
             lost_keys,
-            skipped_writes: 0,
+            uncertain_writes: Vec::new(),
             namespaces_with_tokens: state.readers().list_namespaces_with_tokens(),
             autopilot: view.group_table().autopilot.as_ref().map(|table| table.settings).unwrap_or_default(),
         }

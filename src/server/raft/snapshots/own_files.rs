@@ -4,17 +4,16 @@
 //! A record is found by loading a snapshot into a scratch store and applying the log to it. Invariant: the files are only
 //! read. This module must not know other members.
 
+use crate::machine::recovery::{Recovery, UncertainWrite};
 use crate::machine::{self, Machines, Repair};
-use crate::model::log::Proposal;
 use crate::model::{Fault, NamespaceId};
 use crate::raft::protocol::entry;
-use crate::raft::snapshots::seed::{Replayed, RestoreEntry, replay_entry, replay_until_restore};
+use crate::raft::snapshots::seed::{Replayed, RestoreEntry, replay_entry, replay_entry_with, replay_until_restore};
 use crate::raft::snapshots::{Snapshots, load_newest};
 use crate::raft::state::restored::{MachineFactory, NewStore, Restored};
 use crate::storage::blocks::Search;
 use crate::storage::snapshot::{SnapshotId, SnapshotStore};
 use crate::storage::wal::{Wal, WalEntry};
-use bytes::Bytes;
 use std::collections::BTreeSet;
 
 const RECOVERY_SEARCHES_MAX: usize = 3;
@@ -33,8 +32,7 @@ pub(crate) struct RecoveredState {
     pub(crate) machines: Machines,
     /// The entry before which the replay had to stop, because it names a backup that never reached the member.
     pub(crate) stopped_at: Option<u64>,
-    /// How many writes were left out, because what they did depends on a lost value.
-    pub(crate) skipped_writes: u64,
+    pub(crate) uncertain_writes: Vec<UncertainWrite>,
 }
 
 impl Snapshots {
@@ -124,9 +122,11 @@ impl OwnFiles {
         let Restored { machine: mut machines, .. } = load_newest(&self.snapshots, &mut BTreeSet::new(), load)?
             .map_or_else(|| self.factory.create_empty(), Ok)?;
 
-        let (voided, mut skipped_writes, mut stopped_at) = (self.snapshots.list_voided()?, 0, None);
+        let (voided, mut recovery, mut stopped_at) = (self.snapshots.list_voided()?, Recovery::default(), None);
         let mut apply = |machines: &mut Machines, logged: &WalEntry| {
-            self.apply_despite_damage(machines, entry::without_voided(logged, &voided)?, &mut skipped_writes)
+            replay_entry_with(machines, &entry::without_voided(logged, &voided)?, None, |machines, at, batch| {
+                recovery.apply_batch(machines, at, batch, |machines| self.repair_or_give_up(machines))
+            })
         };
 
         self.repair_or_give_up(&machines)?;
@@ -140,34 +140,7 @@ impl OwnFiles {
             let backup = Machines::restore_with_shared_storage(&machines.reader(), &self.factory.machine, file)?;
             machines.restore_backup(wanted.single_namespace(), backup, at, &batch)?;
         }
-        Ok(RecoveredState { machines, stopped_at, skipped_writes })
-    }
-
-    fn apply_despite_damage(
-        &self,
-        machines: &mut Machines,
-        mut logged: Bytes,
-        skipped_writes: &mut u64,
-    ) -> Result<Replayed, Fault> {
-        let mut without_reads = None;
-        loop {
-            let (fault, position) = match (replay_entry(machines, &logged, None), machines.interrupted_at()) {
-                (Err(fault), Some(position)) => (fault, position),
-                (replayed, _) => return replayed,
-            };
-
-            // Give up as little as possible. First try to repair the value. If it is lost, keep the proposal's writes,
-            // which may have been acknowledged, and drop only its reads. Void the proposal only if it fails again after
-            // that.
-            if !fault.is_value_lost() {
-                self.repair_or_give_up(machines)?;
-            } else if without_reads.replace(position) == Some(position) {
-                logged = entry::amend(&logged, position, Proposal::void)?;
-                *skipped_writes += 1;
-            } else {
-                logged = entry::amend(&logged, position, Proposal::drop_reads)?;
-            }
-        }
+        Ok(RecoveredState { machines, stopped_at, uncertain_writes: recovery.uncertain_writes })
     }
 
     fn repair_or_give_up(&self, machines: &Machines) -> Result<(), Fault> {

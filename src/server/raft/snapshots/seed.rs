@@ -154,6 +154,16 @@ pub enum Replayed {
 /// # Errors
 /// If the entry cannot be decoded or applied.
 pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64>) -> Result<Replayed, Fault> {
+    replay_entry_with(machine, logged, until_ms, |machine, at, batch| machine.apply_batch(at, batch).map(drop))
+}
+
+/// Like `replay_entry`, but has `apply_batch` apply the entry's proposals.
+pub(super) fn replay_entry_with(
+    machine: &mut Machines,
+    logged: &Bytes,
+    until_ms: Option<u64>,
+    apply_batch: impl FnOnce(&mut Machines, LogPosition, &Batch) -> Result<(), Fault>,
+) -> Result<Replayed, Fault> {
     let entry = entry::decode(logged)?;
     let at = to_position(&entry.log_id);
     match entry.payload {
@@ -165,7 +175,7 @@ pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64
                 return Ok(Replayed::Later);
             }
             let Some(wanted) = RestoreTarget::from_batch(&batch) else {
-                return machine.apply_batch(at, &batch).map(|_| Replayed::Applied);
+                return apply_batch(machine, at, &batch).map(|()| Replayed::Applied);
             };
             // A restore that is refused changes nothing and needs no file. Stopping there would leave out the entries
             // after it for no reason.

@@ -5,6 +5,7 @@ use super::long_commands::create_namespace;
 use super::value_files::{DIR, VALUE_BYTES, build_value, list_files, try_start};
 use super::*;
 use crate::machine::FEATURE_LEVEL_0_5;
+use crate::machine::recovery::RecoveryOutcome::{Applied, LeftOut, NotApplied};
 use crate::model::{Compare, CompareOp, CompareTarget, HistoryOp, KeyRange, Revision, limits};
 use crate::storage::disk::Disk;
 use std::path::Path;
@@ -45,6 +46,23 @@ fn delete_if_unchanged(number: usize) -> Command {
         vec![Compare { range: range.clone(), op: CompareOp::Equal, target }],
         Op::Delete { range, prev_kv: false },
     )
+}
+
+fn put_op(key: &str, value: &str) -> Op {
+    match build_put_proposal(key, value).command {
+        Command::Txn(mut txn) => txn.success.remove(0),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn compare_equal(key: &'static str, target: CompareTarget) -> Compare {
+    Compare { range: KeyRange::key(key), op: CompareOp::Equal, target }
+}
+
+fn recover(disk: SimDisk) -> RecoveredState {
+    let (wal, _) = open_wal(&disk, &Arc::default(), Threading::Own);
+    let snapshots = SnapshotStore::open(Arc::new(disk), DIR).unwrap();
+    OwnFiles::new(wal, snapshots, memory_store_factory(Arc::default()), Default::default()).recover_state().unwrap()
 }
 
 #[track_caller]
@@ -208,11 +226,8 @@ async fn write_that_is_the_first_to_need_a_lost_value_is_refused_now_and_after_a
     let disk = prepare_disk(async |node| {
         create_namespace(node, "other").await;
         for first in (0..9_000).step_by(limits::TXN_OPS_MAX) {
-            let put = |at| match build_put_proposal(&format!("small{at}"), "v").command {
-                Command::Txn(txn) => txn.success,
-                other => panic!("{other:?}"),
-            };
-            let success = (first..first + limits::TXN_OPS_MAX).flat_map(put).collect();
+            let put = |at| put_op(&format!("small{at}"), "v");
+            let success = (first..first + limits::TXN_OPS_MAX).map(put).collect();
             node.run(Command::Txn(Txn { success, ..Txn::default() })).await.unwrap();
         }
         node.age_values().await;
@@ -267,13 +282,49 @@ async fn acknowledged_write_is_applied_again_without_a_lost_value_or_else_stops_
     eventually("it gives up", LONG, async || node.faults.lock().iter().any(|fault| fault.contains("tenure recover")))
         .await;
     node.stop_ignoring_faults().await;
-    let (wal, _) = open_wal(&stuck, &Arc::default(), Threading::Own);
-    let (snapshots, new_store) =
-        (SnapshotStore::open(Arc::new(stuck), DIR).unwrap(), memory_store_factory(Arc::default()));
-    let recovered = OwnFiles::new(wal, snapshots, new_store, Default::default()).recover_state().unwrap();
-    assert_eq!(recovered.skipped_writes, 1);
+    let recovered = recover(stuck);
+    assert_eq!(recovered.uncertain_writes.len(), 1);
     assert_eq!(recovered.machines.readers().list_lost_keys(), [("default".into(), key_of(7))]);
     assert!(recovered.machines.reader().view().get(&Caller::System, &"last".into(), 0).unwrap().is_some());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recovery_keeps_later_conditional_writes_and_names_all_that_may_differ() {
+    let mut last_revision = 0;
+    let disk = prepare_disk(async |node| {
+        let revision = || node.consensus.reader().view().revision();
+        let put_if = async |compares, key| drop(node.run(build_txn(compares, put_op(key, "new"))).await.unwrap());
+        let is_unchanged = || compare_equal("k007", CompareTarget::Value(build_value(7).into()));
+        // This one takes no revision, whatever the lost value was.
+        put_if(vec![is_unchanged(), compare_equal("absent", CompareTarget::Version(1))], "never").await;
+        put_if(vec![is_unchanged()], "flag").await;
+        put_if(vec![is_unchanged()], "k007").await;
+        put_if(vec![compare_equal("k007", CompareTarget::ModRevision(revision()))], "k007").await;
+        node.put("balance", "old").await.unwrap();
+        put_if(vec![compare_equal("balance", CompareTarget::ModRevision(revision()))], "balance").await;
+        put_if(vec![compare_equal("k001", CompareTarget::Version(1))], "certain").await;
+        last_revision = revision();
+        put_if(vec![compare_equal("flag", CompareTarget::Version(1))], "dependent").await;
+    })
+    .await;
+    assert_eq!(recover(disk.fork()).uncertain_writes, []);
+    damage_value(&disk, 7);
+    let RecoveredState { machines, uncertain_writes, .. } = recover(disk);
+    let view = machines.reader().view();
+    assert_eq!(view.revision(), last_revision);
+    for key in ["k007", "balance", "certain"] {
+        assert_eq!(view.get(&Caller::System, &key.into(), 0).unwrap().unwrap().value, "new", "{key}");
+    }
+    let named: Vec<_> = uncertain_writes.into_iter().map(|write| (Vec::from_iter(write.keys), write.outcome)).collect();
+    let expected = [
+        ("never", LeftOut),
+        ("flag", LeftOut),
+        ("k007", LeftOut),
+        ("k007", Applied),
+        ("balance", Applied),
+        ("dependent", NotApplied),
+    ];
+    assert_eq!(named, expected.map(|(key, outcome)| (vec![KeyRange::key(key)], outcome)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -187,10 +187,10 @@ impl Shared {
         let located = {
             let mut state = self.state.lock();
             let HistoryHandle { history, engines, .. } = state.open_history(number)?;
+            history.gaps.require_present(place)?;
             if history.tail.first().is_some_and(|first| first.place() <= place) {
                 return Ok(find_record(&history.tail, place));
             }
-            history.gaps.require_present(place)?;
             let holds = history.blocks.range(..=place).next_back().filter(|(_, info)| info.last >= place);
             let Some((first, info)) = holds else { return Ok(None) };
             engines.locate_block((number, *first), info)?

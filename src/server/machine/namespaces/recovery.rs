@@ -1,0 +1,226 @@
+//! Applies a stopped member's log although values are lost, and names each write that may come out differently.
+//!
+//! The log has requests, but not their outcomes. So once a write is left out, its keys and all later revision numbers of
+//! its namespace are uncertain. Invariant: a later write that depends on either is named, and its keys become uncertain
+//! too. This module must not know where the log or copies of values are.
+
+use super::Machines;
+use crate::model::guard::GUARD_PREFIX;
+use crate::model::key::rules::SCHEMA_PREFIX;
+use crate::model::log::{Batch, Command, Op, OpReply, Outcome, Reply, Txn, TxnReply};
+use crate::model::{CompareTarget, Fault, Fence, KeyRange, LeaseChoice, LogPosition, NamespaceId, Revision};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// A write whose outcome in a recovery may not be the one that its client was told.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UncertainWrite {
+    pub namespace: Arc<str>,
+    /// The entry in the log of the namespace's group.
+    pub log_index: u64,
+    /// What it writes or deletes in any of its branches.
+    pub keys: BTreeSet<KeyRange>,
+    pub outcome: RecoveryOutcome,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RecoveryOutcome {
+    /// It needs a lost value.
+    LeftOut,
+    /// It was rejected, or its conditions made it write nothing.
+    NotApplied,
+    Applied,
+}
+
+#[derive(Default)]
+pub(crate) struct Recovery {
+    doubts: BTreeMap<NamespaceId, Doubts>,
+    /// In log order.
+    pub(crate) uncertain_writes: Vec<UncertainWrite>,
+}
+
+impl Recovery {
+    /// Applies one entry. After `repair`, each damaged value must be either readable or lost.
+    pub(crate) fn apply_batch(
+        &mut self,
+        machines: &mut Machines,
+        at: LogPosition,
+        batch: &Batch,
+        repair: impl Fn(&Machines) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let (mut amended, mut without_reads) = (batch.clone(), None);
+        // The revision before each proposal that is left out, by its position.
+        let mut left_out = BTreeMap::new();
+        let outcomes = loop {
+            let (fault, position) = match (machines.apply_batch(at, &amended), machines.interrupted_at()) {
+                (Err(fault), Some(position)) => (fault, position),
+                (applied, _) => break applied?.outcomes,
+            };
+
+            // Give up as little as possible. First try to repair the value. If it is lost, keep the proposal's writes,
+            // which may have been acknowledged, and drop only its reads. Void the proposal only if it fails again after
+            // that.
+            let proposal = &mut amended.proposals[position];
+            if !fault.is_value_lost() {
+                repair(machines)?;
+            } else if without_reads.replace(position) == Some(position) {
+                machines.update_store(proposal.command.namespace(), |machine| {
+                    left_out.insert(position, machine.root.numbers.revision);
+                    machine.skip_revision_of(proposal.command.innermost_mut());
+                });
+                proposal.void();
+            } else {
+                proposal.drop_reads();
+            }
+        };
+
+        for (position, (proposal, outcome)) in batch.proposals.iter().zip(&outcomes).enumerate() {
+            let (id, left_out_after) = (proposal.command.namespace(), left_out.get(&position).copied());
+            let mut footprint = Footprint::default();
+            footprint.add_command(&proposal.command);
+            if let Some(outcome) = self.judge_write(id, &footprint, outcome, left_out_after) {
+                let (namespace, keys) = (machines.readers.find_name(id), footprint.writes);
+                self.uncertain_writes.push(UncertainWrite { namespace, log_index: at.index, keys, outcome });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns what became of a write if that is uncertain, and then marks its keys.
+    fn judge_write(
+        &mut self,
+        namespace: NamespaceId,
+        footprint: &Footprint,
+        outcome: &Outcome,
+        left_out_after: Option<Revision>,
+    ) -> Option<RecoveryOutcome> {
+        if footprint.writes.is_empty() || outcome.replayed {
+            return None;
+        }
+        if let Some(certain_upto) = left_out_after {
+            self.doubts.entry(namespace).or_insert_with(|| Doubts { certain_upto, ..Doubts::default() });
+        }
+        let doubts = self.doubts.get_mut(&namespace)?;
+        let judged = match &outcome.result {
+            _ if left_out_after.is_some() => RecoveryOutcome::LeftOut,
+            // A rejection can also come from a lease or a limit, which a footprint does not cover.
+            Err(_) => RecoveryOutcome::NotApplied,
+            Ok(_) if !doubts.can_affect(footprint) => return None,
+            Ok(Reply::Txn(reply)) if !has_written(reply) => RecoveryOutcome::NotApplied,
+            Ok(_) => RecoveryOutcome::Applied,
+        };
+        for range in &footprint.writes {
+            match range.single_key() {
+                Some(key) => doubts.keys.insert(key.clone()),
+                None => doubts.ranges.insert(range.clone()),
+            };
+        }
+        Some(judged)
+    }
+}
+
+fn has_written(reply: &TxnReply) -> bool {
+    reply.results.iter().any(|result| match result {
+        OpReply::Put { .. } | OpReply::Add { .. } | OpReply::MergePatch { .. } | OpReply::Delete { .. } => true,
+        OpReply::RateTake { allowed, .. } => *allowed,
+        OpReply::Txn(inner) => has_written(inner),
+        OpReply::Range(_) | OpReply::Session { .. } => false,
+    })
+}
+
+/// The parts of one namespace that may differ from what its clients saw.
+#[derive(Default)]
+struct Doubts {
+    certain_upto: Revision,
+    keys: BTreeSet<Bytes>,
+    ranges: BTreeSet<KeyRange>,
+}
+
+impl Doubts {
+    fn can_affect(&self, footprint: &Footprint) -> bool {
+        let rules = [GUARD_PREFIX, SCHEMA_PREFIX].map(KeyRange::prefix);
+        footprint.newest_revision > self.certain_upto
+            || footprint.reads.iter().chain(&rules).any(|read| self.overlaps(read))
+    }
+
+    fn overlaps(&self, read: &KeyRange) -> bool {
+        self.keys.range(read.start.clone()..).next().is_some_and(|key| read.contains(key))
+            || self.ranges.iter().any(|range| range.contains(&read.start) || read.contains(&range.start))
+    }
+}
+
+/// What a command may write, and what decides that, whichever branches it takes.
+#[derive(Default)]
+struct Footprint {
+    writes: BTreeSet<KeyRange>,
+    reads: Vec<KeyRange>,
+    /// The highest revision that it depends on.
+    newest_revision: Revision,
+}
+
+impl Footprint {
+    fn add_command(&mut self, command: &Command) {
+        match command {
+            Command::Txn(txn) => self.add_txn(txn),
+            Command::In { command, .. } | Command::Annotated { command, .. } => self.add_command(command),
+            Command::Fenced { fences, command } => {
+                fences.iter().for_each(|fence| self.add_fence(fence));
+                self.add_command(command);
+            }
+            Command::Checked { command, .. } => {
+                // It fails if anything under its schemas has changed since it was checked.
+                self.add_revision(Revision::MAX);
+                self.add_command(command);
+            }
+            Command::TtlSet { key, .. } | Command::TtlClear { key } => self.add_update(key),
+            _ => {
+                for revert in command.list_reverts() {
+                    self.add_revision(revert.seen);
+                    self.reads.push(revert.range.clone());
+                    self.writes.extend(revert.changes.iter().map(|change| KeyRange::key(change.key.clone())));
+                }
+            }
+        }
+    }
+
+    fn add_txn(&mut self, txn: &Txn) {
+        for compare in &txn.compares {
+            self.reads.push(compare.range.clone());
+            match &compare.target {
+                CompareTarget::CreateRevision(revision) | CompareTarget::ModRevision(revision) => {
+                    self.add_revision(*revision)
+                }
+                CompareTarget::Holder(fence) => self.add_fence(fence),
+                CompareTarget::Version(_) | CompareTarget::Value(_) | CompareTarget::Lease(_) => {}
+            }
+        }
+        for op in txn.success.iter().chain(&txn.failure) {
+            match op {
+                Op::Put(put) if put.ignore_value || put.lease == LeaseChoice::KeepOfExisting => {
+                    self.add_update(&put.key)
+                }
+                Op::Put(put) => _ = self.writes.insert(KeyRange::key(put.key.clone())),
+                Op::Add { key, .. } | Op::MergePatch { key, .. } | Op::RateTake { key, .. } => self.add_update(key),
+                Op::Delete { range, .. } => _ = self.writes.insert(range.clone()),
+                Op::Range(range) => self.add_revision(range.revision),
+                Op::Txn(inner) => self.add_txn(inner),
+                Op::Session { .. } => {}
+            }
+        }
+    }
+
+    fn add_update(&mut self, key: &Bytes) {
+        self.reads.push(KeyRange::key(key.clone()));
+        self.writes.insert(KeyRange::key(key.clone()));
+    }
+
+    fn add_fence(&mut self, fence: &Fence) {
+        self.add_revision(fence.token);
+        self.reads.extend([fence.of.claims_range(), KeyRange::key(fence.of.base_key())]);
+    }
+
+    fn add_revision(&mut self, revision: Revision) {
+        self.newest_revision = self.newest_revision.max(revision);
+    }
+}
