@@ -6,14 +6,15 @@
 use crate::machine::image::outline::is_within;
 use crate::machine::read::Reader;
 use crate::machine::state::hash;
-use crate::machine::state::index::{Direction, KeyRecord};
+use crate::machine::state::index::{Direction, Index, KeyRecord};
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::Numbers;
-use crate::model::{Fault, KeyRange, Revision};
+use crate::model::{Fault, KeyRange, NamespaceId, Revision};
 use crate::storage::blocks::{BlockStore, MissingRecord, Salvage, Search};
 use crate::storage::mutant::PlantedBug;
 use crate::storage::record::{Block, Place, Record, RecordKind, encode_block};
 use bytes::Bytes;
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -24,7 +25,11 @@ const COPIES_BYTES_MAX: usize = 1 << 20;
 
 /// One state of one store. It keeps that state's history from being trimmed.
 #[derive(Debug, Clone)]
-pub(crate) struct Repair(Arc<Root>);
+pub(crate) struct Repair {
+    root: Arc<Root>,
+    /// All stores of its group, whose index entries a scratch store can share.
+    pub(super) group: Arc<OrdMap<NamespaceId, Reader>>,
+}
 
 /// What a store has of the records that it was asked for. Members send it to each other.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -58,13 +63,22 @@ pub(crate) struct Losses {
 
 impl Reader {
     pub(crate) fn begin_repair(&self) -> Repair {
-        Repair(self.published.newest())
+        Repair { root: self.published.newest(), group: Arc::default() }
     }
 }
 
 impl Repair {
     fn store(&self) -> &BlockStore {
-        &self.0.values.store
+        &self.root.values.store
+    }
+
+    pub(super) fn find_live_index(&self, namespace: NamespaceId) -> Index {
+        self.group.get(&namespace).map(|reader| reader.published.newest().index.clone()).unwrap_or_default()
+    }
+
+    /// Whether this store has a record, or may get it from a later write.
+    pub(crate) fn can_ever_have(&self, (main, sub): Place) -> bool {
+        main > self.root.numbers.revision || !matches!(self.store().get(main, sub), Ok(None))
     }
 
     pub(crate) fn is_needed(&self) -> bool {
@@ -73,7 +87,7 @@ impl Repair {
 
     /// Returns the missing records whose search has not got as far as `search`, or all of them.
     pub(crate) fn list_wanted(&self, before: Option<Search>) -> Vec<Place> {
-        let missing = self.0.list_missing_records().into_iter();
+        let missing = self.root.list_missing_records().into_iter();
         missing.filter(|(_, missing)| before.is_none_or(|before| missing.search < before)).map(|(at, _)| at).collect()
     }
 
@@ -89,7 +103,7 @@ impl Repair {
 
     pub(crate) fn count_losses(&self) -> Losses {
         let mut losses = Losses { unsettled: self.store().count_damaged_blocks() as u64, ..Losses::default() };
-        for (place, missing) in self.0.list_missing_records() {
+        for (place, missing) in self.root.list_missing_records() {
             if missing.search != Search::Lost {
                 losses.unsettled += 1;
                 continue;
@@ -104,12 +118,12 @@ impl Repair {
 
     /// Returns the key, if its current value is the version at `place`.
     fn find_live_key(&self, key: &[u8], place: Place) -> Option<&Arc<KeyRecord>> {
-        self.0.index.get(key).filter(|key| key.head.is_live() && (key.head.main, key.head.sub) == place)
+        self.root.index.get(key).filter(|key| key.head.is_live() && (key.head.main, key.head.sub) == place)
     }
 
     /// Replaces the blocks that were found damaged by missing records, and saves what it can from them.
     pub(crate) fn salvage(&self) -> Result<(), Fault> {
-        let Numbers { revision, compacted, .. } = self.0.numbers;
+        let Numbers { revision, compacted, .. } = self.root.numbers;
         self.store().take_out_damaged_blocks((compacted, revision), |spans| self.describe_records(spans))?;
         for remains in self.store().list_remains() {
             let records = match remains.salvage() {
@@ -127,7 +141,7 @@ impl Repair {
     fn describe_records(&self, spans: &[RangeInclusive<Place>]) -> BTreeMap<Place, MissingRecord> {
         let mut records = BTreeMap::new();
         let (Some(first), Some(last)) = (spans.first(), spans.last()) else { return records };
-        for key in self.0.index.iter(&KeyRange::all(), Direction::Forward, first.start().0 - 1) {
+        for key in self.root.index.iter(&KeyRange::all(), Direction::Forward, first.start().0 - 1) {
             let versions = key.versions_upto(last.end().0).take_while(|at| at.main >= first.start().0);
             for at in versions.filter(|at| is_within(spans, (at.main, at.sub))) {
                 let value = if at == key.head.place() { key.slot.get() } else { None };
@@ -163,7 +177,7 @@ impl Repair {
     /// Answers for some of `places`, which must be in order. `is_final` says that this store will not reach later
     /// revisions by itself.
     pub(crate) fn find_copies(&self, places: &[Place], is_final: bool) -> Result<Copies, Fault> {
-        let Numbers { revision, compacted, .. } = self.0.numbers;
+        let Numbers { revision, compacted, .. } = self.root.numbers;
         let (mut copies, mut records, mut bytes) = (Copies { revision, compacted, ..Copies::default() }, Vec::new(), 0);
         for &(main, sub) in places {
             if bytes >= COPIES_BYTES_MAX {
@@ -193,13 +207,13 @@ impl Repair {
         let Some(block) = copies.block.clone().map(Block::open).transpose()? else { return Ok(()) };
         // A restore puts other records at old positions. It also compacts past every revision from before it.
         let has_same_history =
-            copies.compacted <= self.0.numbers.revision && self.0.numbers.compacted <= copies.revision;
+            copies.compacted <= self.root.numbers.revision && self.root.numbers.compacted <= copies.revision;
         let mut records = block.records_from(block.first_place())?;
         records.retain(|record| match self.find_live_key(&record.key, record.place()) {
             Some(key) => hash::hash_record(record) == hash::join_halves(key.head.hash),
             None => {
                 has_same_history
-                    && self.0.index.get(&record.key).is_some_and(|key| key.has_version(record.main, record.sub))
+                    && self.root.index.get(&record.key).is_some_and(|key| key.has_version(record.main, record.sub))
             }
         });
         self.store().fill_gaps(records)

@@ -3,7 +3,7 @@
 use super::entry::rejected_outcome;
 use super::{Changes, EntryResult, Machines, default_detached_error};
 use crate::machine::image::Image;
-use crate::machine::image::restore::RestoredMachines;
+use crate::machine::image::restore::{Indexing, RestoredMachines};
 use crate::machine::new_history::LeftOut;
 use crate::machine::read::{Reader, View};
 use crate::machine::state::root::{Limits, Root};
@@ -38,7 +38,7 @@ impl Machines {
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
     ) -> Result<Self, Fault> {
         let values = Arc::new(served.view().root.values.new_sibling());
-        Self::from_restored(RestoredMachines::load_with_cache(None, values, options, blocks)?)
+        Self::from_restored(RestoredMachines::load_with_cache(None, values, options, blocks, &|_| Indexing::Build)?)
     }
 
     /// Returns one namespace's state after the last applied entry, as the image of a standalone store.

@@ -14,6 +14,7 @@ mod gather;
 mod moves;
 mod readers;
 pub(crate) mod recovery;
+mod scratch;
 
 pub use detached::DetachedEntry;
 pub(crate) use detached::{FinishedEntry, must_wait_for};

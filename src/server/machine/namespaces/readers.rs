@@ -68,7 +68,12 @@ impl Readers {
     /// Returns the stores that have damaged blocks or missing records.
     pub(crate) fn list_repairs(&self) -> Vec<(NamespaceId, Repair)> {
         let all = self.all();
-        all.iter().map(|(id, reader)| (*id, reader.begin_repair())).filter(|(_, repair)| repair.is_needed()).collect()
+        let begin = |reader: &Reader| {
+            let mut repair = reader.begin_repair();
+            repair.group = Arc::clone(&all);
+            repair
+        };
+        all.iter().map(|(id, reader)| (*id, begin(reader))).filter(|(_, repair)| repair.is_needed()).collect()
     }
 
     /// Returns the keys whose current value is lost, each after the name of its namespace.

@@ -84,6 +84,9 @@ impl ValueCache {
 
     /// Creates the cache for another store that shares this one's storage engines and memory budget.
     pub(crate) fn new_sibling(&self) -> Self {
+        if self.is_untracked {
+            return Self::new_untracked(Arc::new(self.store.new_sibling()));
+        }
         Self::with_shared_budget(
             Arc::clone(&self.shared),
             Arc::new(self.store.new_sibling()),

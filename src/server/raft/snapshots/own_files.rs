@@ -1,14 +1,14 @@
 //! Gets back what a member's own snapshots and log still have: records that are missing from its state, or the whole
 //! state of a stopped member.
 //!
-//! A record is found by loading a snapshot into a scratch store and applying the log to it. Invariant: the files are only
-//! read. This module must not know other members.
+//! A record is read from a snapshot, or else rebuilt by applying the log to that snapshot in a scratch store. Invariant:
+//! the files are only read. This module must not know other members.
 
 use crate::machine::recovery::{Recovery, UncertainWrite};
 use crate::machine::{self, Machines, Repair};
 use crate::model::{Fault, NamespaceId};
 use crate::raft::protocol::entry;
-use crate::raft::snapshots::seed::{Replayed, RestoreEntry, replay_entry, replay_entry_with, replay_until_restore};
+use crate::raft::snapshots::seed::{Replayed, RestoreEntry, replay_entry_with, replay_until_restore};
 use crate::raft::snapshots::{Snapshots, load_newest};
 use crate::raft::state::restored::{MachineFactory, NewStore, Restored};
 use crate::storage::blocks::Search;
@@ -17,9 +17,6 @@ use crate::storage::wal::{Wal, WalEntry};
 use std::collections::BTreeSet;
 
 const RECOVERY_SEARCHES_MAX: usize = 3;
-
-/// The scratch store of a running member lives beside the real one.
-const SCRATCH_CACHE_BYTES: u64 = 1 << 20;
 
 pub(crate) struct OwnFiles {
     wal: Wal,
@@ -37,14 +34,34 @@ pub(crate) struct RecoveredState {
 
 impl Snapshots {
     pub(crate) fn own_files(&self, wal: Wal) -> OwnFiles {
-        let mut factory = self.restorer.clone();
-        factory.machine.value_cache_bytes = factory.machine.value_cache_bytes.min(SCRATCH_CACHE_BYTES);
-        OwnFiles { wal, snapshots: self.store.clone(), factory }
+        OwnFiles { wal, snapshots: self.store.clone(), factory: self.restorer.clone() }
     }
 }
 
 fn has_open_search(repairs: &[(NamespaceId, Repair)]) -> bool {
     repairs.iter().any(|(_, repair)| !repair.list_wanted(Some(Search::NotHere)).is_empty())
+}
+
+fn copy_records(scratch: &Machines, repairs: &[(NamespaceId, Repair)]) -> Result<(), Fault> {
+    for (namespace, repair) in repairs {
+        let Some(source) = scratch.readers().get(*namespace).map(|reader| reader.begin_repair()) else { continue };
+        let mut wanted = &repair.list_wanted(None)[..];
+        while !wanted.is_empty() {
+            let copies = source.find_copies(wanted, false)?;
+            repair.accept_copies(&copies)?;
+            wanted = &wanted[copies.answered..];
+        }
+    }
+    Ok(())
+}
+
+/// A record that the snapshot has may still be wanted: after a compaction, only a replay shows that an older version is
+/// from the same history.
+fn can_replay_help(snapshot: &Machines, repairs: &[(NamespaceId, Repair)]) -> bool {
+    repairs.iter().any(|(namespace, repair)| {
+        let source = snapshot.readers().get(*namespace).map(|reader| reader.begin_repair());
+        repair.list_wanted(None).into_iter().any(|at| source.as_ref().is_none_or(|source| source.can_ever_have(at)))
+    })
 }
 
 impl OwnFiles {
@@ -90,9 +107,18 @@ impl OwnFiles {
         applied: u64,
         is_stopping: &dyn Fn() -> bool,
     ) -> Result<(), Fault> {
-        let Restored { machine: mut scratch, .. } = match base {
-            Some(id) => self.factory.load_into_store(self.snapshots.read(id)?, (self.factory.new_store)()?)?,
-            None => self.factory.create_empty()?,
+        let Some((_, live)) = repairs.first() else { return Ok(()) };
+        let mut scratch = match base {
+            Some(id) => {
+                let records = self.load_scratch(id, None)?;
+                copy_records(&records, repairs)?;
+                if !can_replay_help(&records, repairs) {
+                    return Ok(());
+                }
+                drop(records);
+                self.load_scratch(id, Some(live))?
+            }
+            None => Machines::new_scratch((self.factory.new_store)()?, &self.factory.machine),
         };
         let voided = self.snapshots.list_voided()?;
         let replayed = replay_until_restore(&self.wal, &mut scratch, |scratch, logged| {
@@ -100,20 +126,20 @@ impl OwnFiles {
             if logged.index > applied || is_stopping() {
                 return Ok(Replayed::Later);
             }
-            replay_entry(scratch, &entry::without_voided(logged, &voided)?, None)
+            replay_entry_with(scratch, &entry::without_voided(logged, &voided)?, None, |scratch, at, batch| {
+                scratch.apply_to_scratch(at, batch, live)
+            })
         });
 
         // What was applied before a fault is still right.
-        for (namespace, repair) in repairs {
-            let Some(source) = scratch.readers().get(*namespace).map(|reader| reader.begin_repair()) else { continue };
-            let mut wanted = &repair.list_wanted(None)[..];
-            while !wanted.is_empty() {
-                let copies = source.find_copies(wanted, false)?;
-                repair.accept_copies(&copies)?;
-                wanted = &wanted[copies.answered..];
-            }
-        }
+        copy_records(&scratch, repairs)?;
         replayed.map(drop)
+    }
+
+    fn load_scratch(&self, id: SnapshotId, live: Option<&Repair>) -> Result<Machines, Fault> {
+        let reader = self.snapshots.read(id)?.keep_references();
+        let (file, store) = (reader.random_access_handle(), (self.factory.new_store)()?);
+        Machines::load_scratch(file, store, &self.factory.machine, reader, live)
     }
 
     /// Builds the state at the end of the log, committed or not. Records of which these files have no copy are lost.

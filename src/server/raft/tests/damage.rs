@@ -194,6 +194,27 @@ async fn lone_member_gets_values_back_from_its_log_and_from_a_file_that_was_remo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lone_member_gets_an_old_version_back_from_its_log_although_its_snapshots_are_damaged_too() {
+    let mut revision = 0;
+    let disk = prepare_disk(async |node| {
+        // The key k020 has an intact version before a damaged one, and k003 has them the other way round.
+        node.put("k020", "older").await.unwrap();
+        node.put("k003", "newer").await.unwrap();
+        node.put_values_and_snapshot(20..21).await;
+        node.age_values().await;
+        node.put_values_and_snapshot(21..25).await;
+        revision = node.consensus.reader().view().revision();
+        node.put("k022", "newer").await.unwrap();
+    })
+    .await;
+    [3, 20, 22].into_iter().for_each(|number| damage_value(&disk, number));
+    let node = try_start(&disk).await.unwrap();
+    node.wait_until_lost(20, 0).await;
+    assert_eq!(node.read(22, revision).unwrap().unwrap(), build_value(22));
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scrub_replaces_a_snapshot_that_needs_a_damaged_block_which_the_store_has_dropped() {
     let disk = prepare_disk(async |_| {}).await;
     let node = try_start(&disk).await.unwrap();

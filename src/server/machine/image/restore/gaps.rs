@@ -3,7 +3,7 @@
 //! Invariant: the index and the state hash come out as if every record had been read. This module must not know how a
 //! record is repaired.
 
-use super::{WRITTEN_TWICE, corrupt_image_error};
+use super::{Indexing, WRITTEN_TWICE, corrupt_image_error};
 use crate::machine::image::outline::{Outline, is_within};
 use crate::machine::state::index::{self, Head, History, KeyRecord, ValueSlot};
 use crate::model::Fault;
@@ -77,11 +77,21 @@ impl ImageGaps {
     }
 
     /// Adds the missing versions to `keys`, which are sorted, and tells the store about them.
-    pub(super) fn fill_in(self, keys: &mut Vec<Arc<KeyRecord>>, store: &BlockStore) -> Result<(), Fault> {
+    pub(super) fn fill_in(
+        self,
+        keys: &mut Vec<Arc<KeyRecord>>,
+        store: &BlockStore,
+        indexing: &Indexing,
+    ) -> Result<(), Fault> {
         let loaded_count = keys.len();
-        for (key, MissingVersions { head, older: mut places }) in self.keys {
+        for (key, MissingVersions { mut head, older: mut places }) in self.keys {
             let at = keys[..loaded_count].binary_search_by(|loaded| loaded.key.cmp(&key)).ok();
             let loaded = at.map(|at| &*keys[at]);
+            if let (Some(loaded), Indexing::ShareWith(_)) = (loaded, indexing) {
+                // A shared entry also knows the versions that could not be read.
+                places.retain(|place| !loaded.has_version(place.main, place.sub));
+                head = head.filter(|head| !loaded.has_version(head.main, head.sub));
+            }
             places.extend(loaded.into_iter().flat_map(KeyRecord::versions).skip(usize::from(head.is_none())));
             places.sort_by_key(|place| place.main);
             let head = head.or_else(|| Some(loaded?.head.clone())).filter(|_| !key.is_empty());

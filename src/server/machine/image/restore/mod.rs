@@ -44,6 +44,15 @@ const OVERWRITES_SHARE: usize = 8;
 const KEYS_PER_YIELD: usize = 128;
 const WRITTEN_TWICE: &str = "a key written twice at one revision";
 
+/// How a load indexes the records of a namespace.
+pub(in crate::machine) enum Indexing {
+    Build,
+    /// Uses the entries of a later state for the keys that have not changed. The value cache must be untracked.
+    ShareWith(Index),
+    /// Loads neither keys nor leases, so the state hash is not checked.
+    Skip,
+}
+
 /// The machines loaded from a member's image, with `default` first.
 pub(in crate::machine) struct RestoredMachines {
     /// Each machine with its namespace id.
@@ -63,7 +72,7 @@ impl RestoredMachines {
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
     ) -> Result<Self, Fault> {
         let values = Arc::new(ValueCache::new(store, options.value_cache_bytes));
-        Self::load_with_cache(file, values, options, blocks)
+        Self::load_with_cache(file, values, options, blocks, &|_| Indexing::Build)
     }
 
     /// Like `load`, but uses an existing value cache.
@@ -72,6 +81,7 @@ impl RestoredMachines {
         values: Arc<ValueCache>,
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
+        indexing: &dyn Fn(NamespaceId) -> Indexing,
     ) -> Result<Self, Fault> {
         let file = file.filter(SnapshotBytes::matches_stream);
         let value_files = file.as_ref().and_then(SnapshotBytes::value_files);
@@ -84,8 +94,11 @@ impl RestoredMachines {
             }
         };
         let mut id = DEFAULT_ID;
-        let mut restore =
-            ImageLoader { value_files, ..ImageLoader::new(new_empty_root(&values, options), options, places) };
+        let mut restore = ImageLoader {
+            value_files,
+            indexing: indexing(id),
+            ..ImageLoader::new(new_empty_root(&values, options), options, places)
+        };
         let mut machines = Vec::new();
         for block in blocks {
             let block = block?;
@@ -100,7 +113,7 @@ impl RestoredMachines {
             let following =
                 restore.start_next_namespace(new_empty_root(&Arc::new(values.new_sibling()), options), &block);
             machines.push((id, Machine::from_root(std::mem::replace(&mut restore, following).finish()?)));
-            id = next;
+            (id, restore.indexing) = (next, indexing(next));
         }
         machines.push((id, Machine::from_root(restore.finish()?)));
         Ok(Self { machines })
@@ -113,6 +126,7 @@ fn new_empty_root(values: &Arc<ValueCache>, options: &Options) -> Root {
 
 struct ImageLoader {
     root: Root,
+    indexing: Indexing,
     offsets: Option<BlockOffsets>,
     /// `None` unless the blocks may refer to value files.
     value_files: Option<ReferencedFiles>,
@@ -154,6 +168,7 @@ impl ImageLoader {
     fn with_cache_budget(root: Root, value_bytes_max: u64, give_way: fn(), places: Option<BlockOffsets>) -> Self {
         Self {
             root,
+            indexing: Indexing::Build,
             offsets: places,
             value_files: None,
             value_bytes: 0,
@@ -202,6 +217,7 @@ impl ImageLoader {
             return self.load_reference(reference);
         }
         match *kind {
+            LEASES | OWNERS | ATTACHMENTS | IDEMPOTENCY | MESSAGES if matches!(self.indexing, Indexing::Skip) => Ok(()),
             HEADER => self.load_header(codec::decode("the image's header", &content)?),
             LEASES => self.load_leases(codec::decode("the image's leases", &content)?),
             OWNERS => self.load_lease_owners(codec::decode("the image's owners of leases", &content)?),
@@ -344,7 +360,9 @@ impl ImageLoader {
     fn queue_record_block(&mut self, block: RecordBlock, bytes: u64) -> Result<(), Fault> {
         self.undecoded.push(block);
         self.undecoded_bytes += bytes;
-        if self.undecoded_bytes >= DECODED_BYTES { self.load_record_blocks() } else { Ok(()) }
+        // Small records take many times their size while they are decoded, and a scratch store has little room.
+        let can_wait = matches!(self.indexing, Indexing::Build) && self.undecoded_bytes < DECODED_BYTES;
+        if can_wait { Ok(()) } else { self.load_record_blocks() }
     }
 
     /// Decodes and hashes the waiting blocks in parallel, and stores them.
@@ -362,7 +380,8 @@ impl ImageLoader {
             });
             joined.collect()
         });
-        let compacted = self.header.as_ref().map_or(0, |header| header.numbers.compacted);
+        let (compacted, revision) =
+            self.header.as_ref().map_or((0, 0), |Header { numbers, .. }| (numbers.compacted, numbers.revision));
         for part in decoded {
             for DecodedBlock { blocks, versions, records, left_out, damaged, value_bytes } in part? {
                 damaged.into_iter().for_each(|(remains, cause)| self.gaps.add_damaged_block(remains, &cause));
@@ -373,7 +392,15 @@ impl ImageLoader {
                 left_out.into_iter().for_each(|(main, sub)| self.root.values.store.note_dead(main, sub));
                 self.overwrites +=
                     versions.iter().filter(|key| key.head.main > compacted && key.head.version != 1).count();
-                self.versions.extend(versions);
+                match &self.indexing {
+                    Indexing::Build => self.versions.extend(versions),
+                    Indexing::ShareWith(live) => {
+                        let share =
+                            |own: Arc<KeyRecord>| live.find_covering_entry(&own, revision).map_or(own, Arc::clone);
+                        self.versions.extend(versions.into_iter().map(share));
+                    }
+                    Indexing::Skip => {}
+                }
             }
         }
         if self.overwrites >= OVERWRITES_MIN.max(self.versions.len() / OVERWRITES_SHARE) {
@@ -395,6 +422,14 @@ impl ImageLoader {
             }
             if newer.key != older.key {
                 return false;
+            }
+            if is_shared(newer) {
+                if older.head.main >= newer.head.main {
+                    return true;
+                }
+                // The later state has trimmed versions that this one still needs.
+                let rest = newer.with_history(newer.history.without_oldest(newer.history.count_upto(older.head.main)));
+                *newer = Arc::new(rest);
             }
             match (join_histories(older, newer), Arc::get_mut(newer)) {
                 (Some(history), Some(newer)) => newer.history = history,
@@ -421,6 +456,9 @@ impl ImageLoader {
         let (Some(header), Some(end)) = (self.header.take(), self.end.take()) else {
             return Err(corrupt_image_error("its end is missing"));
         };
+        if matches!(self.indexing, Indexing::Skip) {
+            return Ok(Root { numbers: header.numbers, ..self.root });
+        }
         let records = self.records + self.gaps.count_versions();
         self.last = self.last.max(self.gaps.last_place().unwrap_or_default());
         let index = self.build_index()?;
@@ -451,7 +489,7 @@ impl ImageLoader {
     fn build_index(&mut self) -> Result<Index, Fault> {
         self.merge_versions()?;
         let mut keys = std::mem::take(&mut self.versions);
-        std::mem::take(&mut self.gaps).fill_in(&mut keys, &self.root.values.store)?;
+        std::mem::take(&mut self.gaps).fill_in(&mut keys, &self.root.values.store, &self.indexing)?;
         self.attachments.sort();
         let mut attachments = std::mem::take(&mut self.attachments).into_iter().peekable();
         for (count, newest) in keys.iter_mut().enumerate() {
@@ -464,8 +502,10 @@ impl ImageLoader {
                     key.slot.mark_lease_changed();
                 }
                 key.head.lease = lease;
-                self.account_for_key(key);
+            } else if newest.head.lease != lease {
+                *newest = Arc::new(newest.with_lease(lease));
             }
+            self.account_for_key(newest);
             if count.is_multiple_of(KEYS_PER_YIELD) {
                 (self.give_way)();
             }
@@ -484,6 +524,11 @@ impl ImageLoader {
             self.root.numbers.live_bytes += logical_bytes(key.key.len(), value, key.head.content_type.as_deref());
         }
     }
+}
+
+/// Whether an entry comes from `Indexing::ShareWith`. It then has the key's later versions in the image already.
+fn is_shared(key: &Arc<KeyRecord>) -> bool {
+    Arc::strong_count(key) > 1
 }
 
 /// Returns all versions of `older`, followed by the older versions of `newer`. Returns `None` if the two overlap.

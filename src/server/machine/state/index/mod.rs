@@ -60,6 +60,14 @@ impl Index {
         }
     }
 
+    /// Returns this index's entry for the key of `other`, if it has all of those versions and none after `revision`.
+    pub(crate) fn find_covering_entry(&self, other: &KeyRecord, revision: Revision) -> Option<&Arc<KeyRecord>> {
+        let own = self.get(&other.key).filter(|own| own.head.main <= revision)?;
+        // A restore puts other records at old positions.
+        let differs = own.head.main == other.head.main && own.head.is_live() && own.head.hash != other.head.hash;
+        (!differs && other.versions().all(|place| own.version_at(place.main) == Some(place))).then_some(own)
+    }
+
     pub(crate) fn insert(&mut self, record: Arc<KeyRecord>) -> Option<Arc<KeyRecord>> {
         let new = record.clone();
         let node::InsertResult { old, split } = node::insert(&mut self.root, record);

@@ -1,6 +1,8 @@
 //! A machine that keeps large values in value files, and restarts from snapshots that refer to them, behaves like one
 //! that does neither.
 
+mod scratch;
+
 use super::against_model::{PrintSeedOnPanic, choose_seeds};
 use super::generate::TestRng;
 use super::support::{Rig, assert_verify_agrees_with_restore, new_block_store, put_op};
