@@ -14,6 +14,11 @@ pub(crate) struct Fence {
 }
 
 impl Fence {
+    /// Reads `TENURE_FENCE`, for a command without `--fence`.
+    pub(crate) fn from_environment() -> Self {
+        Self { fence: std::env::var("TENURE_FENCE").ok() }
+    }
+
     /// Returns the claims as typed. An empty value counts as unset, for places where the variable cannot be removed.
     pub(crate) fn header_value(&self) -> Option<&str> {
         self.fence.as_deref().filter(|fence| !fence.trim().is_empty())

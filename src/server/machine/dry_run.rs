@@ -119,6 +119,16 @@ impl Preview {
     }
 
     pub(crate) fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
-        self.machine.read_source().read_scope(scope)
+        self.machine.read_source().read_scope(scope, false)
+    }
+
+    pub(crate) fn read_scope_without_lost_values(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
+        self.machine.read_source().read_scope(scope, true)
+    }
+
+    /// Returns the keys that were written or deleted under a scope, and that of its schema if it was.
+    pub(crate) fn list_written_keys(&self, scope: &Scope) -> Vec<&Bytes> {
+        let (keys, schema) = (self.machine.pending_records.iter().map(|record| &record.key), scope.to_schema_key());
+        keys.filter(|key| scope.strip_from(key).is_some() || **key == schema).collect()
     }
 }

@@ -59,6 +59,11 @@ impl Violations {
         self.push(|| Violation { key: to_text(key), path: String::new(), reason, scope: to_text(&scope.0) });
     }
 
+    pub(crate) fn retain_keys(&mut self, keys: &[&Bytes]) {
+        self.listed.retain(|violation| keys.iter().any(|key| String::from_utf8_lossy(key) == violation.key));
+        self.omitted = 0;
+    }
+
     pub(crate) fn append(&mut self, other: Self) {
         self.omitted += other.omitted;
         other.listed.into_iter().for_each(|violation| self.push(|| violation));

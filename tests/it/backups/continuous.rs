@@ -33,7 +33,7 @@ async fn restore_and_export_keys(from: &str, more: &[&str]) -> KeyValues {
 }
 
 /// Waits until an image has been verified and the backup holds everything written before `since`.
-async fn wait_until_backed_up(from: &str, since: &str) {
+pub(super) async fn wait_until_backed_up(from: &str, since: &str) {
     wait_for_verified_image(from, "until", since).await;
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod api;
 mod buckets;
 mod continuous;
+mod lost_values;
 mod restore_and_recover;
 mod restore_cluster;
 mod settings;

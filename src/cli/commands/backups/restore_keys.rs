@@ -12,6 +12,7 @@ use crate::model::KeyValue;
 use crate::model::limits::TXN_OPS_MAX;
 use crate::node::backups::{KeyAction, KeyContent};
 use crate::output::escape_bytes;
+use crate::session::fence::Fence;
 use crate::session::{Session, print_note};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,7 +119,7 @@ pub(super) async fn restore_prefix(
     let then: BTreeMap<Vec<u8>, KeyValue> = then.into_iter().map(|entry| (entry.key.to_vec(), entry)).collect();
     let mut done = RestoreCounts::default();
     let (mut changes, mut items) = (Vec::new(), Vec::new());
-    // An apply cannot read a lost value.
+    // Members of release 0.5.0 cannot apply over a lost value.
     let mut can_apply = lost.is_empty();
     let keys = now.keys().chain(then.keys().filter(|key| !now.contains_key(*key)));
     for key in keys {
@@ -156,7 +157,7 @@ pub(super) async fn restore_prefix(
         }
         print_note(&format!("warning: this restore does not fit into one apply, so it is made in {batches} steps"));
     }
-    send_changes(session, &changes).await.map(|()| done)
+    send_changes(session, &changes, None).await.map(|()| done)
 }
 
 /// Makes the prefix equal to `items` at one revision. Returns false if transactions may succeed where this cannot.
@@ -204,7 +205,7 @@ pub(super) async fn restore_lost_values(
             changes.push(plan_key_change(&after.key, before, Some(after)));
         }
     }
-    send_changes(session, &changes).await?;
+    send_changes(session, &changes, Fence::from_environment().header_value()).await.map_err(explain_guard)?;
     if lost.is_empty() {
         return Ok(RestoreCounts { written: changes.len(), ..RestoreCounts::default() });
     }
@@ -222,12 +223,21 @@ pub(super) async fn restore_lost_values(
     })
 }
 
-async fn send_changes(session: &mut Session, changes: &[Change]) -> Result<(), CliError> {
+fn explain_guard(error: CliError) -> CliError {
+    if !matches!(&error, CliError::Client(error) if error.has_code("fence-required")) {
+        return error;
+    }
+    let hint = "hold it while you restore, as in `tenure lock NAME -- tenure restore …`, or set TENURE_FENCE to its \
+                holder's NAME=TOKEN. Use `sem:NAME` for a semaphore and `election:NAME` for an election";
+    error.with_hint(hint.to_owned())
+}
+
+async fn send_changes(session: &mut Session, changes: &[Change], fence: Option<&str>) -> Result<(), CliError> {
     for part in split_into_batches(changes) {
         let (compares, ops): (Vec<&Value>, Vec<&Value>) =
             part.iter().map(|change| (&change.compare, &change.op)).unzip();
         let request = Request::new(Method::Post, "/v1/txn").with_json_body(&json!({ "if": compares, "then": ops }));
-        let answer: Value = session.send(&request).await?.json()?;
+        let answer: Value = session.send(&request.with_fence(fence)).await?.json()?;
         if answer["succeeded"] != true {
             return Err(CliError::Failed {
                 message: "a key was changed during the restore".to_owned(),

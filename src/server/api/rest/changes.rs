@@ -213,7 +213,8 @@ pub(super) fn write_differences(
         for (name, state) in [("before", before), ("after", after)] {
             if let Some(kv) = state {
                 json.write_field_name(name);
-                write_value_object(json, kv, secrets.choose_display(key, written_at, keys_only));
+                let is_lost = kv.value.len() as u64 != kv.value_size;
+                write_value_object(json, kv, secrets.choose_display(key, written_at, keys_only || is_lost));
             }
         }
         json.write_i64("revision", *revision);

@@ -5,14 +5,14 @@ use super::authority::Authorized;
 use crate::machine::error::MachineError;
 use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
 use crate::machine::state::index::{Direction, KeyRecord, Place};
-use crate::model::{DiffOp, DiffPage, Difference, KeyRange, KeyValue};
+use crate::model::{DiffOp, DiffPage, Difference, KeyRange, KeyValue, Stamp};
 use bytes::Bytes;
 
 /// The maximum number of changed keys that one call examines, so that other work gets a turn.
 const SCANNED_KEYS_MAX: usize = 4096;
 
 impl ReadSource<'_> {
-    pub(crate) fn diff(&self, op: Authorized<&DiffOp>) -> Result<DiffPage, MachineError> {
+    pub(crate) fn diff(&self, op: Authorized<&DiffOp>, allows_loss: bool) -> Result<DiffPage, MachineError> {
         let op = op.get();
         let (from, to) = (self.resolve_read_revision(op.from)?, self.resolve_read_revision(op.to)?);
         let (older, newer) = (from.min(to), from.max(to));
@@ -31,14 +31,19 @@ impl ReadSource<'_> {
             }
             // Find the key's last change between the two revisions.
             let Some(last) = key.version_at(newer).filter(|last| last.main > older) else { continue };
-            let [before, after] =
-                [self.read_live_version(key, key.version_at(from))?, self.read_live_version(key, key.version_at(to))?];
-            if has_same_content(before.as_ref(), after.as_ref()) {
+            let lost = if allows_loss { self.find_lost_entry(key, from) } else { None };
+            let is_lost = lost.is_some();
+            let before = if is_lost { lost } else { self.read_live_version(key, key.version_at(from))? };
+            let after = self.read_live_version(key, key.version_at(to))?;
+            if !is_lost && has_same_content(before.as_ref(), after.as_ref()) {
                 continue;
             }
             bytes += [&before, &after].into_iter().flatten().map(entry_bytes).sum::<usize>();
-            let (key, stamp) = (key.key.clone(), self.fetch_record(last)?.stamp.clone());
-            page.items.push(Difference { key, before, after, revision: last.main, stamp });
+            let stamp = match self.fetch_record(last) {
+                Err(fault) if allows_loss && fault.is_value_lost() => Stamp::default(),
+                record => record?.stamp.clone(),
+            };
+            page.items.push(Difference { key: key.key.clone(), before, after, revision: last.main, stamp });
         }
         Ok(page)
     }

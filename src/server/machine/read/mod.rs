@@ -80,7 +80,12 @@ impl ReadSource<'_> {
 
     /// Whether a key exists, and no member has a copy of its value.
     pub(crate) fn is_value_lost(&self, key: &KeyRecord) -> bool {
-        key.head.is_live() && self.read_current_value(key).is_err_and(|fault| fault.is_value_lost())
+        let is_missing = self.root.values.store.find_missing((key.head.main, key.head.sub)).is_some();
+        is_missing && key.head.is_live() && self.read_current_value(key).is_err_and(|fault| fault.is_value_lost())
+    }
+
+    fn find_lost_entry(&self, key: &KeyRecord, revision: Revision) -> Option<KeyValue> {
+        (key.head.main <= revision && self.is_value_lost(key)).then(|| current_key_value(key, Bytes::new()))
     }
 
     /// Reads the record of an indexed version. It cannot be missing, because a root's records are not removed while the

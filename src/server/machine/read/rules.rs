@@ -66,9 +66,12 @@ impl ReadSource<'_> {
     }
 
     /// Reads the keys of a scope, and stops after the first one that is past the limits of a checked tree.
-    pub(crate) fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
+    pub(crate) fn read_scope(&self, scope: &Scope, skips_lost: bool) -> Result<Vec<KeyValue>, Fault> {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for live in iter_live_keys(self.root, &scope.to_range(), Direction::Forward, self.newest, 0) {
+            if skips_lost && self.is_value_lost(live.key) {
+                continue;
+            }
             let entry = current_key_value(live.key, self.read_current_value(live.key)?);
             bytes += entry.key.len() + entry.value.len();
             entries.push(entry);
@@ -111,7 +114,7 @@ impl View {
     }
 
     pub(crate) fn read_scope(&self, scope: &Scope) -> Result<Vec<KeyValue>, Fault> {
-        self.read_source().read_scope(scope)
+        self.read_source().read_scope(scope, false)
     }
 
     /// Returns the revision that last wrote or deleted a key.

@@ -1,12 +1,12 @@
 //! The history of keys: finds the revision at a given time, lists changes, reverts them, and compacts.
 
 use super::exclusions::{build_reverts, list_guarded_ranges};
-use crate::machine::{FEATURE_LEVEL_0_4, OWNERS_FEATURE_LEVEL};
+use crate::machine::{FEATURE_LEVEL_0_4, OWNERS_FEATURE_LEVEL, View};
 use crate::model::failure::TooMany;
 use crate::model::log::{Command, Reply};
 use crate::model::{
-    Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency, KeyPattern,
-    KeyRange, KeyValue, Rejection, Revert, Reverted, Revision, limits,
+    Caller, Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency,
+    KeyPattern, KeyRange, KeyValue, Rejection, Revert, Reverted, Revision, limits,
 };
 use crate::service::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, to_millis};
 use bytes::Bytes;
@@ -174,9 +174,19 @@ impl Past<'_> {
 
     /// Compares a range at two revisions. Returns one page, which is either full or the last.
     pub async fn diff(self, context: &Context, read: ReadOptions, op: DiffOp) -> Result<Answer<DiffPage>, Failure> {
+        self.diff_with(context, read, op, View::diff).await
+    }
+
+    pub(super) async fn diff_with(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        op: DiffOp,
+        diff: fn(&View, &Caller, &DiffOp) -> Result<DiffPage, Failure>,
+    ) -> Result<Answer<DiffPage>, Failure> {
         context.audit_read(&op.range);
         let (header, mut view) = self.core.read_view(context, read).await?;
-        let mut page = self.core.read_despite_damage(context, || view.diff(&context.caller, &op)).await?;
+        let mut page = self.core.read_despite_damage(context, || diff(&view, &context.caller, &op)).await?;
         while page.next.is_some() {
             let left = op.limit.saturating_sub(len_as_u64(&page.items));
             let room = op.bytes_max.saturating_sub(page.items.iter().map(difference_bytes).sum());
@@ -187,7 +197,7 @@ impl Past<'_> {
             tokio::task::yield_now().await;
             view = self.core.view();
             let step = DiffOp { resume: page.next.take(), limit: left, bytes_max: room, ..op.clone() };
-            let step = self.core.read_despite_damage(context, || view.diff(&context.caller, &step)).await?;
+            let step = self.core.read_despite_damage(context, || diff(&view, &context.caller, &step)).await?;
             page.items.extend(step.items);
             page.next = step.next;
         }
@@ -224,7 +234,7 @@ impl Past<'_> {
         let (mut size, mut former_bytes) = (PlanSize::default(), 0);
         let largest_bytes = self.service.memory().find_largest_bytes();
         loop {
-            let page = self.diff(context, STALE_READ, diff.clone()).await?.body;
+            let page = self.diff_with(context, STALE_READ, diff.clone(), View::diff_for_overwrite).await?.body;
             let is_included = |difference: &Difference| !exclude.iter().any(|pattern| pattern.matches(&difference.key));
             for difference in page.items.into_iter().filter(is_included) {
                 if !leased && is_attached_to_lease(&difference) {

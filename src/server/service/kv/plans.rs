@@ -4,6 +4,7 @@
 
 use super::exclusions::{build_reverts, list_guarded_ranges};
 use super::history::{PlanSize, STALE_READ, is_attached_to_lease};
+use crate::machine::View;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
 use crate::model::{
     Caller, ChangesOp, DeleteReason, DiffOp, Difference, Failure, HistoryItem, HistoryOp, KeyPattern, KeyRange,
@@ -38,7 +39,7 @@ pub(crate) struct ApplyOp {
 #[derive(Debug)]
 pub(crate) struct PlannedChange {
     pub(crate) key: Bytes,
-    /// Once the plan holds too many bytes of former values, the others have only their size.
+    /// Once the plan holds too many bytes of former values, the others have only their size. So has a lost one.
     pub(crate) before: Option<KeyValue>,
     pub(crate) after: Option<TypedValue>,
     /// The revision that wrote the older of the two values, if one is stored.
@@ -71,6 +72,24 @@ pub(crate) struct ChangePlan {
     former_bytes: usize,
 }
 
+/// A key that an apply may overwrite.
+#[derive(Default)]
+struct Stored {
+    entry: Option<KeyValue>,
+    is_lost: bool,
+}
+
+impl Stored {
+    fn read(view: &View, caller: &Caller, key: &Bytes, seen: Revision) -> Result<Self, Failure> {
+        match view.get(caller, key, seen) {
+            Err(failure) if failure.is_value_lost() => {
+                Ok(Self { entry: Some(view.find_lost_entry(key, seen).ok_or(failure)?), is_lost: true })
+            }
+            entry => Ok(Self { entry: entry?, is_lost: false }),
+        }
+    }
+}
+
 fn has_wanted_type(stored: &KeyValue, wanted: Option<&str>) -> bool {
     let is_mark = |content_type| is_type_mark(content_type, &stored.value);
     match (stored.content_type.as_deref(), wanted) {
@@ -97,9 +116,10 @@ impl ChangePlan {
     }
 
     /// Plans one key of an apply.
-    fn add_key(&mut self, op: &ApplyOp, key: Bytes, stored: Option<KeyValue>, wanted: Option<TypedValue>) {
+    fn add_key(&mut self, op: &ApplyOp, key: Bytes, stored: Stored, wanted: Option<TypedValue>) {
+        let Stored { entry: stored, is_lost } = stored;
         let is_same = stored.as_ref().zip(wanted.as_ref()).is_some_and(|(stored, (value, content_type))| {
-            stored.value == value && has_wanted_type(stored, content_type.as_deref())
+            !is_lost && stored.value == value && has_wanted_type(stored, content_type.as_deref())
         });
         if op.exclude.iter().any(|pattern| pattern.matches(&key)) {
             self.excluded += 1;
@@ -137,7 +157,7 @@ impl Past<'_> {
         let mut schema_range = None;
         if let Some(schema) = op.schema.take() {
             let key = Scope(op.prefix.clone()).to_schema_key();
-            let stored = view.get(&context.caller, &key, seen)?;
+            let stored = Stored::read(&view, &context.caller, &key, seen)?.entry;
             // An unchanged schema is left out, so that it needs no right to write.
             if stored.as_ref().is_none_or(|stored| stored.value != schema) {
                 schema_range = Some(KeyRange::key(key.clone()));
@@ -151,10 +171,24 @@ impl Past<'_> {
             let mut list =
                 ListOp { revision: seen, ..ListOp::at_latest_revision(range.clone(), limits::LIST_PAGE_DEFAULT) };
             loop {
-                let page = self.service.kv().list(context, STALE_READ, list.clone()).await?.body;
-                for stored in page.items {
-                    let wanted = op.items.remove(&stored.key);
-                    plan.add_key(&op, stored.key.clone(), Some(stored), wanted);
+                let page = match self.service.kv().list(context, STALE_READ, list.clone()).await {
+                    // One lost value fails its whole page, so read the remaining values one by one.
+                    Err(failure) if failure.is_value_lost() && !list.keys_only => {
+                        list.keys_only = true;
+                        continue;
+                    }
+                    page => page?.body,
+                };
+                for entry in page.items {
+                    let key = entry.key.clone();
+                    let stored = if list.keys_only {
+                        let read = |view: &View| Stored::read(view, &context.caller, &key, seen);
+                        self.core.read(context, STALE_READ, read).await?.body
+                    } else {
+                        Stored { entry: Some(entry), is_lost: false }
+                    };
+                    let wanted = op.items.remove(&key);
+                    plan.add_key(&op, key, stored, wanted);
                 }
                 list.resume = page.next;
                 if list.resume.is_none() {
@@ -164,7 +198,7 @@ impl Past<'_> {
             }
         }
         for (key, wanted) in std::mem::take(&mut op.items) {
-            plan.add_key(&op, key, None, Some(wanted));
+            plan.add_key(&op, key, Stored::default(), Some(wanted));
         }
         plan.size.check()?;
         plan.changes.sort_by(|one, other| one.key.cmp(&other.key));
@@ -230,7 +264,7 @@ impl Past<'_> {
         for searched in [range].into_iter().chain(rules) {
             let mut diff = DiffOp { range: searched, from: revision, to: revision - 1, resume: None, limit, bytes_max };
             loop {
-                let page = self.diff(&system, STALE_READ, diff.clone()).await?.body;
+                let page = self.diff_with(&system, STALE_READ, diff.clone(), View::diff_for_overwrite).await?.body;
                 let view = self.core.view();
                 for difference in page.items {
                     let key = KeyRange::key(difference.key.clone());

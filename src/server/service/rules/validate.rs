@@ -49,7 +49,19 @@ impl Validation {
         };
         let (mut violations, mut checked) = (Violations::default(), 0);
         for scope in preview.list_scopes() {
-            let (Some(stored), entries) = (preview.read_schema(scope)?, preview.read_scope(scope)?) else { continue };
+            let Some(stored) = preview.read_schema(scope)? else { continue };
+            let (entries, repaired) = match preview.read_scope(scope) {
+                // Lost values would block each other's repair. So a write that replaces nothing else is judged only by
+                // its own keys, and the last such write by the whole scope.
+                Err(fault) if fault.is_value_lost() => {
+                    let written = preview.list_written_keys(scope);
+                    if written.iter().any(|key| self.view.find_lost_entry(key, Revision::MAX).is_none()) {
+                        return Err(fault.into());
+                    }
+                    (preview.read_scope_without_lost_values(scope)?, Some(written))
+                }
+                entries => (entries?, None),
+            };
             // A schema may come before its data, and a single key may be deleted. A prefix may not lose required keys.
             if entries.is_empty() && !(scope.is_prefix() && preview.has_written_under(scope)) {
                 continue;
@@ -60,7 +72,9 @@ impl Validation {
             }
             // Before release 0.4.0, anything could be stored under a schema's key. `doctor` names such keys.
             if let Ok(schema) = self.cache.compile(&stored.value) {
-                violations.append(schema.check(&scope.0, &entries, &mut can_show));
+                let mut found = schema.check(&scope.0, &entries, &mut can_show);
+                repaired.iter().for_each(|keys| found.retain_keys(keys));
+                violations.append(found);
             }
         }
         if violations.is_empty() { Ok(()) } else { Err(violations.to_rejection().into()) }
