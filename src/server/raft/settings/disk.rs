@@ -15,6 +15,7 @@ struct Inner {
     clock: Arc<dyn Clock>,
     /// When the outstanding write began, in nanoseconds (at least 1), or 0 if there is none.
     write_began_ns: AtomicU64,
+    last_write_ns: AtomicU64,
     threshold: Duration,
     /// How long a stall may last before the process aborts. 0 means never.
     abort_after_ms: Arc<AtomicU64>,
@@ -28,6 +29,7 @@ impl DiskStall {
         let stall = Self(Arc::new(Inner {
             clock,
             write_began_ns: AtomicU64::new(0),
+            last_write_ns: AtomicU64::new(0),
             threshold: after,
             abort_after_ms: Arc::default(),
         }));
@@ -39,7 +41,8 @@ impl DiskStall {
     pub(crate) fn for_another_log(&self) -> Self {
         let Inner { clock, threshold, abort_after_ms, .. } = &*self.0;
         let (clock, abort_after_ms) = (Arc::clone(clock), Arc::clone(abort_after_ms));
-        Self(Arc::new(Inner { clock, write_began_ns: AtomicU64::new(0), threshold: *threshold, abort_after_ms }))
+        let (write_began_ns, last_write_ns) = Default::default();
+        Self(Arc::new(Inner { clock, write_began_ns, last_write_ns, threshold: *threshold, abort_after_ms }))
     }
 
     /// Changes the abort limit. It also applies to a stall that is in progress.
@@ -57,13 +60,22 @@ impl DiskStall {
 
     /// Records the start of a write to the log's disk. Writes never overlap.
     pub fn write_began(&self) {
-        let now = u64::try_from(self.0.clock.monotonic().as_nanos()).unwrap_or(u64::MAX);
-        self.0.write_began_ns.store(now.max(1), Ordering::Relaxed);
+        self.0.write_began_ns.store(self.now_ns().max(1), Ordering::Relaxed);
     }
 
     /// Records that the write has completed.
     pub fn write_ended(&self) {
-        self.0.write_began_ns.store(0, Ordering::Relaxed);
+        let began_ns = self.0.write_began_ns.swap(0, Ordering::Relaxed);
+        self.0.last_write_ns.store(self.now_ns().saturating_sub(began_ns), Ordering::Relaxed);
+    }
+
+    fn now_ns(&self) -> u64 {
+        u64::try_from(self.0.clock.monotonic().as_nanos()).unwrap_or(u64::MAX)
+    }
+
+    /// How long the last completed write took.
+    pub(crate) fn last_write_time(&self) -> Duration {
+        Duration::from_nanos(self.0.last_write_ns.load(Ordering::Relaxed))
     }
 
     /// A write outstanding for this long is a stall.

@@ -14,6 +14,7 @@ use crate::raft::protocol::message::{About, Call};
 use crate::raft::protocol::transport::{Lane, Peer, TransportError, to_transport_error};
 use crate::raft::protocol::types::{Types, Vote};
 use crate::raft::protocol::wire::WireVoteRequest;
+use crate::raft::settings::Options;
 use openraft::Instant;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
@@ -209,11 +210,14 @@ impl Elections {
         }
     }
 
-    /// Voters stand in the order of falling ids, because the highest id wins if several stand in one term.
+    /// Voters stand in the order of falling ids, because the highest id wins if several stand in one term. One with a
+    /// slow disk lets the others go first.
     async fn wait_for_turn(&self, vote: Vote) {
         let is_ahead = |id: &u64| *id > self.replica.link.id && *id != vote.leader_id.node_id;
         let rank = u32::try_from(self.roster.voters().into_iter().filter(is_ahead).count()).unwrap_or(0);
-        sleep(self.turn_length() * rank).await;
+        let Options { disk, heartbeat, .. } = &self.replica.options;
+        let is_slow = disk.as_ref().is_some_and(|disk| disk.last_write_time() > *heartbeat);
+        sleep(self.turn_length() * (rank + if is_slow { TURNS_PER_HEARTBEAT } else { 0 })).await;
     }
 
     /// A candidate asks for votes only after it has flushed its own, so this member gives it time. It waits only once,
