@@ -453,9 +453,11 @@ impl SimTransport {
             }
         };
         way.send(serve);
+        let (way, ended) = (Arc::new(way), broken.child_token());
+        let open = ResponseStream { way: way.clone(), ended: ended.clone(), responses: at_home };
         tokio::spawn(async move {
             let mut requests = requests;
-            while let Some(Some(request)) = way.broken.run_until_cancelled(requests.next()).await {
+            while let Some(Some(request)) = ended.run_until_cancelled(requests.next()).await {
                 if matches!(way.net.0.lock().firewalls.get(&(way.from, way.to)), Some(Firewall::All | Firewall::Reject))
                 {
                     return way.broken.cancel();
@@ -465,10 +467,9 @@ impl SimTransport {
             }
             way.send(move || drop(up));
         });
-        let open = ResponseStream { broken, responses: at_home };
         stream::unfold(Some(open), |open| async move {
             let mut open = open?;
-            let broken = open.broken.clone();
+            let broken = open.way.broken.clone();
             match broken.run_until_cancelled(open.responses.recv()).await {
                 Some(Some(answer)) => Some((answer, Some(open))),
                 Some(None) => None,
@@ -479,15 +480,18 @@ impl SimTransport {
     }
 }
 
-/// The caller's end of a stream. Dropping it ends the stream.
+/// The caller's end of a stream. Dropping it ends the stream, which the peer learns after the link's delay.
 struct ResponseStream {
-    broken: CancellationToken,
+    way: Arc<StreamDirection>,
+    ended: CancellationToken,
     responses: mpsc::UnboundedReceiver<Result<Bytes, TransportError>>,
 }
 
 impl Drop for ResponseStream {
     fn drop(&mut self) {
-        self.broken.cancel();
+        self.ended.cancel();
+        let broken = self.way.broken.clone();
+        self.way.send(move || broken.cancel());
     }
 }
 
