@@ -103,6 +103,7 @@ simulated BackupForgetsMove 'restorable|alarm|healing' backups_restore
 # A wrong byte can also fail a transaction's comparison on one member, whose state then differs.
 simulated RepairTrustsDamagedBlock 'wrong byte|a member does not start|state machine safety' damage_is_repaired
 simulated RepairGivesUpEarly 'lost value' damage_is_repaired
+simulated VoteIgnoresLostEntries 'state machine safety|a panic|ended itself|election' log_heals
 simulated LocalReads "$stale"
 simulated LeaseReadsOnWallClock "$stale"
 simulated AppliedAheadOfData freshness

@@ -303,6 +303,15 @@ groups:
             No member has a good copy, or a voter that may have one is down. Run `tenure doctor`, which names the lost
             keys and says what to do.
 
+      - alert: TenureLogDamaged
+        expr: tenure_alarm{alarm="log-damaged"} == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has lost log entries to disk damage, and has not got them back"
+          description: >-
+            It serves no requests until a leader sends them. Start all other members, and run `tenure doctor`.
+
       - alert: TenureAutopilotBlocked
         expr: tenure_alarm{alarm="autopilot-blocked"} == 1
         for: 5m

@@ -48,6 +48,33 @@ fn damage_in_the_middle_of_the_log_fails_the_start_with_a_hint() {
 }
 
 #[test]
+fn zeroed_log_end_fails_the_start_and_recover_says_how_far_it_got() {
+    let scratch = tempfile::tempdir().unwrap();
+    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &[]);
+    let server = setup.start();
+    let acknowledged = put_numbered_keys(&mut setup.client(), "key", 100, 200);
+    crash(server);
+    let log = setup.list_files("wal", ".wal").pop().expect("a log");
+    let mut bytes = std::fs::read(&log).unwrap();
+    bytes[written_len(&log) - 4096..][..4096].fill(0);
+    std::fs::write(&log, &bytes).unwrap();
+    assert!(setup.start_expecting_failure().contains("tenure recover"));
+
+    let new = LaunchConfig::new(&scratch.path().join("new"), scratch.path(), &[]);
+    let mut recover = Command::new(binary_path());
+    recover.args(["recover", "--name=n", "--force-new-cluster", "-ojson", "--data-dir"]).arg(&setup.data_dir);
+    let output = recover.arg("--into").arg(&new.data_dir).output().unwrap();
+    let said: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    let reached = said["cut_at_damage"][0]["revision"].as_i64().unwrap();
+    assert!(reached > 80 && std::fs::read(&log).unwrap() == bytes, "{said}");
+    let server = new.start();
+    for (key, _, revision) in acknowledged {
+        assert_eq!(new.client().get(&format!("/v1/kv/{key}")).unwrap().status == 200, revision <= reached, "{key}");
+    }
+    stop(server);
+}
+
+#[test]
 fn torn_log_tail_is_truncated() {
     let scratch = tempfile::tempdir().unwrap();
     let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=1GiB"]);

@@ -23,7 +23,7 @@ fn second_process_on_the_same_data_dir_fails_to_start() {
 }
 
 #[test]
-fn missing_identity_copy_fails_the_start() {
+fn identity_copy_that_is_missing_with_its_checksum_fails_the_start() {
     let scratch = tempfile::tempdir().unwrap();
     let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &[]);
     let server = setup.start();
@@ -32,6 +32,7 @@ fn missing_identity_copy_fails_the_start() {
     for lost in ["IDENTITY", "wal/IDENTITY"] {
         let (path, aside) = (setup.data_dir.join(lost), scratch.path().join("aside"));
         std::fs::rename(&path, &aside).unwrap();
+        std::fs::remove_file(path.with_extension("crc")).unwrap();
         let said = setup.start_expecting_failure();
         assert!(said.contains(lost) && said.contains("hint"), "{lost}:\n{said}");
         assert!(!path.exists(), "{lost} was made anew by a refused start");

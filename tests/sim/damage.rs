@@ -93,7 +93,7 @@ fn list_files(disk: &SimDisk, suffix: &str) -> Vec<PathBuf> {
     names.map(|name| Path::new(DIR).join(name)).collect()
 }
 
-fn flip_byte(disk: &SimDisk, path: &Path, at: u64) -> Option<()> {
+pub(crate) fn flip_byte(disk: &SimDisk, path: &Path, at: u64) -> Option<()> {
     let (byte, file) = (*disk.contents(path)?.get(usize::try_from(at).ok()?)?, disk.open(path).ok()?);
     file.write_at(&[byte.wrapping_add(1)], at).and_then(|()| file.sync_data()).ok()
 }

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tenure::env::{Clock, SeededEntropy, TaskSet};
-use tenure::internal::start_backup_tasks;
+use tenure::internal::{has_had_entries, open_log_despite_damage, start_backup_tasks};
 use tenure::machine::{self, Changes, Readers};
 use tenure::model::Fault;
 use tenure::model::namespace::{DEFAULT_ID, NamespaceId};
@@ -205,11 +205,19 @@ pub(crate) fn open_log(
 ) -> Result<(Wal, Recovered), String> {
     let options = WalOptions {
         segment_bytes: swarm.segment_bytes,
-        cache_bytes: 32 << 10,
+        // A member that cannot read an entry exits. The runs with damage kill members themselves.
+        cache_bytes: if swarm.log_damage { 64 << 20 } else { 32 << 10 },
         threading: Threading::Pumped,
         ..WalOptions::new("/data/wal", fatal.clone())
     };
-    let (wal, recovered) = Wal::open(Arc::new(disk.clone()), options).map_err(|error| error.to_string())?;
+    // In the other runs, a log that needs a repair shows a bug.
+    let opened = if swarm.log_damage {
+        let snapshots = SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot").unwrap();
+        open_log_despite_damage(disk, options, &snapshots)
+    } else {
+        Wal::open(Arc::new(disk.clone()), options)
+    };
+    let (wal, recovered) = opened.map_err(|error| error.to_string())?;
     tokio::spawn(simulate_log_syncs(wal.clone(), pump, swarm.sync_us, hung));
     Ok((wal, recovered))
 }
@@ -300,7 +308,7 @@ impl Host {
         };
         let (wal, recovered) = open_log(&self.disk, swarm, (pump, hung.clone()), &fatal)
             .map_err(|error| format!("member {id}: {error}"))?;
-        let has_log = recovered.has_log();
+        let has_log = has_had_entries(&recovered);
         let snapshots = SnapshotStore::open(Arc::new(self.disk.clone()), "/data/snapshot")
             .map_err(|fault| format!("member {id}: {fault}"))?;
         let late: Arc<OnceLock<Consensus>> = Arc::default();

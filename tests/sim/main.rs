@@ -22,6 +22,7 @@ mod groups;
 mod host;
 mod invariants;
 mod ledger;
+mod log_damage;
 mod nemesis;
 mod net;
 mod operator;
@@ -143,6 +144,13 @@ fn damage_is_repaired_and_never_served() {
     let damages: u64 = reports.iter().map(|report| report.faults).sum();
     assert!(damages > 0, "nothing was damaged");
     assert!(reports.len() < 10 || damages >= 5 * reports.len() as u64, "too little was damaged");
+}
+
+#[test]
+fn log_heals_and_loses_no_write() {
+    let seeds = select_seed_range(tenure_test_support::settings::short_or_long(2, 40));
+    let reports = run_seeds("log_heals", seeds, log_damage::run_seed);
+    assert!(reports.iter().all(|report| report.faults > 0), "nothing was damaged");
 }
 
 #[test]

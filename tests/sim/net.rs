@@ -206,6 +206,10 @@ impl Net {
         let life = wires.members.get(&to).map(|home| home.generation);
         let at = wires.pick_arrival_us(from, to).max(after);
         if to != CLIENTS && life.is_none() {
+            // The sender cannot learn of the reset sooner than of what the dead process has sent last.
+            let reset =
+                Message { from: CLIENTS, to: CLIENTS, generation: None, action: Box::new(move || drop(action)) };
+            wires.enqueue(at, reset);
             return at;
         }
         let parcel = Message { from, to, generation: life, action: Box::new(action) };

@@ -83,6 +83,7 @@ pub(crate) struct RunParameters {
     pub(crate) large_values: bool,
     /// Whether the members run replicas of other groups.
     pub(crate) groups: bool,
+    pub(crate) log_damage: bool,
     pub(crate) autopilot: bool,
     pub(crate) backups: Option<Arc<BackupSetup>>,
 }
@@ -126,6 +127,7 @@ impl RunParameters {
             namespaces: rng.percent_chance(50),
             large_values: rng.percent_chance(50),
             groups: false,
+            log_damage: false,
             autopilot: false,
             backups: None,
         }

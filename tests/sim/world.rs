@@ -162,6 +162,10 @@ impl World {
         self.hosts.values().filter(|host| host.is_up()).map(|host| host.id).collect()
     }
 
+    pub(crate) fn has_recovered(&self, id: MemberId) -> bool {
+        self.hosts[&id].process.as_ref().is_some_and(Process::has_recovered)
+    }
+
     pub(crate) fn is_paused(&self, id: MemberId) -> bool {
         self.hosts[&id].paused_until_us > self.now_us()
     }
@@ -414,7 +418,7 @@ impl World {
     }
 
     /// Returns the members according to the leader.
-    fn members_known_to_leader(&self) -> Vec<MemberId> {
+    pub(crate) fn members_known_to_leader(&self) -> Vec<MemberId> {
         let leader = self.leader().and_then(|id| self.hosts.get(&id)?.process.as_ref());
         leader.map(|process| process.consensus.roster().list().into_keys().collect()).unwrap_or_default()
     }

@@ -31,6 +31,8 @@ use crate::node::restore::{RestoreError, SnapshotReport, Source};
 use crate::node::{self, NodeError};
 use crate::service::{self, Service};
 use crate::storage::simdisk::SimDisk;
+use crate::storage::snapshot::SnapshotStore;
+use crate::storage::wal::{Recovered, Wal, WalError, WalOptions};
 use bytes::Bytes;
 use std::path::Path;
 use std::sync::Arc;
@@ -70,6 +72,12 @@ pub fn list_uncertain_writes(source: &Source) -> &[UncertainWrite] {
     &source.uncertain_writes
 }
 
+/// Returns the namespaces whose log `recover` could not read to its end, and the revision that each has reached.
+#[must_use]
+pub fn list_cuts_at_damage(source: &Source) -> &[(Arc<str>, crate::model::Revision)] {
+    &source.cut_at_damage
+}
+
 /// Returns the namespaces of a restored state that have named tokens.
 #[must_use]
 pub fn list_namespaces_with_tokens(source: &Source) -> &[Arc<str>] {
@@ -85,6 +93,24 @@ pub fn format_autopilot_command(source: &Source) -> Option<String> {
 /// Makes all reads of one simulated file fail for good.
 pub fn make_unreadable(disk: &SimDisk, path: &Path) {
     disk.make_unreadable(path);
+}
+
+/// Opens a simulated member's log as a real member does.
+///
+/// # Errors
+/// If the log has damage with which the member must not start.
+pub fn open_log_despite_damage(
+    disk: &SimDisk,
+    options: WalOptions,
+    snapshots: &SnapshotStore,
+) -> Result<(Wal, Recovered), WalError> {
+    crate::raft::open_log(Arc::new(disk.clone()), options, snapshots)
+}
+
+/// Whether a log holds entries, or has purged or lost some.
+#[must_use]
+pub fn has_had_entries(log: &Recovered) -> bool {
+    crate::raft::has_had_entries(log)
 }
 
 /// Returns a backup location in a simulated store.

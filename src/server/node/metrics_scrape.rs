@@ -2,8 +2,8 @@
 
 use crate::raft::Consensus;
 use crate::service::{
-    AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED,
-    SPLIT_RESTORE, Service, VALUES_DAMAGED, WRONG_CLUSTER,
+    AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
+    SNAPSHOT_FAILED, SPLIT_RESTORE, Service, VALUES_DAMAGED, WRONG_CLUSTER,
 };
 use crate::telemetry::Metrics;
 use crate::telemetry::member::{MemberSample, ReplicationStatus};
@@ -11,7 +11,7 @@ use crate::telemetry::recent::Reading;
 use crate::telemetry::totals::DurationSum;
 
 /// Every alarm that `Status::alarms` can contain.
-const ALARMS: [&str; 14] = [
+const ALARMS: [&str; 15] = [
     "storage-full",
     "corrupt",
     "slow-disk",
@@ -24,6 +24,7 @@ const ALARMS: [&str; 14] = [
     WRONG_CLUSTER,
     MEMORY_LOW,
     MEMORY_FULL,
+    LOG_DAMAGED,
     VALUES_DAMAGED,
     AUTOPILOT_BLOCKED,
 ];

@@ -33,6 +33,7 @@ pub(crate) use groups::{
     plan_membership_step, take_membership_step,
 };
 pub use handle::consensus::{Consensus, Parts, StartError};
+pub(crate) use handle::disk_scrub::MendFiles;
 pub(crate) use handle::erase::{EraseError, Eraser};
 pub use handle::integrity::Integrity;
 pub use handle::leadership::Leadership;
@@ -45,7 +46,7 @@ pub use handle::replica::State;
 pub use handle::restore::{Restores, Staged};
 pub use handle::roster::Roster;
 pub use handle::storage::Storage;
-pub use link::agreement::DivergenceStatus;
+pub(crate) use log::salvage::{copy_readable_log, has_had_entries, open_log};
 pub use protocol::incarnation::Incarnation;
 pub use protocol::message::{About, Change, MemberState};
 pub use protocol::transport::{Lane, NoPeers, Peer, Transport, TransportError};
@@ -55,4 +56,5 @@ pub(crate) use snapshots::own_files::{OwnFiles, RecoveredState};
 pub use snapshots::seed::{Replayed, Seed, is_restore, log_time, replay, replay_entry, seed_cluster};
 pub(crate) use snapshots::seed::{find_adoption_time, has_commands, seed_cluster_with_policy, write_initial_voters};
 pub use state::applier::{Progress, Publisher};
+pub use state::health::DivergenceStatus;
 pub use state::restored::NewStore;

@@ -52,7 +52,7 @@ pub(super) fn is_disk_full(error: &io::Error) -> bool {
 ///
 /// # Errors
 /// Any I/O error.
-pub(super) fn read_fully(file: &dyn DiskFile, out: &mut [u8], at: u64) -> io::Result<usize> {
+pub(crate) fn read_fully(file: &dyn DiskFile, out: &mut [u8], at: u64) -> io::Result<usize> {
     let mut filled = 0;
     while filled < out.len() {
         match file.read_at(&mut out[filled..], at + filled as u64)? {

@@ -113,6 +113,8 @@ planted_bugs! {
     NewcomerVotesFirst,
     /// A leader stays although another voter could serve more members.
     LeaderIgnoresBrokenLinks,
+    /// A member whose log is damaged votes as though it had never had the lost entries.
+    VoteIgnoresLostEntries,
 }
 
 impl PlantedBug {

@@ -24,7 +24,7 @@ pub(crate) fn register(registry: &mut Registry, sample: impl Fn() -> DamageSampl
         let sample = sample();
         for (name, help, count) in [
             ("tenure_damage_found", "Times that damaged data was found on the disk", sample.incidents),
-            ("tenure_damage_repaired", "Damaged versions and snapshots that were repaired", sample.repaired),
+            ("tenure_damage_repaired", "Damaged versions and files that were repaired", sample.repaired),
         ] {
             ConstCounter::new(count).encode(encoder.encode_descriptor(name, help, None, MetricType::Counter)?)?;
         }

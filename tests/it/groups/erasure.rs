@@ -214,7 +214,9 @@ async fn lost_replica_is_deleted_unless_it_may_be_the_only_copy() {
     let replica = get_with_retries(&api, "/v1/groups/1").await["replicas"][2]["id"].clone();
     cluster.terminate(2).await;
     for group in ["group/1", "group/2"] {
-        std::fs::remove_file(cluster.data_dir(2).join(group).join("wal/IDENTITY")).unwrap();
+        for file in ["wal/IDENTITY", "wal/IDENTITY.crc"] {
+            std::fs::remove_file(cluster.data_dir(2).join(group).join(file)).unwrap();
+        }
     }
     cluster.launch(2);
     eventually("n3 has rejoined group 1", 3 * TIMEOUT, async || {

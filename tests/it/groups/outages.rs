@@ -27,6 +27,7 @@ async fn only_replica_is_set_aside_and_serves_again_when_it_is_put_back() {
     let directory = data_dir.join("group/1");
     let identity = fs::read(directory.join("IDENTITY")).unwrap();
     fs::write(directory.join("IDENTITY"), "damaged").unwrap();
+    fs::remove_file(directory.join("IDENTITY.crc")).unwrap();
     fs::set_permissions(&data_dir, fs::Permissions::from_mode(0o755)).unwrap();
     pair.cluster.restart(HOLDER).await;
     assert_eq!(fs::metadata(&data_dir).unwrap().permissions().mode() & 0o077, 0, "`group` counts as the member's own");
@@ -170,4 +171,32 @@ async fn later_member_restarts_with_the_founders_settings_and_relays_probes_with
     .await;
     pair.cluster.kill(HOLDER);
     assert!(metrics_port.send("GET /health?ns=team", "").await.0 >= 500);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn founder_gets_back_the_logs_of_all_its_groups_under_the_same_ids() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    let [founder, other] = [super::connect(&cluster, 0).await, super::connect(&cluster, 1).await];
+    create_namespace(&founder, "team", Some(add_group(&founder, &["n1", "n2", "n3"]).await)).await;
+    let paths = ["/v1/kv/k?ns=default", "/v1/kv/k?ns=team"];
+    for path in paths {
+        send_with_retries(&founder, &format!("PUT {path}"), "kept").await;
+    }
+    let read_replica_id = async || get_with_retries(&other, "/v1/groups/1").await["replicas"][0]["id"].clone();
+    let replica = read_replica_id().await;
+
+    cluster.kill(0);
+    for file in ["wal/0000000001.wal", "group/1/wal/0000000001.wal", "IDENTITY", "group/1/IDENTITY", "peer.key"] {
+        fs::remove_file(cluster.data_dir(0).join(file)).unwrap();
+    }
+    cluster.restart(0).await;
+    eventually("both logs are back", TIMEOUT, async || cluster.log(0).matches("got back the log").count() == 2).await;
+    assert_eq!(read_replica_id().await, replica);
+
+    // From here on, each majority needs the founder.
+    cluster.kill(2);
+    for path in paths {
+        assert_eq!(get_with_retries(&founder, path).await, "kept");
+    }
 }

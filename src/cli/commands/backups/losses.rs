@@ -3,13 +3,19 @@
 use super::outcome::print_warning;
 use crate::client::{bytes_to_json_field, quote};
 use crate::commands::listing::format_count;
-use crate::internal::{RecoveryOutcome, UncertainWrite, list_lost_keys, list_uncertain_writes};
+use crate::internal::{RecoveryOutcome, UncertainWrite, list_cuts_at_damage, list_lost_keys, list_uncertain_writes};
 use crate::model::KeyRange;
 use crate::node::restore::Source;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 pub(super) fn warn_about_lost_values(source: &Source) {
+    for (namespace, revision) in list_cuts_at_damage(source) {
+        print_warning(&format!(
+            "the log is damaged, so the namespace {namespace} was recovered only up to revision {revision}. Any later \
+             write is missing: another member or a backup may have more"
+        ));
+    }
     for (namespace, key) in list_lost_keys(source) {
         print_warning(&format!(
             "the value of the key {} in the namespace {namespace} is lost to disk damage: overwrite or delete the key",
@@ -48,14 +54,17 @@ fn describe_range(range: &KeyRange) -> String {
     }
 }
 
-/// Adds `lost_keys` and `uncertain_writes` to a command's JSON, unless they are empty.
+/// Adds `lost_keys`, `uncertain_writes` and `cut_at_damage` to a command's JSON, unless they are empty.
 pub(super) fn add_loss_fields(source: &Source, fields: &mut Value) {
     let lost_keys = list_lost_keys(source).iter().map(|(namespace, key)| {
         let (name, key) = bytes_to_json_field("key", key);
         json!({ "namespace": **namespace, name: key })
     });
     let writes: Vec<_> = list_uncertain_writes(source).iter().map(write_to_json).collect();
-    for (name, items) in [("lost_keys", lost_keys.collect()), ("uncertain_writes", writes)] {
+    let cuts = list_cuts_at_damage(source).iter().map(|(name, at)| json!({ "namespace": **name, "revision": at }));
+    for (name, items) in
+        [("cut_at_damage", cuts.collect()), ("lost_keys", lost_keys.collect()), ("uncertain_writes", writes)]
+    {
         if !Vec::is_empty(&items) {
             fields[name] = items.into();
         }

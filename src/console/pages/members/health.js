@@ -29,6 +29,7 @@ const ALARMS = {
   certificate: "A certificate expires soon, or a newer one could not be read.",
   "split-restore": "One restore has created two clusters, and both accept writes. Keep only one.",
   "wrong-cluster": "This server runs at the address of another cluster's member, without that cluster's data.",
+  "log-damaged": "The log was damaged. The member waits for a leader to send the lost entries.",
   "namespace-stopped": "A namespace is damaged. It is read-only until you restore a backup there.",
   "backup-behind": "The backup is behind, or its key needs attention.",
 };

@@ -97,7 +97,6 @@ impl MemberKey {
         Ok(BASE64_URL_SAFE_NO_PAD.encode([&self.public.0[..], &signature].concat()))
     }
 
-    #[cfg(test)]
     pub(crate) fn to_pem(&self) -> String {
         self.pair.serialize_pem()
     }

@@ -5,7 +5,9 @@
 //! last, so an interrupted start clears the directory again. It must not know why the member was removed.
 
 use super::identity::DataDir;
-use super::permissions::{AUTOPILOT_MARK, DEPARTED_MARK, KEY_FILE, PEERS_FILE, RESTORE_MARK};
+use super::permissions::{
+    AUTOPILOT_MARK, DEPARTED_MARK, IDENTITY_SUM_FILE, KEY_COPY_FILE, KEY_FILE, PEERS_FILE, RESTORE_MARK,
+};
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -28,7 +30,9 @@ pub(in crate::node) fn clear_if_departed(data: &DataDir) -> io::Result<bool> {
         }
         File::open(dir)?.sync_all()?;
     }
-    for file in ["IDENTITY", KEY_FILE, PEERS_FILE, RESTORE_MARK, AUTOPILOT_MARK].map(|file| data.root.join(file)) {
+    for file in ["IDENTITY", IDENTITY_SUM_FILE, KEY_FILE, KEY_COPY_FILE, PEERS_FILE, RESTORE_MARK, AUTOPILOT_MARK]
+        .map(|file| data.root.join(file))
+    {
         if file.try_exists()? {
             fs::remove_file(file)?;
         }

@@ -1,18 +1,21 @@
-//! Two files in the data directory: this member's key, and the peers that it knows before it has a membership.
+//! This member's key, of which it has two copies, and the peers that it knows while it has no membership.
 //!
 //! Invariant: the key is generated once and never leaves the directory. It is not in the log, snapshots or backups.
 
-use super::permissions::{KEY_FILE, PEERS_FILE};
+use super::identity::read_uncached;
+use super::permissions::{KEY_COPY_FILE, KEY_FILE, PEERS_FILE};
+use crate::env::TaskSet;
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::codec;
 use crate::net::tls::{MemberKey, TlsError};
 use crate::node::error::{NodeError, setting_error};
 use crate::node::ports::certificates::write_private_file;
 use crate::peer::{Introduction, JoinTimeKeys};
-use crate::raft::{Change, Consensus, Incarnation, MemberId};
+use crate::raft::{Change, Consensus, Incarnation, Member, MemberId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,26 +23,49 @@ use std::time::Duration;
 const CHANGE_TIMEOUT: Duration = Duration::from_millis(2_500);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Loads this member's key, or generates it if there is none.
+/// Loads this member's key from either copy, or generates it if there is none.
 pub(in crate::node) fn load_or_generate_key(data_dir: &Path) -> Result<Arc<MemberKey>, NodeError> {
-    let path = data_dir.join(KEY_FILE);
-    let failed = |error: TlsError| setting_error(error.to_string());
-    let text = match std::fs::read_to_string(&path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            let text = MemberKey::generate_pem().map_err(failed)?;
-            write_private_file(&path, &text).map_err(failed)?;
-            text
+    let key = match (read_key(&data_dir.join(KEY_FILE)), read_key(&data_dir.join(KEY_COPY_FILE))) {
+        (Ok(Some(key)), _) | (_, Ok(Some(key))) => {
+            // One copy is enough to start with, as on a full disk.
+            if let Err(error) = store_key(data_dir, &key) {
+                tracing::warn!(%error, "failed to write a second copy of this member's key");
+            }
+            Ok(key)
         }
-        Err(error) => return Err(failed(TlsError::for_file(&path, error))),
+        (Err(error), _) | (_, Err(error)) => Err(error),
+        (Ok(None), Ok(None)) => MemberKey::generate_pem()
+            .and_then(|text| MemberKey::from_pem(&text))
+            .and_then(|key| store_key(data_dir, &key).map(|_| key)),
     };
-    MemberKey::from_pem(&text).map(Arc::new).map_err(|error| failed(TlsError::for_file(&path, error)))
+    key.map(Arc::new).map_err(|error| setting_error(error.to_string()))
+}
+
+/// The file needs no checksum: it also has the public key, and is refused unless the two keys fit.
+fn read_key(path: &Path) -> Result<Option<MemberKey>, TlsError> {
+    let text = read_uncached(path).map_err(|error| TlsError::for_file(path, error))?;
+    text.map(|text| MemberKey::from_pem(&text).map_err(|error| TlsError::for_file(path, error))).transpose()
+}
+
+/// Writes the copies that do not hold this key. Returns whether there were any.
+pub(super) fn store_key(data_dir: &Path, key: &MemberKey) -> Result<bool, TlsError> {
+    let mut has_written = false;
+    for path in [KEY_FILE, KEY_COPY_FILE].map(|name| data_dir.join(name)) {
+        match read_key(&path) {
+            Ok(Some(stored)) if stored.hash() == key.hash() => continue,
+            Ok(_) => {}
+            Err(error) => tracing::error!(%error, "found a copy of this member's key damaged, and writes it again"),
+        }
+        write_private_file(&path, key.to_pem())?;
+        has_written = true;
+    }
+    Ok(has_written)
 }
 
 /// The peer information that a member received when it entered its cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::node) struct Met {
-    /// The hashes of the other members' keys. After an adoption, the founder's is the last.
+    /// The hashes of the other members' keys. From an adoption until the log arrives, the founder's is the last.
     pub(in crate::node) members: Vec<u128>,
     /// The endorsements that prove this member's membership to others. An adopted member has none.
     pub(in crate::node) introduction: String,
@@ -66,6 +92,22 @@ impl Met {
     pub(in crate::node) fn parse_introduction(&self) -> Introduction {
         Introduction::from_base64(&self.introduction).unwrap_or_default()
     }
+}
+
+/// Keeps the members' keys in the file `peers` current. If damage costs this member its log, it recognises them by those.
+pub(in crate::node) async fn record_member_keys(consensus: Consensus, data_dir: PathBuf, met: Met, tasks: TaskSet) {
+    let record = |members: BTreeMap<MemberId, Member>| {
+        let keys = members.values().filter_map(|member| member.incarnation.key_hash()).collect();
+        let (met, data_dir, tasks) = (Met { members: keys, ..met.clone() }, data_dir.clone(), tasks.clone());
+        let is_due = met.members.len() > 1 && consensus.roster().get(consensus.state().id).is_some();
+        let save = move || (Met::load(&data_dir).ok().as_ref() != Some(&met)).then(|| met.save(&data_dir));
+        async move {
+            if is_due && let Some(Err(error)) = tasks.run_blocking(save).await.flatten() {
+                tracing::warn!(%error, "failed to record the other members' keys");
+            }
+        }
+    };
+    consensus.roster().follow(record).await;
 }
 
 /// Registers this member's key in the membership, as soon as all members support keys. Retries until it is registered.
@@ -97,11 +139,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn key_is_generated_once_and_an_invalid_file_is_rejected() {
+    fn key_is_generated_once_and_either_copy_will_do() {
         let dir = tempfile::tempdir().unwrap();
         let first = load_or_generate_key(dir.path()).unwrap().hash();
         assert_eq!(load_or_generate_key(dir.path()).unwrap().hash(), first);
-        std::fs::write(dir.path().join(KEY_FILE), "no key").unwrap();
+        let paths = [KEY_FILE, KEY_COPY_FILE].map(|name| dir.path().join(name));
+        let text = std::fs::read(&paths[0]).unwrap();
+        for at in 0..text.len() {
+            let mut damaged = text.clone();
+            damaged[at] ^= 1;
+            std::fs::write(&paths[0], damaged).unwrap();
+            assert_eq!(load_or_generate_key(dir.path()).unwrap().hash(), first, "byte {at}");
+        }
+        for path in &paths {
+            std::fs::remove_file(path).unwrap();
+            assert_eq!(load_or_generate_key(dir.path()).unwrap().hash(), first);
+        }
+        paths.iter().for_each(|path| std::fs::write(path, "no key").unwrap());
         let refused = load_or_generate_key(dir.path()).unwrap_err().to_string();
         assert!(refused.contains("peer.key: this is not a member key"), "{refused}");
     }

@@ -4,6 +4,7 @@ pub(super) mod autopilot_mark;
 pub(super) mod departure;
 pub(super) mod etcd_dir;
 pub mod identity;
+pub(super) mod identity_scrub;
 pub(super) mod loose_files;
 pub(super) mod member_key;
 pub(super) mod permissions;

@@ -9,6 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 pub(super) const KEY_FILE: &str = "peer.key";
+pub(super) const KEY_COPY_FILE: &str = "peer.key.copy";
+pub(super) const IDENTITY_SUM_FILE: &str = "IDENTITY.crc";
 pub(super) const PEERS_FILE: &str = "peers";
 pub(in crate::node) const RESTORE_MARK: &str = "RESTORED";
 pub(super) const DEPARTED_MARK: &str = "DEPARTED";
@@ -17,12 +19,14 @@ pub(in crate::node) const GROUPS_DIR: &str = "group";
 
 const GROUP_AND_WORLD_BITS: u32 = 0o077;
 const DIRS: [&str; 5] = ["wal", "snapshot", "state", "tls", GROUPS_DIR];
-const FILES: [&str; 9] = [
+const FILES: [&str; 11] = [
     "IDENTITY",
     "IDENTITY.tmp",
     "LOCK",
     crate::node::tasks::rescue::SOCKET_FILE,
     KEY_FILE,
+    KEY_COPY_FILE,
+    IDENTITY_SUM_FILE,
     PEERS_FILE,
     RESTORE_MARK,
     DEPARTED_MARK,

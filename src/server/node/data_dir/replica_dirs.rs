@@ -15,7 +15,7 @@ use crate::node::error::{NodeError, io_error};
 use crate::node::fatal;
 use crate::node::start::{build_machine_options, build_raft_options};
 use crate::peer::PeerTransport;
-use crate::raft::DiskStall;
+use crate::raft::{DiskStall, has_had_entries};
 use crate::service::groups::{ReplicaParts, ReplicaStore};
 use crate::telemetry::{Metrics, Registry};
 use std::fs::{self, File};
@@ -88,7 +88,7 @@ impl ReplicaDirs {
         let why = match dir.load_identity() {
             Ok(Some(identity)) if identity == self.build_identity(identity.node_id) => {
                 let parts = self.open_files(&dir, identity.node_id)?;
-                if parts.recovered.has_log() {
+                if has_had_entries(&parts.recovered) {
                     return Ok(Some(parts));
                 }
                 parts.wal.close();

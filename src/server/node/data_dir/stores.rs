@@ -7,7 +7,7 @@ use crate::model::limits::memory_shares::GroupShares;
 use crate::node::error::{NodeError, io_error};
 use crate::node::fatal;
 use crate::node::tasks::disk_watch;
-use crate::raft::{DiskStall, NewStore};
+use crate::raft::{DiskStall, NewStore, open_log};
 use crate::storage::blocks::{BlockOptions, BlockStore, Rotation};
 use crate::storage::engine::Engine;
 use crate::storage::realdisk::RealDisk;
@@ -58,7 +58,7 @@ pub(in crate::node) fn open(
         // Verify the newest snapshot in parallel. The store caches the result, including damage, for when the state is
         // loaded.
         scope.spawn(|| drop(snapshots.newest_loadable()));
-        Wal::open(disk, options)
+        open_log(disk, options, &snapshots)
     })?;
     let new_store = build_store_factory(data, buffers, clock, metrics)?;
     Ok(Stores { wal, recovered, snapshots, new_store })
@@ -71,7 +71,7 @@ pub(in crate::node) fn with_offline_log<T>(
 ) -> Result<T, Fault> {
     // Every fault is also returned to the caller.
     let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "storage fault while using the log offline"));
-    let opened = Wal::open_remainder(Arc::new(RealDisk), WalOptions::new(data.wal(), told));
+    let opened = Wal::open(Arc::new(RealDisk), WalOptions::new(data.wal(), told));
     let (wal, _) = opened.map_err(|error| Fault::corrupt("the log", error.to_string()))?;
     let result = work(&wal);
     wal.close();

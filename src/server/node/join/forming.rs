@@ -52,7 +52,7 @@ pub(in crate::node) async fn form_or_join_cluster(
     let awaits_log = identity.cluster_id != 0 && !identity.founder;
     // A vote shows that the cluster has started.
     let may_founder_have_given_up = matches!(forming, Forming::Expect { .. }) && stored.vote.is_none();
-    if stored.has_log() || identity.bootstrapped || (awaits_log && !may_founder_have_given_up) {
+    if crate::raft::has_had_entries(stored) || identity.bootstrapped || (awaits_log && !may_founder_have_given_up) {
         return Ok(FormedCluster { identity, members: None });
     }
     match forming {

@@ -1,26 +1,28 @@
 //! Starts a new cluster from a surviving member's data after the quorum is lost.
 //!
-//! The member's newest good snapshot and its whole log, committed or not, become a fresh data directory with a single
+//! The member's newest good snapshot and its log up to any damage, committed or not, become a fresh data directory with a single
 //! voter. Its replicas of other groups add their namespaces. Invariants: the old directory keeps its data. Writes that the lost members acknowledged but this one never
 //! received are gone, so the revision is bumped as in a restore, and nobody owns anything any more. The new cluster has
 //! new ids, so returning members of the old one cannot talk to it.
 
 use super::backups::write_snapshot_file;
 use super::restore::{self, Outcome, Plan, RestoreError, Source, TargetDir};
-use crate::env::SystemEntropy;
 use crate::machine::Machines;
-use crate::model::group::GroupId;
+use crate::model::group::{GROUP_0, GroupId};
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Fault, Revision};
-use crate::node::data_dir::identity::DataDir;
+use crate::node::data_dir::identity::{self, DataDir};
 use crate::node::data_dir::permissions::GROUPS_DIR;
-use crate::node::data_dir::stores::with_offline_log;
-use crate::raft::{NewStore, OwnFiles, RecoveredState};
+use crate::raft::{NewStore, OwnFiles, RecoveredState, copy_readable_log};
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::SnapshotStore;
-use crate::storage::wal::Wal;
+use crate::storage::wal::{Wal, WalError, WalOptions};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The log is replayed from a copy, whose segments need little spare room.
+const COPY_SEGMENT_BYTES: u64 = 8 << 20;
 
 #[derive(Debug, Clone)]
 pub struct RecoverReport {
@@ -38,7 +40,7 @@ pub struct RecoverReport {
 /// Creates the data directory `into` for a new single-member cluster from a stopped member's directory.
 ///
 /// # Errors
-/// If the old directory is in use, has no identity or is damaged, or the new one is not empty.
+/// If the old directory is in use or holds nothing that can be read, or the new one is not empty.
 pub fn recover_offline(from: &Path, into: &Path, name: &str) -> Result<RecoverReport, RestoreError> {
     let Outcome { source, revision, keys, .. } = recover_member(from, into, &Plan::new(name))?;
     Ok(RecoverReport {
@@ -57,11 +59,14 @@ pub fn recover_offline(from: &Path, into: &Path, name: &str) -> Result<RecoverRe
 /// As `recover_offline`.
 pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
     let target = TargetDir::create(into)?;
-    let (mut state, mut source) = load_replica(from, &target.scratch_dir())?;
+    let (mut state, mut source) = load_replica(from, GROUP_0, &target.scratch_dir())?;
     let table = Arc::clone(state.reader().view().group_table());
     for group in table.groups.keys().filter(|group| group_dir(from, **group).exists()) {
-        match load_replica(&group_dir(from, *group), &target.scratch_dir().join(format!("group-{group}"))) {
-            Ok((other, Source { cluster_id, uncertain_writes, .. })) if cluster_id == source.cluster_id => {
+        match load_replica(&group_dir(from, *group), *group, &target.scratch_dir().join(format!("group-{group}"))) {
+            Ok((other, Source { cluster_id, uncertain_writes, cut_at_damage, .. }))
+                if cluster_id == source.cluster_id =>
+            {
+                source.cut_at_damage.extend(cut_at_damage);
                 source.uncertain_writes.extend(uncertain_writes);
                 state.add_stores_of_group(other);
             }
@@ -92,7 +97,7 @@ pub fn recover_group(
     if !dir.exists() {
         return Err(RestoreError::Io(format!("{} has no replica of group {group}", from.display())));
     }
-    let (state, source) = load_replica(&dir, &scratch.join("history"))?;
+    let (state, source) = load_replica(&dir, group, &scratch.join("history"))?;
     let file = write_snapshot_file(&state, source.cluster_id, &scratch.join("snapshot"));
     let names = state.reader().view().namespaces().into_iter().map(|(name, _)| name.to_string()).collect();
     Ok((file.map_err(|fault| RestoreError::from_write_fault(&fault))?, source, names))
@@ -103,16 +108,19 @@ fn group_dir(data_dir: &Path, group: GroupId) -> PathBuf {
 }
 
 /// Loads a data directory, or a replica's directory in it. `scratch` holds the state's history.
-fn load_replica(dir: &Path, scratch: &Path) -> Result<(Machines, Source), RestoreError> {
-    if !dir.join("IDENTITY").exists() {
+fn load_replica(dir: &Path, group: GroupId, scratch: &Path) -> Result<(Machines, Source), RestoreError> {
+    if !identity::exists_in(dir) && !dir.join("wal").is_dir() {
         return Err(RestoreError::Io(format!(
             "{} is not a member's data directory: it has no IDENTITY file",
             dir.display()
         )));
     }
     let old = DataDir::open(dir)?;
-    let cluster_id = old.load_or_create_identity(&SystemEntropy)?.cluster_id;
-    let (state, source) = rebuild_state(&old, cluster_id, scratch).map_err(RestoreError::from_read_fault)?;
+    let cluster_id = identity::read_cluster_id(dir)?;
+    let (state, source) = rebuild_state(&old, group, cluster_id, scratch).map_err(RestoreError::from_read_fault)?;
+    if state.applied().is_none() && !source.cut_at_damage.is_empty() {
+        return Err(RestoreError::BadSnapshot("neither a snapshot nor the start of the log can be read".to_owned()));
+    }
     if state.applied().is_none() {
         return Err(RestoreError::Io(format!("{} holds no log and no snapshot", dir.display())));
     }
@@ -120,17 +128,43 @@ fn load_replica(dir: &Path, scratch: &Path) -> Result<(Machines, Source), Restor
 }
 
 /// Builds the state at the end of the member's log.
-fn rebuild_state(old: &DataDir, cluster_id: u64, scratch: &Path) -> Result<(Machines, Source), Fault> {
+fn rebuild_state(
+    old: &DataDir,
+    group: GroupId,
+    cluster_id: Option<u64>,
+    scratch: &Path,
+) -> Result<(Machines, Source), Fault> {
     let snapshots = SnapshotStore::open(Arc::new(RealDisk), old.snapshot())?;
+    let in_snapshot = snapshots.newest_loadable()?.snapshot.map(|(summary, _)| summary.meta.cluster_id);
+    let cluster_id = in_snapshot.or(cluster_id).unwrap_or(0);
+
+    // Every fault is also returned to the caller.
+    let copy =
+        WalOptions { segment_bytes: COPY_SEGMENT_BYTES, ..WalOptions::new(scratch.join("wal"), Arc::new(|_| {})) };
+    let to_fault = |error| match error {
+        WalError::Io(fault) => fault,
+        other => Fault::corrupt("the log", other.to_string()),
+    };
+    let is_cut = copy_readable_log(&RealDisk, &old.wal(), &copy, &snapshots).map_err(to_fault)?;
+    let (wal, _) = Wal::open(Arc::new(RealDisk), copy).map_err(to_fault)?;
+
     let (scratch, stores) = (scratch.to_owned(), AtomicU64::new(0));
     let new_store: NewStore = Arc::new(move || {
         let dir = scratch.join(format!("store-{}", stores.fetch_add(1, Ordering::Relaxed)));
         let opened = restore::open_scratch_engine(&dir).and_then(restore::open_store);
         opened.map_err(|error| Fault::io("create a scratch store", &std::io::Error::other(error)))
     });
-    let recover =
-        |wal: &Wal| OwnFiles::new(wal.clone(), snapshots, new_store, restore::machine_options()).recover_state();
-    let RecoveredState { machines, stopped_at, uncertain_writes } = with_offline_log(old, recover)?;
-    let source = Source { stopped_at, uncertain_writes, ..Source::new(cluster_id, &machines) };
+    let RecoveredState { machines, stopped_at, uncertain_writes } =
+        OwnFiles::new(wal, snapshots, new_store, restore::machine_options()).recover_state()?;
+    let cut_at_damage = if is_cut { list_revisions(&machines, group) } else { Vec::new() };
+    let source = Source { stopped_at, uncertain_writes, cut_at_damage, ..Source::new(cluster_id, &machines) };
     Ok((machines, source))
+}
+
+/// Returns the revision of each namespace in a group's state.
+fn list_revisions(state: &Machines, group: GroupId) -> Vec<(Arc<str>, Revision)> {
+    let (readers, table) = (state.readers(), state.reader().view());
+    let others =
+        table.namespaces().into_iter().filter_map(|(name, id)| Some((name, readers.get(id)?.view().revision())));
+    (group == GROUP_0).then(|| (DEFAULT_NAME.into(), table.revision())).into_iter().chain(others).collect()
 }

@@ -100,6 +100,8 @@ pub struct Source {
     /// The keys whose value is lost to disk damage, each after the name of its namespace.
     pub(crate) lost_keys: Vec<(Arc<str>, Bytes)>,
     pub(crate) uncertain_writes: Vec<UncertainWrite>,
+    /// The namespaces whose log `recover` could not read to its end, and the revision that each has reached.
+    pub(crate) cut_at_damage: Vec<(Arc<str>, Revision)>,
     pub(crate) namespaces_with_tokens: Vec<Arc<str>>,
     /// A new cluster does not take these over, because they may not suit its members.
     pub(crate) autopilot: AutopilotSettings,
@@ -120,6 +122,7 @@ impl Source {
             missing_namespaces,
             lost_keys,
             uncertain_writes: Vec::new(),
+            cut_at_damage: Vec::new(),
             namespaces_with_tokens: state.readers().list_namespaces_with_tokens(),
             autopilot: view.group_table().autopilot.as_ref().map(|table| table.settings).unwrap_or_default(),
         }

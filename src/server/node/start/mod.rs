@@ -8,6 +8,7 @@ pub(super) mod wiring;
 
 use super::config::{Forming, Settings};
 use super::data_dir::identity::{DataDir, Identity};
+use super::data_dir::identity_scrub::IdentityFiles;
 use super::data_dir::stores::{self, Stores};
 use super::data_dir::{autopilot_mark, departure, member_key};
 use super::error::{NodeError, RECOVERY_TIMEOUT, io_error, setting_error};
@@ -32,7 +33,7 @@ use crate::machine;
 use crate::net::tls::{MemberKey, MemberTls};
 use crate::net::{Listener, Port};
 use crate::peer::{self, PeerServer, PeerTransport, Settings as PeerSettings};
-use crate::raft::{Consensus, DiskStall, Groups, Incarnation, Options, Parts};
+use crate::raft::{Consensus, DiskStall, Groups, Incarnation, Options, Parts, has_had_entries};
 use crate::service::auth::jwt::OwnTokens;
 use crate::service::{Lessor, Watchers};
 use crate::storage::snapshot::SnapshotStore;
@@ -218,7 +219,7 @@ pub(super) async fn wait_for_cluster(
     let settled = restore_forming::found_or_join_restored_cluster(&config.forming, reception, asker);
     supervisor.report_ready_if_slow(waiting::serve_while_forming(listener, tasks, settled)).await?;
     let stores = stores::open(data, config.shares.group_0, clock, metrics, disk)?;
-    let has_log = stores.recovered.has_log();
+    let has_log = has_had_entries(&stores.recovered);
     if reception.identity().bootstrapped && !has_log {
         return Err(NodeError::LogLost);
     }
@@ -276,7 +277,14 @@ pub(super) async fn start_raft(
         tasks: tasks.clone(),
         fatal: fatal::build_fault_handler(),
     };
-    let met = member_key::Met::load(&config.data_dir)?;
+    let met = match member_key::Met::load(&config.data_dir) {
+        // The log has the members too.
+        Err(error) if has_log => {
+            tracing::error!(%error, "starting without the file `peers`");
+            member_key::Met::default()
+        }
+        met => met?,
+    };
     // Raft's own transport gets its identity only once no other process is known to have it.
     let fetch_transport = transport.with_own_connections();
     fetch_transport.set_identity(me, met.parse_introduction());
@@ -299,7 +307,14 @@ pub(super) async fn start_raft(
         consensus.membership().bootstrap(members).await?;
     }
     let groups = Groups::new(consensus.clone());
-    door.start_admitting(me, met.known_member_keys(), Arc::new(groups.clone()));
+    let mut known_keys = met.known_member_keys();
+    // A member that has lost its membership and knows no key at all would admit every caller.
+    known_keys.0.extend(consensus.repairs().lacks_entries().then(|| key.hash()));
+    door.start_admitting(me, known_keys, Arc::new(groups.clone()));
+    let record_keys = member_key::record_member_keys(consensus.clone(), config.data_dir.clone(), met, tasks.clone());
+    tasks.spawn_until_stop("members' keys", record_keys);
+    let files = IdentityFiles { data: Arc::downgrade(data), key: key.clone() };
+    consensus.repairs().other_files.get_or_init(|| Arc::new(files));
     reception.accept_joins(consensus.clone());
     let advertised = AdvertisedUrls::new(config, reception.own_card());
     let announced = announce_urls::announce_urls(consensus.clone(), identity.clone(), advertised, asker.clone());
@@ -311,7 +326,8 @@ pub(super) async fn start_raft(
         mark_bootstrapped(consensus.clone(), data.clone(), identity.clone(), tasks.clone()),
     );
     // With other members, recovery needs a leader, so the start goes on and this member reports that it is not ready.
-    if (founds_alone || consensus.roster().list().len() == 1) && !consensus.wait_recovered(RECOVERY_TIMEOUT).await {
+    let is_alone = consensus.roster().list().len() == 1 && !consensus.repairs().lacks_entries();
+    if (founds_alone || is_alone) && !consensus.wait_recovered(RECOVERY_TIMEOUT).await {
         return Err(NodeError::NotRecovered);
     }
     Ok(RunningRaft { consensus, groups, transport, snapshots, lessor, hubs, identity, founds_alone, forms_with_others })

@@ -15,6 +15,7 @@ use crate::raft::handle::integrity::Integrity;
 use crate::raft::handle::leadership::elections::Elections;
 use crate::raft::handle::leadership::reachability::Reachability;
 use crate::raft::handle::leadership::{self, Leadership};
+use crate::raft::handle::lost_entries;
 use crate::raft::handle::membership::Membership;
 use crate::raft::handle::questions::Questions;
 use crate::raft::handle::reads::Reads;
@@ -22,7 +23,6 @@ use crate::raft::handle::repair::Repairs;
 use crate::raft::handle::replica::{Replica, State};
 use crate::raft::handle::restore::Restores;
 use crate::raft::handle::retention;
-use crate::raft::handle::rollback;
 use crate::raft::handle::roster::Roster;
 use crate::raft::handle::storage::Storage;
 use crate::raft::handle::unblock;
@@ -37,6 +37,7 @@ use crate::raft::settings::{self, Options};
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::state_machine::StateMachine;
 use crate::raft::state::applier::{Applier, ApplierOptions, Publisher};
+use crate::raft::state::health::{Health, SharedHealth};
 use crate::raft::state::restored::{MachineFactory, NewStore, Restored};
 use crate::raft::state::trimmer;
 use crate::storage::Fatal;
@@ -52,7 +53,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 /// How long a leader may be silent before it is considered lost, in multiples of the longest election timeout.
 const LEADER_SILENCE_FACTOR: u32 = 2;
@@ -148,28 +148,30 @@ impl Consensus {
         let Parts { wal, recovered, snapshots, new_store, machine, transport, publisher, clock, metrics, tasks, fatal } =
             parts;
         let raft_config = settings::build_raft_config(&options)?;
-        // A rolled-back member may have forgotten a vote, so it could vote twice in one term.
-        if snapshots.is_rolled_back()? {
-            return Err(rollback::rolled_back_error().into());
+        let log = LogStore::new(wal.clone(), &recovered)?;
+        let health = Health::at_start(snapshots.is_suspect()?, snapshots.is_rolled_back()?, log.lost_at_startup());
+        if health.is_rolled_back() {
+            return Err(lost_entries::rolled_back_error().into());
         }
 
-        let log = LogStore::new(wal.clone(), &recovered)?;
+        let health = SharedHealth::new(health);
         let snapshots = Snapshots::new(
             &options,
             snapshots,
             MachineFactory { new_store, machine },
+            health.clone(),
             tasks.clone(),
             clock.clone(),
             metrics.clone(),
         );
         let restored = restore_or_fetch(&snapshots, &log, fetch_transport).await?;
 
-        let agreement = Agreement::new(snapshots.load_suspect_flag()?);
         let applier = Arc::new(Applier::new(
             restored,
             ApplierOptions {
                 flush_tracker: log.flush_tracker().clone(),
                 tail: snapshots.log_tail().clone(),
+                health: health.clone(),
                 voided: snapshots.store().list_voided()?,
                 mutant: options.mutant,
                 publisher,
@@ -189,7 +191,7 @@ impl Consensus {
             biased;
             raft = start_raft() => Some(raft),
             () = snapshots.wait_for_missing_backup() => None,
-            () = applier.blockage.wait_until_blocked() => None,
+            () = health.wait_until(Health::is_blocked) => None,
         };
         let raft = match started {
             Some(raft) => raft,
@@ -217,7 +219,7 @@ impl Consensus {
             election_max: options.election_max,
             has_lost_quorum: AtomicBool::new(false),
             outages: Mutex::default(),
-            agreement,
+            agreement: Agreement::new(health.clone()),
             commit_notices: network.commit_notices.clone(),
             confirmed_by: Mutex::default(),
             #[cfg(feature = "planted-bugs")]
@@ -234,11 +236,11 @@ impl Consensus {
             snapshots,
             batcher,
             backup_work: BackupWork::default(),
-            erased_index: AtomicU64::new(0),
+            unwanted_index: AtomicU64::new(0),
             last_term_length: Mutex::default(),
             recovered,
             shutting_down: ending,
-            rolled_back: CancellationToken::new(),
+            health,
             metrics,
             tasks,
             request_tasks: answering,
@@ -265,7 +267,7 @@ impl Consensus {
                 stall::run_watchdog(disk, link.clone(), metrics.clone(), fatal.clone()),
             );
         }
-        tasks.spawn_until_stop("rollback watch", rollback::exit_when_rolled_back(replica.clone(), fatal.clone()));
+        tasks.spawn_until_stop("rollback watch", lost_entries::exit_when_rolled_back(replica.clone(), fatal.clone()));
         let (lead, leading) = watch::channel(None);
         tasks.spawn_until_stop("raft watch", leadership::monitor_raft_state(replica.clone(), lead, fatal));
 
@@ -288,6 +290,7 @@ impl Consensus {
         let repairs = Arc::new(Repairs::new(replica.clone(), roster.clone(), leadership.clone(), wal.clone()));
         tasks.spawn_until_stop("damage repair", repairs.clone().run_repair_loop());
         tasks.spawn_until_stop("stuck entries", unblock::run(repairs.clone(), integrity.clone()));
+        tasks.spawn_until_stop("lost entries", lost_entries::run(repairs.clone()));
         tasks.spawn_until_stop("scrub", disk_scrub::run(repairs.clone()));
 
         let questions = Questions::new(replica.clone(), roster.clone());
@@ -321,15 +324,15 @@ impl Consensus {
     /// Lets a request wait while a restarted member finds its leader, or a blocked one repairs a value. Returns what is
     /// left of `timeout`.
     async fn wait_until_caught_up(&self, timeout: Duration) -> Duration {
-        let (replica, blockage) = (&self.0.replica, &self.0.replica.link.applier.blockage);
-        if *replica.recovered.borrow() && !blockage.is_blocked() {
+        let (replica, health) = (&self.0.replica, &self.0.replica.health);
+        if *replica.recovered.borrow() && !health.get().is_blocked() {
             return timeout;
         }
 
         let (began, is_alone) = (replica.clock().monotonic(), self.0.roster.list().len() <= 1);
-        if blockage.is_blocked() {
+        if health.get().is_blocked() {
             let patience = self.limit_repair_wait(timeout);
-            drop(Box::pin(tokio::time::timeout(patience, blockage.wait_until_unblocked())).await);
+            drop(Box::pin(tokio::time::timeout(patience, health.wait_until(|health| !health.is_blocked()))).await);
         } else if !is_alone {
             // Only a member with peers waits. One that has yet to join has no leader to find, and would use up the time
             // in which its client could try another member.
@@ -570,12 +573,14 @@ fn check_log_matches_snapshot(log: &LogStore, machine: &Machines, from_leader: b
 }
 
 async fn report_recovery(link: Arc<Link>, recovered: watch::Sender<bool>) {
+    // This member may have served the entries that it has lost.
+    link.applier.health.wait_until(|health| health.lost_up_to().is_none()).await;
     // An error means that Raft has stopped, so this member never becomes ready.
     if link.raft.wait_for_recovery(None).await.is_ok() {
         // Raft counts a long command as applied when it starts, but stale reads must not go back to before it.
         link.applier.wait_for_long_commands().await;
         // It does the same with a skipped entry.
-        link.applier.blockage.wait_until_unblocked().await;
+        link.applier.health.wait_until(|health| !health.is_blocked()).await;
         recovered.send_replace(true);
     }
     recovered.closed().await;

@@ -1,13 +1,14 @@
-//! The scrub: reads this replica's value files and snapshots again and again, slowly, so that damage is found while
-//! another copy still exists.
+//! The scrub: reads this replica's files again and again, slowly, so that damage is found while another copy still
+//! exists.
 //!
-//! It replaces a damaged snapshot itself, and leaves damaged values to `repair`. It must not know their formats.
+//! It replaces a damaged snapshot or log itself, and leaves damaged values to `repair`. It must not know their formats.
 
-use crate::machine::FEATURE_LEVEL_0_5;
+use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
 use crate::model::{Failure, Fault};
 use crate::raft::handle::repair::Repairs;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::retention::write_newer_snapshot;
+use crate::raft::state::health::Event;
 use crate::storage::blocks::CheckCursor;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,21 +24,33 @@ const STEP_BYTES: u64 = 1 << 20;
 const BYTES_PER_SECOND: u64 = 4 << 20;
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Small files whose content is in memory or in a second copy.
+pub(crate) trait MendFiles: std::fmt::Debug + Send + Sync {
+    /// Writes the damaged ones again, and returns how many there were.
+    fn mend(&self) -> u64;
+}
+
 pub(super) async fn run(repairs: Arc<Repairs>) {
-    let (clock, mut pause) = (repairs.replica.clock(), FIRST_PAUSE);
+    let (clock, mut pause, mut counted_segment) = (repairs.replica.clock(), FIRST_PAUSE, None);
     loop {
         drop(tokio::time::timeout(pause, repairs.scrub_wakeup.notified()).await);
         let began = clock.monotonic();
-        let checked = check_files(&repairs).await;
+        let checked = async { Ok::<_, Fault>((check_files(&repairs).await?, check_log(&repairs).await?)) }.await;
         repairs.is_scrub_urgent.store(false, Ordering::Relaxed);
         pause = (clock.monotonic().saturating_sub(began) * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
-        let mended = match checked {
-            Ok(damaged_snapshots) => {
-                repairs.report.lock().scrubbed_at_ms = Some(clock.wall_ms());
-                mend_snapshots(&repairs, damaged_snapshots).await
+        let mend = async {
+            let (damaged_snapshots, damaged_segment) = checked?;
+            // Without a quorum, a segment stays, and each pass finds it again.
+            if damaged_segment > counted_segment {
+                counted_segment = damaged_segment;
+                repairs.report.lock().count_incident(clock.monotonic());
             }
-            Err(fault) => Err(fault.into()),
+            let small_files = mend_small_files(&repairs).await;
+            repairs.report.lock().scrubbed_at_ms = Some(clock.wall_ms());
+            let log = if damaged_segment.is_some() { replace_log(&repairs).await } else { Ok(()) };
+            mend_snapshots(&repairs, damaged_snapshots).await.and(log).and(small_files)
         };
+        let mended = mend.await;
         if let Err(failure) = mended {
             tracing::debug!(%failure, "the scrub did not finish, will retry");
             pause = PAUSE_MIN;
@@ -50,15 +63,45 @@ async fn run_steps<S: Send + 'static>(
     repairs: &Repairs,
     mut state: S,
     step: fn(&mut S) -> Result<Option<u64>, Fault>,
-) -> Result<(), Fault> {
+) -> Result<S, Fault> {
     loop {
         let read;
         (read, state) = repairs.replica.snapshots.run_blocking(move || Ok((step(&mut state)?, state))).await?;
-        let Some(bytes) = read else { return Ok(()) };
+        let Some(bytes) = read else { return Ok(state) };
         if !repairs.is_scrub_urgent.load(Ordering::Relaxed) {
             tokio::time::sleep(Duration::from_micros(bytes * 1_000_000 / BYTES_PER_SECOND)).await;
         }
     }
+}
+
+/// Returns the newest damaged segment.
+async fn check_log(repairs: &Repairs) -> Result<Option<u32>, Fault> {
+    let check = run_steps(repairs, repairs.wal.begin_check(), |check| check.check_next_records(STEP_BYTES)).await?;
+    Ok(check.damaged_segment)
+}
+
+async fn mend_small_files(repairs: &Repairs) -> Result<(), Failure> {
+    let (wal, others) = (repairs.wal.clone(), repairs.other_files.get().cloned());
+    let mend = move || Ok(others.map_or(0, |files| files.mend()) + u64::from(wal.mend_anchor()?));
+    repairs.count_mended_files(repairs.replica.snapshots.run_blocking(mend).await?);
+    Ok(())
+}
+
+/// Writes snapshots until the log so far is purged.
+async fn replace_log(repairs: &Repairs) -> Result<(), Failure> {
+    let replica @ Replica { snapshots, link, .. } = &*repairs.replica;
+    let last = repairs.wal.last_index().unwrap_or(0);
+    drop(tokio::time::timeout(replica.options.election_max, link.wait_until_applied(last)).await);
+    // From here on, a start needs none of the applied entries. This step works without a quorum.
+    let covered = snapshots.snapshot_applied_state(&link.raft, &link.applier, SNAPSHOT_TIMEOUT).await?;
+    replica.unwanted_index.fetch_max(covered.index, Ordering::Relaxed);
+    if link.applier.feature_level() >= FEATURE_LEVEL_0_4 {
+        replica.ensure_writable()?;
+        write_newer_snapshot(replica).await?;
+        repairs.report.lock().repaired += 1;
+        tracing::info!("replaced the damaged part of the log with snapshots");
+    }
+    Ok(())
 }
 
 /// Returns how many snapshots are damaged.
@@ -82,7 +125,7 @@ async fn check_files(repairs: &Repairs) -> Result<u64, Fault> {
 
     if let Err(fault) = read_newest_snapshot_with_values(repairs).await {
         tracing::debug!(%fault, "the newest snapshot needs damaged values");
-        snapshots.mark_outdated();
+        repairs.replica.health.report(Event::SnapshotDamaged);
     }
     Ok(damaged)
 }
@@ -104,6 +147,7 @@ async fn read_newest_snapshot_with_values(repairs: &Repairs) -> Result<(), Fault
         Ok((bytes > 0).then_some(bytes))
     })
     .await
+    .map(drop)
 }
 
 /// Sees to it that a start would find two good snapshots, or one and the whole log.
@@ -118,9 +162,9 @@ async fn mend_snapshots(repairs: &Repairs, damaged_snapshots: u64) -> Result<(),
         Ok(!could_be_safer && own.store().has_all_files(id)?)
     };
     if !snapshots.run_blocking(is_newest_good).await? || damaged_snapshots > 0 {
-        snapshots.mark_outdated();
+        repairs.replica.health.report(Event::SnapshotDamaged);
     }
-    if snapshots.is_outdated() {
+    if repairs.replica.health.get().is_snapshot_outdated() {
         snapshots.snapshot_applied_state(&link.raft, &link.applier, SNAPSHOT_TIMEOUT).await?;
     }
     repairs.report.lock().repaired += damaged_snapshots;

@@ -139,7 +139,7 @@ impl<'a> Eraser<'a> {
         // Two snapshots are kept, and the log is purged only up to the older one, so it takes two new ones.
         let older_snapshot = self.write_newer_snapshot().await?;
         // Otherwise the log could be kept for a follower that is behind.
-        self.replica().erased_index.store(older_snapshot, Ordering::Relaxed);
+        self.replica().unwanted_index.store(older_snapshot, Ordering::Relaxed);
         self.write_newer_snapshot().await?;
 
         self.wait_until_deleted(move || wal.find_segment_before(segment)).await?;

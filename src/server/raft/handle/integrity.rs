@@ -17,12 +17,13 @@ use crate::model::{Failure, Fault, LogPosition, Why};
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
-use crate::raft::link::agreement::{DivergenceStatus, compute_verdicts};
+use crate::raft::link::agreement::compute_verdicts;
 use crate::raft::link::{send_snapshot, to_millis};
 use crate::raft::protocol::message::{Call, Purpose, Verdict};
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::{MemberId, Types};
 use crate::raft::snapshots::stored::SnapshotHandle;
+use crate::raft::state::health::{DivergenceStatus, Event, Health};
 use crate::storage::snapshot::VerifiedImport;
 use futures_util::future::join_all;
 use openraft::alias::SnapshotOf;
@@ -51,7 +52,7 @@ impl Integrity {
     /// Returns whether this member's state matches the majority's, according to the comparisons so far.
     #[must_use]
     pub fn divergence_status(&self) -> DivergenceStatus {
-        self.replica.link.agreement.divergence_status()
+        self.replica.health.get().divergence()
     }
 
     /// The hash of the state at `at`. Returns `None` if that entry is too old, or is not applied in time.
@@ -117,38 +118,24 @@ impl Integrity {
 
     /// Rebuilds this member's state whenever it is outvoted.
     pub(super) async fn run_repair_loop(self: Arc<Self>) {
-        let mut standing = self.replica.link.agreement.watch_status();
-        let mut was_outvoted = false;
+        let Replica { health, snapshots, .. } = &*self.replica;
         loop {
-            let now = *standing.borrow_and_update();
-            // A rebuild pauses apply. If a later comparison finds the state correct, no snapshot comes to resume it.
-            if was_outvoted && now == DivergenceStatus::Sound {
-                self.replica.link.applier.resume();
+            // The marker comes first, so that a restart during the rebuild does not serve the diverged state.
+            let (now, store) = (health.get(), snapshots.store().clone());
+            if let Err(fault) = snapshots.run_blocking(move || store.set_suspect(now.is_suspect())).await {
+                tracing::warn!(%fault, "failed to record on disk whether this member's state may have diverged");
             }
-            was_outvoted = now == DivergenceStatus::Outvoted;
-            match now {
-                DivergenceStatus::Outvoted => {
-                    if let Err(why) = self.rebuild_from_peer().await {
-                        tracing::warn!("failed to rebuild this member's state, retrying: {why}");
-                        tokio::time::sleep(RETRY_PAUSE).await;
-                    }
-                    continue;
-                }
-                DivergenceStatus::Sound => self.replica.snapshots.store_suspect_flag(false).await,
-                // Only a comparison may clear the flag. Otherwise a restart would serve an unconfirmed state.
-                DivergenceStatus::Undecided | DivergenceStatus::Rebuilt => {}
-            }
-            if standing.changed().await.is_err() {
-                return;
+            if now.divergence() != DivergenceStatus::Outvoted {
+                health.wait_until(|health| health.divergence() != now.divergence()).await;
+            } else if let Err(why) = self.rebuild_from_peer().await {
+                tracing::warn!("failed to rebuild this member's state, retrying: {why}");
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
     }
 
     async fn rebuild_from_peer(&self) -> Result<(), String> {
         let link = &self.replica.link;
-        // Store the flag first, so that a restart during the rebuild does not serve the diverged state.
-        self.replica.snapshots.store_suspect_flag(true).await;
-
         // A leader that stops applying would answer no write, so it must hand over before it pauses.
         if link.is_leader() {
             self.leadership.transfer().await;
@@ -165,11 +152,6 @@ impl Integrity {
             sources = self.roster.voters().into_iter().collect();
         }
         self.request_snapshot_from(sources, at_least).await
-    }
-
-    /// Whether this member would take a peer's snapshot in place of its state.
-    pub(super) fn needs_rebuild(&self) -> bool {
-        self.divergence_status() == DivergenceStatus::Outvoted || self.replica.link.applier.blockage.is_blocked()
     }
 
     /// Asks these members in turn to replace this member's state with one that reaches at least entry `at_least`.
@@ -197,7 +179,7 @@ impl Integrity {
     ) -> Result<SnapshotOf<Types, SnapshotHandle>, Failure> {
         let Replica { link, snapshots, .. } = &*self.replica;
         // The receiver replaces its state with this one, so a divergence here would spread.
-        if self.divergence_status() != DivergenceStatus::Sound {
+        if !self.replica.health.get().is_state_trusted() {
             return Err(Failure::not_proposed(Why::Diverged));
         }
 
@@ -235,68 +217,47 @@ impl Integrity {
 
     /// Replaces this member's state with a sound peer's.
     pub(super) async fn install_repair_snapshot(&self, import: Box<VerifiedImport>) -> Result<(), Fault> {
-        let (applier, snapshots) = (self.replica.link.applier.clone(), self.replica.snapshots.clone());
-        let at = import.summary().meta.last;
-        let loading = snapshots.clone();
-        let (restored, local, import) = snapshots
-            .run_blocking(move || {
-                let (restored, local) =
-                    loading.restore_from_file(import.summary().clone(), import.read()?, loading.new_block_store()?)?;
-                Ok((restored, local, import))
-            })
-            .await?;
+        let (replica, at) = (self.replica.clone(), import.summary().meta.last);
+        let replace_state = move |restored| {
+            let Replica { link, snapshots, health, .. } = &*replica;
+            // Snapshots after the last agreed entry may hold the diverged state, which a restart would load. They go only
+            // now that the peer's is on disk, so that a crash leaves one to start from.
+            let agreed = link.agreement.findings().agreed_index;
+            if health.get().divergence() == DivergenceStatus::Outvoted {
+                snapshots.store().discard(|id| id.index > agreed && id.index != at.index)?;
+            }
+            if !link.applier.replace_state_if_at(at, restored) {
+                return Err(Fault::Invariant(format!("this member has gone past entry {}", at.index)));
+            }
+            health.report(Event::Rebuilt);
+            tracing::info!(at = at.index, agreed, "rebuilt this member's state from a peer's snapshot");
+            Ok(())
+        };
+        self.replica.snapshots.install(import.into(), |_| self.reach_entry(at.index), replace_state).await
+    }
 
-        // Raft does not know of this snapshot and goes on with the next entry, so apply must first reach exactly the
-        // snapshot's entry. An outvoted member applies its log up to there, and a blocked one skips it.
-        let is_outvoted = self.divergence_status() == DivergenceStatus::Outvoted;
-        if is_outvoted {
-            applier.resume_up_to(at.index);
-        }
+    /// Raft does not know of a repair's snapshot and goes on with the next entry, so apply must first reach exactly the
+    /// snapshot's entry. An outvoted member applies its log up to there, and a blocked one skips it.
+    async fn reach_entry(&self, index: u64) -> Result<(), Fault> {
+        let Replica { link, health, .. } = &*self.replica;
+        health.report(Event::RebuildAt(index));
         let apply_log = async {
-            let applied = self.replica.link.wait_until_applied(at.index).await;
+            let applied = link.wait_until_applied(index).await;
             // A long command counts as applied from its start. When it ends, it would put its old store into the new
             // state.
-            applier.wait_for_long_commands().await;
+            link.applier.wait_for_long_commands().await;
             applied.map(drop)
         };
         let skip_log = async {
-            applier.blockage.wait_until_blocked().await;
-            applier.abandon_state_for(at.index);
-            applier.blockage.wait_until_skipped_to(at.index).await;
-            applier.wait_for_long_commands().await;
+            health.wait_until(Health::is_blocked).await;
+            link.applier.abandon_state_for(index);
+            link.applier.blockage.wait_until_skipped_to(index).await;
+            link.applier.wait_for_long_commands().await;
         };
         tokio::select! {
             biased;
-            () = skip_log => {}
-            applied = apply_log => applied.map_err(|_| Fault::Invariant("this member is ending".into()))?,
+            () = skip_log => Ok(()),
+            applied = apply_log => applied.map_err(|_| Fault::Invariant("this member is ending".into())),
         }
-
-        let agreed = self.replica.link.agreement.findings().agreed_index;
-        let publishing = snapshots.clone();
-        let replaced = snapshots
-            .run_blocking(move || {
-                if !applier.replace_state_if_at(at, restored) {
-                    return Ok(false);
-                }
-                import.publish()?;
-                // Snapshots after the last agreed entry may hold the diverged state, which a restart would load. They
-                // go only now that the peer's is on disk, so that a crash leaves one to start from.
-                publishing.store().discard(|id| is_outvoted && id.index > agreed && id.index != at.index)?;
-                publishing.set_newest(local);
-                if is_outvoted {
-                    applier.resume();
-                }
-                Ok(true)
-            })
-            .await?;
-        if !replaced {
-            return Err(Fault::Invariant(format!("this member has gone past entry {}", at.index)));
-        }
-
-        tracing::info!(at = at.index, agreed, "rebuilt this member's state from a peer's snapshot");
-        if is_outvoted {
-            self.replica.link.agreement.mark_rebuilt();
-        }
-        Ok(())
     }
 }

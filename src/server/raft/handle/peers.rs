@@ -15,6 +15,7 @@ use crate::raft::protocol::types::{MemberId, Types};
 use crate::raft::protocol::wire::{self, Portable, WireHeartbeatResponse};
 use crate::raft::snapshots::spool::Spool;
 use crate::raft::snapshots::stored::SnapshotHandle;
+use crate::raft::state::health::{Event, Health};
 use crate::raft::state::restored::RestoreTarget;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
@@ -57,27 +58,16 @@ impl Responder<'_> {
             Call::PreVote(vote) => encode_response(
                 &Box::pin(consensus.elections().answer_pre_vote(vote.into_request(None))).await?.to_wire(),
             ),
+            Call::TransferLeader(to) if *to.to_node_id() == replica.link.id && !replica.health.get().may_lead() => {
+                Err(to_transport_error("this member's log is damaged"))
+            }
             Call::TransferLeader(transfer) => {
                 consensus.leader().record_transfer_offer();
                 encode_response(
                     &replica.link.raft.handle_transfer_leader(transfer).await.map_err(to_transport_error)?.to_wire(),
                 )
             }
-            Call::Heartbeat(beat) => {
-                let response = replica.link.raft.append_entries(beat).await.map_err(to_transport_error)?;
-                match response {
-                    Ok(_) => replica.link.leader_contact.record(),
-                    // A heartbeat names an entry that this member has acknowledged, so a conflict means that its disk
-                    // has lost that entry.
-                    Err(AppendError::Conflict { .. }) => replica.rolled_back.cancel(),
-                    Err(AppendError::HigherVote(_)) => {}
-                }
-                // A heartbeat needs no disk, but the leader must not count on a member that cannot store entries.
-                if response.is_ok() && replica.is_disk_stalled() {
-                    return Err(to_transport_error("this member's disk is stalled"));
-                }
-                encode_response(&WireHeartbeatResponse::from(response))
-            }
+            Call::Heartbeat(beat) => encode_response(&self.answer_heartbeat(beat).await?),
             Call::Propose(batch) => encode_response(&match replica.ensure_writable() {
                 Ok(()) => replica.batcher.propose_while_leading(batch, consensus.leader().watch_term()).await,
                 Err(failure) => vec![Err(failure); batch.len()],
@@ -96,7 +86,7 @@ impl Responder<'_> {
                 encode_response(&self.run_change_in_task(change, Duration::from_millis(remaining_ms)).await)
             }
             // A rolled-back member may have forgotten a later term, and would confirm a leader that has been replaced.
-            Call::IsLatestTerm(_) if replica.rolled_back.is_cancelled() => {
+            Call::IsLatestTerm(_) if replica.health.get().is_rolled_back() => {
                 Err(to_transport_error("this member shuts down"))
             }
             Call::IsLatestTerm(term) => encode_response(&(replica.link.log.vote_term() <= term)),
@@ -130,6 +120,32 @@ impl Responder<'_> {
             }
             Call::WallClock => encode_response(&replica.clock().wall_ms()),
         }
+    }
+
+    async fn answer_heartbeat(
+        self,
+        beat: AppendEntriesRequest<Types>,
+    ) -> Result<WireHeartbeatResponse, TransportError> {
+        let replica = self.0.replica();
+        // Read this first, because the entries may come back before Raft's response is looked at.
+        let lost_up_to = replica.health.get().lost_up_to();
+        let response = replica.link.raft.append_entries(beat).await.map_err(to_transport_error)?;
+        match response {
+            Ok(_) => replica.link.leader_contact.record(),
+            // A heartbeat names an entry that this member has acknowledged, so a conflict means that its disk has lost
+            // that entry.
+            Err(AppendError::Conflict { log_id, .. }) if Some(log_id) <= lost_up_to => {
+                replica.link.leader_contact.record();
+                return Ok(WireHeartbeatResponse::LostToDamage);
+            }
+            Err(AppendError::Conflict { .. }) => replica.health.report(Event::RolledBack),
+            Err(AppendError::HigherVote(_)) => {}
+        }
+        // A heartbeat needs no disk, but the leader must not count on a member that cannot store entries.
+        if response.is_ok() && replica.is_disk_stalled() {
+            return Err(to_transport_error("this member's disk is stalled"));
+        }
+        Ok(response.into())
     }
 
     /// Encodes a read index, and releases the commit notice that the follower needs to reach that index.
@@ -216,7 +232,7 @@ impl Responder<'_> {
                     return Err(to_transport_error("the snapshot is newer than the leader that sends it"));
                 }
             }
-            Purpose::Repair if !self.0.integrity().needs_rebuild() => {
+            Purpose::Repair if !self.0.replica().health.get().needs_rebuild() => {
                 return Err(to_transport_error("the state of this member is not to be rebuilt"));
             }
             Purpose::Repair | Purpose::Stage { .. } | Purpose::Export(_) | Purpose::Fetch { .. } => {}
@@ -242,7 +258,7 @@ impl Responder<'_> {
                 // Raft installs it after the entries that it has already passed on to be applied. If one of those is
                 // stuck on a damaged value, it must be skipped, or the snapshot would wait behind it.
                 let skip_stuck_entries = async {
-                    link.applier.blockage.wait_until_blocked().await;
+                    link.applier.health.wait_until(Health::is_blocked).await;
                     link.applier.abandon_state_for(index);
                     std::future::pending().await
                 };

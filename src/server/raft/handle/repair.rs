@@ -11,13 +11,14 @@ use crate::env::{block_in_place_if, start_aligned_interval};
 use crate::machine::{Copies, FEATURE_LEVEL_0_5, Losses, Repair};
 use crate::model::log::Proposal;
 use crate::model::{Fault, NamespaceId, Revision};
+use crate::raft::handle::disk_scrub::MendFiles;
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
-use crate::raft::link::agreement::DivergenceStatus;
 use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::MemberId;
+use crate::raft::state::health::Event;
 use crate::storage::blocks::Search;
 use crate::storage::mutant::PlantedBug;
 use crate::storage::record::Place;
@@ -27,8 +28,8 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
 use tokio::sync::{Notify, watch};
@@ -51,7 +52,7 @@ pub(crate) const LISTED_KEYS_MAX: usize = 100;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DamageReport {
     pub(crate) incidents: u64,
-    /// The versions and snapshots that were repaired.
+    /// The versions and files that were repaired.
     pub(crate) repaired: u64,
     /// The versions that cannot be read and may yet be found.
     pub(crate) unrepaired: u64,
@@ -80,7 +81,9 @@ pub(crate) struct Repairs {
     pub(super) replica: Arc<Replica>,
     pub(super) roster: Arc<Roster>,
     pub(super) leadership: Arc<Leadership>,
-    wal: Wal,
+    pub(super) wal: Wal,
+    /// The files of a higher layer that the scrub also looks after.
+    pub(crate) other_files: OnceLock<Arc<dyn MendFiles>>,
     /// How many rounds were requested, and how many of those requests a finished round has begun after.
     requested: watch::Sender<u64>,
     served: watch::Sender<u64>,
@@ -104,6 +107,7 @@ impl Repairs {
             roster,
             leadership,
             wal,
+            other_files: OnceLock::new(),
             requested: watch::Sender::new(0),
             served: watch::Sender::new(0),
             report: Mutex::new(report),
@@ -130,7 +134,12 @@ impl Repairs {
     }
 
     pub(crate) fn is_apply_blocked(&self) -> bool {
-        self.replica.link.applier.blockage.is_blocked()
+        self.replica.health.get().is_blocked()
+    }
+
+    /// Whether the log waits for entries that damage has cost.
+    pub(crate) fn lacks_entries(&self) -> bool {
+        self.replica.health.get().lost_up_to().is_some()
     }
 
     pub(super) fn request_round(&self) -> u64 {
@@ -170,7 +179,7 @@ impl Repairs {
     pub(super) async fn find_copies(&self, namespace: NamespaceId, places: Vec<Place>) -> Option<Copies> {
         let (link, state) = (&self.replica.link, self.replica.state());
         // The asker has no hash to check an older version against, so it would accept a diverged copy.
-        if link.agreement.divergence_status() != DivergenceStatus::Sound {
+        if !self.replica.health.get().is_state_trusted() {
             return None;
         }
 
@@ -313,12 +322,17 @@ impl Repairs {
 
     /// Counts damage that was just found.
     pub(super) fn count_incident(&self) {
-        let (now, mut report) = (self.replica.clock().monotonic(), self.report.lock());
-        if report.last_found.replace(now).is_none_or(|last| now.saturating_sub(last) > INCIDENT_GAP) {
-            report.incidents += 1;
-        }
+        self.report.lock().count_incident(self.replica.clock().monotonic());
         // Damage rarely comes alone.
         self.request_scrub();
+    }
+
+    /// Counts files that were found damaged and written again.
+    pub(crate) fn count_mended_files(&self, count: u64) {
+        if count > 0 {
+            self.report.lock().count_incident(self.replica.clock().monotonic());
+            self.report.lock().repaired += count;
+        }
     }
 
     pub(in crate::raft) fn request_scrub(&self) {
@@ -326,7 +340,7 @@ impl Repairs {
     }
 
     async fn update_report(&self) {
-        let Replica { snapshots, link, .. } = &*self.replica;
+        let Replica { snapshots, link, health, .. } = &*self.replica;
         let (counts, stores) = (link.applier.block_store().take_damage_counts(), link.applier.readers().list_repairs());
         self.has_missing_records.store(!stores.is_empty(), Ordering::Relaxed);
         if counts.found_blocks > 0 {
@@ -337,22 +351,20 @@ impl Repairs {
         }
         // The newest snapshot may still refer to the damaged blocks, which the next start would read.
         if counts.found_blocks > 0 || counts.repaired_records > 0 {
-            snapshots.mark_outdated();
+            health.report(Event::SnapshotDamaged);
         }
 
-        let mut losses = Vec::new();
+        let mut losses = Ok(Vec::new());
         if !stores.is_empty() {
             let count = move || Ok(stores.iter().map(|(id, repair)| (*id, repair.count_losses())).collect());
-            // The count fails only if it panics. The repair loop must go on, or requests would wait for a round that
-            // never comes. Until a count succeeds, missing records do not hold snapshots back.
-            losses = snapshots.run_blocking(count).await.unwrap_or_default();
+            losses = snapshots.run_blocking(count).await;
         }
         let is_repairing = self.report.lock().update(counts.repaired_records, losses, link.applier.feature_level());
-        // A snapshot would let the log and older snapshots go, and they may have the last copy of a record.
-        snapshots.set_repairing(is_repairing || link.applier.blockage.is_blocked());
+        health.report(Event::Repairing(is_repairing));
+        snapshots.request_snapshot_if_outdated();
         // A snapshot could not be read for sending. Transfers would keep failing until the throttled scrub finds the
         // damage and has the snapshot rewritten. An outdated snapshot is rewritten anyway.
-        if snapshots.store().take_failed_read() && !snapshots.is_outdated() {
+        if snapshots.store().take_failed_read() && !health.get().is_snapshot_outdated() {
             self.is_scrub_urgent.store(true, Ordering::Relaxed);
             self.request_scrub();
         }
@@ -360,10 +372,21 @@ impl Repairs {
 }
 
 impl DamageReport {
+    pub(super) fn count_incident(&mut self, now: Duration) {
+        if self.last_found.replace(now).is_none_or(|last| now.saturating_sub(last) > INCIDENT_GAP) {
+            self.incidents += 1;
+        }
+    }
+
     /// Returns whether a snapshot would fail.
-    fn update(&mut self, repaired: u64, losses: Vec<(NamespaceId, Losses)>, feature_level: u32) -> bool {
+    fn update(&mut self, repaired: u64, losses: Result<Vec<(NamespaceId, Losses)>, Fault>, feature_level: u32) -> bool {
         let lost_before = self.lost_versions;
         self.repaired += repaired;
+        // The count fails only if it panics. Records are missing, and none is known to be settled.
+        let Ok(losses) = losses else {
+            self.unrepaired = self.unrepaired.max(1);
+            return true;
+        };
         self.unrepaired = losses.iter().map(|(_, losses)| losses.unsettled).sum();
         self.lost_versions = losses.iter().map(|(_, losses)| losses.lost_versions).sum();
         self.lost_key_count = losses.iter().map(|(_, losses)| losses.lost_keys.len() as u64).sum();
@@ -374,5 +397,17 @@ impl DamageReport {
             tracing::error!(versions, keys, "no member has a good copy of some values: run `tenure doctor`");
         }
         self.unrepaired > 0 || self.lost_versions > 0 && feature_level < FEATURE_LEVEL_0_5
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_count_keeps_the_losses_and_holds_snapshots_back() {
+        let mut report = DamageReport { lost_key_count: 2, ..DamageReport::default() };
+        assert!(report.update(0, Err(Fault::Invariant("it panicked".into())), FEATURE_LEVEL_0_5));
+        assert_eq!((report.lost_key_count, report.unrepaired), (2, 1));
     }
 }

@@ -10,6 +10,7 @@ use crate::raft::proposals::batcher::Batcher;
 use crate::raft::protocol::types::{Member, MemberId};
 use crate::raft::settings::{DiskStall, Options};
 use crate::raft::snapshots::Snapshots;
+use crate::raft::state::health::SharedHealth;
 use crate::telemetry::metrics::Metrics;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -19,7 +20,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 /// This member's role and progress in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,15 +59,14 @@ pub(super) struct Replica {
     pub(super) snapshots: Arc<Snapshots>,
     pub(super) batcher: Batcher,
     pub(super) backup_work: BackupWork,
-    /// An erasure needs the log up to this index gone, even if another member still needs it.
-    pub(super) erased_index: AtomicU64,
+    /// The log up to this index is erased or damaged, so it must go even if another member still needs it.
+    pub(super) unwanted_index: AtomicU64,
     /// See `Leadership::last_term_length`.
     pub(super) last_term_length: Mutex<Option<Duration>>,
     pub(super) recovered: watch::Receiver<bool>,
     /// Set at shutdown. From then on it is not a fault if Raft ends.
     pub(super) shutting_down: AtomicBool,
-    /// Cancelled once a heartbeat shows that this member has lost entries that it acknowledged.
-    pub(super) rolled_back: CancellationToken,
+    pub(super) health: SharedHealth,
     pub(super) metrics: Metrics,
     pub(super) tasks: TaskSet,
     /// Runs the batcher, the barriers and the elections. Requests are answered until the end, so it outlasts `tasks`.
@@ -91,13 +90,13 @@ impl Replica {
 
     /// Whether this member still answers votes, heartbeats and appends.
     pub(super) fn takes_part_in_raft(&self) -> bool {
-        !self.is_shutting_down() && !self.rolled_back.is_cancelled()
+        !self.is_shutting_down() && !self.health.get().is_rolled_back()
     }
 
     /// Like `ensure_ready`, but also refuses while any divergence is suspected.
     pub(super) fn ensure_writable(&self) -> Result<(), Failure> {
         self.ensure_ready()?;
-        match self.link.agreement.divergence_status().may_write() {
+        match self.health.get().is_state_trusted() {
             true => Ok(()),
             false => Err(Failure::not_proposed(Why::Diverged)),
         }
@@ -106,12 +105,10 @@ impl Replica {
     /// Refuses unless this member has recovered, can apply its log, may serve its state, and has a disk that responds.
     /// Nothing that needs the log starts without this check.
     pub(super) fn ensure_ready(&self) -> Result<(), Failure> {
-        if !*self.recovered.borrow() || self.link.applier.blockage.is_blocked() {
+        if !*self.recovered.borrow() {
             return Err(Failure::not_proposed(Why::NotReady));
         }
-        if !self.link.agreement.divergence_status().may_serve() {
-            return Err(Failure::not_proposed(Why::Diverged));
-        }
+        self.health.get().check_serving().map_err(Failure::not_proposed)?;
         match self.is_disk_stalled() {
             true => Err(Failure::not_proposed(Why::DiskStalled)),
             false => Ok(()),

@@ -36,7 +36,7 @@ pub(super) fn limit_purge(replica: &Replica, wal: &Wal, covered: u64) -> u64 {
     // One that needs purged entries gets a snapshot anyway.
     let purged = replica.link.log.purged_position().map_or(0, |at| at.index);
     let needed_after = reached.into_iter().filter(|index| *index >= purged).min().unwrap_or(covered);
-    needed_after.max(replica.erased_index.load(Ordering::Relaxed)).min(covered)
+    needed_after.max(replica.unwanted_index.load(Ordering::Relaxed)).min(covered)
 }
 
 /// Writes snapshots while only the older ones hold on to much disk space. Otherwise a member that refuses writes for
@@ -56,12 +56,14 @@ pub(super) async fn reclaim_value_files(replica: Arc<Replica>) {
 
 pub(super) async fn write_newer_snapshot(replica: &Replica) -> Result<(), Failure> {
     let Replica { link, snapshots, batcher, .. } = replica;
-    let state = replica.state();
     // Only a snapshot at a later entry replaces the older one.
-    if state.snapshot >= state.applied {
+    if snapshots.newest_id().map(|id| id.index) >= replica.state().applied {
         let command = Command::Group(GroupCommand::AdvanceTime);
         let proposal = Proposal { caller: Caller::System, idempotency: None, command };
         batcher.propose(&proposal, link.applier.feature_level(), RECLAIM_TIMEOUT).await?;
+        // A follower gets the outcome before it has applied the entry.
+        let next = snapshots.newest_id().map_or(0, |id| id.index + 1);
+        drop(tokio::time::timeout(RECLAIM_INTERVAL, link.wait_until_applied(next)).await);
     }
     snapshots.snapshot_applied_state(&link.raft, &link.applier, RECLAIM_TIMEOUT).await?;
     let store = snapshots.store().clone();

@@ -94,6 +94,18 @@ impl Roster {
         self.replica.link.server_metrics.borrow_watched().membership_config.log_id().map_or(0, |at| at.index)
     }
 
+    /// Calls `visit` with the members now, and again whenever they change. It returns only when Raft stops.
+    pub(crate) async fn follow<F: Future<Output = ()>>(&self, visit: impl Fn(BTreeMap<MemberId, Member>) -> F) {
+        let mut server = self.replica.link.raft.server_metrics();
+        loop {
+            let seen = *server.borrow_watched().membership_config.log_id();
+            visit(self.list()).await;
+            if server.wait_until(|server| *server.membership_config.log_id() != seen).await.is_err() {
+                return;
+            }
+        }
+    }
+
     /// Whether `id` is a member. Only a leader in contact with a quorum knows for sure; all others return `None`.
     #[must_use]
     pub fn contains(&self, id: MemberId) -> Option<bool> {

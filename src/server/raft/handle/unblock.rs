@@ -15,6 +15,7 @@ use crate::raft::protocol::message::{About, Call, ProposalFate};
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::MemberId;
 use crate::raft::state::blockage::{Amendment, ProposalId, Stuck};
+use crate::raft::state::health::Health;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -88,13 +89,13 @@ fn choose_way(own: MemberId, voters: &BTreeSet<MemberId>, fates: &BTreeMap<Membe
 }
 
 pub(super) async fn run(repairs: Arc<Repairs>, integrity: Arc<Integrity>) {
-    let blockage = &repairs.replica.link.applier.blockage;
+    let health = &repairs.replica.health;
     loop {
-        blockage.wait_until_blocked().await;
+        health.wait_until(Health::is_blocked).await;
         repairs.request_round();
         tokio::select! {
             biased;
-            () = blockage.wait_until_unblocked() => tracing::info!("this member applies writes again"),
+            () = health.wait_until(|health| !health.is_blocked()) => tracing::info!("this member applies writes again"),
             never = keep_trying(&repairs, &integrity) => match never {},
         }
     }

@@ -2,52 +2,14 @@
 
 use crate::raft::protocol::message::Verdict;
 use crate::raft::protocol::types::MemberId;
+use crate::raft::state::health::{DivergenceStatus, Event, SharedHealth};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::sync::watch;
-
-/// Whether this member's state is known to have diverged.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DivergenceStatus {
-    /// No divergence has been detected.
-    Sound,
-    /// The members' states differ, and none of them has a majority.
-    Undecided,
-    /// A majority has a different state.
-    Outvoted,
-    /// This member was outvoted and has installed a peer's state, or it restarted while its state was suspect. A
-    /// comparison has yet to confirm the state.
-    Rebuilt,
-}
-
-impl DivergenceStatus {
-    /// Whether clients may see the state.
-    #[must_use]
-    pub fn may_serve(self) -> bool {
-        matches!(self, Self::Sound | Self::Undecided)
-    }
-
-    #[must_use]
-    pub fn may_write(self) -> bool {
-        self == Self::Sound
-    }
-
-    fn with_verdict(self, verdict: &Verdict) -> Self {
-        match (verdict, self) {
-            (Verdict::Agreed { .. }, _) => Self::Sound,
-            (Verdict::Outvoted { .. }, _) => Self::Outvoted,
-            (Verdict::Undecided, Self::Sound) => Self::Undecided,
-            // `Undecided` allows reads, so a member that was outvoted or rebuilt would serve a state that no majority
-            // has confirmed.
-            (Verdict::Undecided, other) => other,
-        }
-    }
-}
 
 /// The results of the state comparisons for this member.
 #[derive(Debug)]
 pub(crate) struct Agreement {
-    status: watch::Sender<DivergenceStatus>,
+    health: SharedHealth,
     findings: Mutex<Findings>,
 }
 
@@ -59,26 +21,12 @@ pub(crate) struct Findings {
 }
 
 impl Agreement {
-    pub(crate) fn new(suspect: bool) -> Self {
-        let standing = if suspect { DivergenceStatus::Rebuilt } else { DivergenceStatus::Sound };
-        Self { status: watch::Sender::new(standing), findings: Mutex::default() }
-    }
-
-    pub(crate) fn divergence_status(&self) -> DivergenceStatus {
-        *self.status.borrow()
-    }
-
-    pub(crate) fn watch_status(&self) -> watch::Receiver<DivergenceStatus> {
-        self.status.subscribe()
+    pub(crate) fn new(health: SharedHealth) -> Self {
+        Self { health, findings: Mutex::default() }
     }
 
     pub(crate) fn findings(&self) -> Findings {
         self.findings.lock().clone()
-    }
-
-    /// Records that this member has installed a peer's state.
-    pub(crate) fn mark_rebuilt(&self) {
-        self.status.send_replace(DivergenceStatus::Rebuilt);
     }
 
     pub(crate) fn apply_verdict(&self, verdict: &Verdict) {
@@ -91,8 +39,13 @@ impl Agreement {
         let agreed = known.agreed_index;
         drop(known);
 
-        let before = self.divergence_status();
-        let after = before.with_verdict(verdict);
+        let before = self.health.get().divergence();
+        self.health.report(match verdict {
+            Verdict::Agreed { .. } => Event::Agreed,
+            Verdict::Outvoted { .. } => Event::Outvoted,
+            Verdict::Undecided => Event::Undecided,
+        });
+        let after = self.health.get().divergence();
         if before == after {
             return;
         }
@@ -110,7 +63,6 @@ impl Agreement {
             ),
             DivergenceStatus::Rebuilt => {}
         }
-        self.status.send_replace(after);
     }
 }
 
@@ -167,22 +119,5 @@ mod tests {
         assert_eq!(compute_test_verdicts(&[1, 2, 3], &[(1, 7), (2, 8)]), all(&[1, 2], Verdict::Undecided));
         assert_eq!(compute_test_verdicts(&[1, 2, 3], &[(1, 7), (2, 8), (3, 9)]), all(&[1, 2, 3], Verdict::Undecided));
         assert_eq!(compute_test_verdicts(&[1, 2, 3], &[(1, 7)]), BTreeMap::new(), "nothing was compared");
-    }
-
-    #[test]
-    fn only_an_agreed_verdict_clears_suspected_divergence() {
-        let outvoted = Verdict::Outvoted { sound: vec![1] };
-        for standing in [
-            DivergenceStatus::Sound,
-            DivergenceStatus::Undecided,
-            DivergenceStatus::Outvoted,
-            DivergenceStatus::Rebuilt,
-        ] {
-            assert_eq!(standing.with_verdict(&AGREED), DivergenceStatus::Sound);
-            assert_eq!(standing.with_verdict(&outvoted), DivergenceStatus::Outvoted);
-        }
-        assert_eq!(DivergenceStatus::Sound.with_verdict(&Verdict::Undecided), DivergenceStatus::Undecided);
-        assert_eq!(DivergenceStatus::Rebuilt.with_verdict(&Verdict::Undecided), DivergenceStatus::Rebuilt);
-        assert_eq!(DivergenceStatus::Outvoted.with_verdict(&Verdict::Undecided), DivergenceStatus::Outvoted);
     }
 }

@@ -3,7 +3,7 @@
 //! openraft's messages are encoded with `protocol::wire`, so a transport need not understand them. Invariants: an
 //! unreachable peer never counts as granting a vote (openraft's default for pre-vote would count it); the appends of
 //! one stream are answered in order, and the responses end when the stream does; a member that has lost entries that
-//! it acknowledged counts as unreachable.
+//! it acknowledged counts as unreachable, unless it knows of the loss and votes accordingly.
 //!
 //! openraft takes a late response for one to its newest heartbeat, so it may overestimate how recently a quorum answered.
 //! Its own linearizable reads and lease reads must therefore never be used. `read_index` replaces them.
@@ -160,13 +160,17 @@ impl Client {
     /// openraft sends the next heartbeat only when this returns. If it waited for a slow response, a long round trip or a
     /// lost packet would also hold up the heartbeats after it.
     async fn send_heartbeat(&mut self, beat: AppendEntriesRequest<Types>, interval: Duration) -> AppendResponse {
+        let prev_log_id = beat.prev_log_id;
         let call = self.start_heartbeat_call(beat);
         let unanswered = self.heartbeats.get_mut();
         unanswered.push(call);
         let mut responses = std::pin::pin!(unanswered.take_until(tokio::time::sleep(interval)));
         let mut last = None;
         while let Some(response) = responses.next().await {
-            if response.is_ok() || last.is_none() {
+            // openraft would take a late conflict for one with the entry that the newest heartbeat names.
+            let is_stale =
+                matches!(response, Ok(Err(AppendError::Conflict { log_id, .. })) if Some(log_id) != prev_log_id);
+            if !is_stale && (response.is_ok() || last.is_none()) {
                 last = Some(response);
             }
         }
@@ -177,6 +181,7 @@ impl Client {
     fn start_heartbeat_call(&self, beat: AppendEntriesRequest<Types>) -> BoxFuture<'static, AppendResponse> {
         let (prev_log_id, begun, timeout) = (beat.prev_log_id, Types::now(), self.election_max);
         let (call, round_trip) = (self.call(&Call::Heartbeat(beat), timeout), self.call_metrics.round_trip.clone());
+        let acknowledged = self.acknowledged.clone();
         Box::pin(async move {
             let answer = call.await?;
             // After a pause of this process, an old response must not pass for a new one.
@@ -189,6 +194,10 @@ impl Client {
                 WireHeartbeatResponse::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.into()))),
                 // A heartbeat names the last entry that the member has acknowledged.
                 WireHeartbeatResponse::Conflict => Err(lost_entries_error()),
+                WireHeartbeatResponse::LostToDamage => {
+                    *acknowledged.lock() = None;
+                    Ok(Err(AppendError::Conflict { log_id: prev_log_id.ok_or_else(lost_entries_error)?, hint: None }))
+                }
             }
         })
     }
@@ -353,7 +362,7 @@ impl NetSnapshot<Types> for Client {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let stored = snapshot.snapshot.clone();
+        let (stored, last) = (snapshot.snapshot.clone(), snapshot.meta.last_log_id);
         let exchange = async {
             let offer = send_snapshot::announce_snapshot(
                 &*self.transport,
@@ -377,6 +386,8 @@ impl NetSnapshot<Types> for Client {
 
             stored.note_sent_to(self.peer.id);
             let response = offer.send_remaining().await.map_err(map_transport_error)?;
+            let mut acknowledged = self.acknowledged.lock();
+            *acknowledged = last.max(*acknowledged);
             SnapshotResponse::from_wire(response).map_err(map_codec_error)
         };
 

@@ -7,9 +7,9 @@
 use crate::env::block_in_place_if;
 use crate::model::{Fault, LogPosition, codec};
 use crate::raft::log::flushed::FlushTracker;
+use crate::raft::log::vote::StoredVote;
 use crate::raft::protocol::entry::{self, Entry};
 use crate::raft::protocol::types::{LogId, Types, Vote, to_log_id, to_position};
-use crate::raft::protocol::wire;
 use crate::storage::wal::{CompletionCallback, Recovered, Wal, WalEntry};
 use openraft::alias::EntryOf;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -33,11 +33,15 @@ pub(crate) struct LogStore {
     state: Arc<Mutex<State>>,
     /// The last entry that was in the log at startup.
     last_at_startup: Option<LogId>,
+    /// `StoredVote::lost_up_to` at startup.
+    lost_at_startup: Option<LogId>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     vote: Option<Vote>,
+    /// The last vote that was passed to the log, durable or not.
+    stored_vote: Option<StoredVote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
     last: Option<LogId>,
@@ -47,11 +51,9 @@ impl LogStore {
     /// # Errors
     /// A fault if the recovered log cannot be read or is inconsistent.
     pub(crate) fn new(wal: Wal, recovered: &Recovered) -> Result<Self, Fault> {
+        let stored_vote = StoredVote::decode(recovered.vote.as_ref())?;
         // A member starts without a leader. Otherwise it would wait out the lease of one that may have stopped too.
-        let vote = match &recovered.vote {
-            Some(bytes) => Some(Vote { committed: false, ..wire::decode("vote", bytes)? }),
-            None => None,
-        };
+        let vote = stored_vote.map(|stored| Vote { committed: false, ..stored.vote });
         let committed = decode_position(recovered.committed.as_deref())?;
         let purged = decode_position(recovered.purged.as_ref().map(|(_, position)| &**position))?;
         let last = match recovered.last_index {
@@ -68,8 +70,34 @@ impl LogStore {
         }
 
         let flushed = Arc::new(FlushTracker::new(next_index(last)));
-        let state = Arc::new(Mutex::new(State { vote, committed, purged, last }));
-        Ok(Self { wal, flush_tracker: flushed, state, last_at_startup: last })
+        let state = Arc::new(Mutex::new(State { vote, stored_vote, committed, purged, last }));
+        let lost_at_startup = stored_vote.and_then(|stored| stored.lost_up_to).map(to_log_id);
+        Ok(Self { wal, flush_tracker: flushed, state, last_at_startup: last, lost_at_startup })
+    }
+
+    pub(crate) fn lost_at_startup(&self) -> Option<LogId> {
+        self.lost_at_startup
+    }
+
+    /// Records that the lost entries are back, once all that was appended is durable.
+    pub(crate) async fn forget_lost_entries(&self) -> io::Result<()> {
+        // The vote's second copy can reach the disk before entries that were queued with it.
+        let (done, flushed) = new_flush_waiter();
+        self.wal.append(Vec::new(), done);
+        flushed.await?;
+        self.store_vote(|stored| stored.map(|stored| StoredVote { lost_up_to: None, ..stored })).await
+    }
+
+    async fn store_vote(&self, change: impl FnOnce(Option<StoredVote>) -> Option<StoredVote>) -> io::Result<()> {
+        let (done, flushed) = new_flush_waiter();
+        {
+            // The lock keeps an older vote from being queued after a newer one.
+            let mut state = self.state.lock();
+            let Some(stored) = change(state.stored_vote) else { return Ok(()) };
+            state.stored_vote = Some(stored);
+            self.wal.save_vote(stored.encode().map_err(to_io_error)?, done);
+        }
+        flushed.await
     }
 
     /// Makes Raft wait for a leader before it applies the log, instead of applying the committed part at its start.
@@ -98,7 +126,7 @@ impl LogStore {
     }
 
     pub(crate) fn had_entry_at_startup(&self, index: u64) -> bool {
-        self.last_at_startup.is_some_and(|last| last.index >= index)
+        [self.last_at_startup, self.lost_at_startup].iter().flatten().any(|last| last.index >= index)
     }
 
     /// Makes the log fit a peer's snapshot that ends at the committed entry `at`. Call it before Raft starts.
@@ -150,14 +178,14 @@ fn read_log_id(wal: &Wal, index: u64) -> Result<LogId, Fault> {
     }
 }
 
-fn decode_position(bytes: Option<&[u8]>) -> Result<Option<LogId>, Fault> {
+pub(super) fn decode_position(bytes: Option<&[u8]>) -> Result<Option<LogId>, Fault> {
     match bytes {
         Some(bytes) => Ok(Some(to_log_id(codec::decode::<LogPosition>("log position", bytes)?))),
         None => Ok(None),
     }
 }
 
-fn next_index(last: Option<LogId>) -> u64 {
+pub(super) fn next_index(last: Option<LogId>) -> u64 {
     last.map_or(0, |id| id.index + 1)
 }
 
@@ -244,10 +272,8 @@ impl RaftLogStorage<Types> for LogStore {
         // openraft saves a vote again, as `committed`, when its candidate has won. `LogStore::new` clears that flag, so it
         // needs no flush, which on a slow disk would use up the new leader's lease.
         if self.state.lock().vote.is_none_or(|saved| saved.leader_id != vote.leader_id) {
-            let bytes = wire::encode(vote).map_err(to_io_error)?;
-            let (done, wait) = new_flush_waiter();
-            self.wal.save_vote(bytes.into(), done);
-            wait.await?;
+            self.store_vote(|old| Some(StoredVote { vote: *vote, lost_up_to: old.and_then(|old| old.lost_up_to) }))
+                .await?;
         }
         // The term and the candidate may be visible only once they are durable, because a crash would take them back.
         self.state.lock().vote = Some(*vote);

@@ -34,11 +34,11 @@ pub(crate) fn decode<T: Portable>(what: &str, bytes: &[u8]) -> Result<T, Fault> 
 }
 
 /// For a field with `#[serde(with = "wire")]`.
-pub(super) fn serialize<S: Serializer>(value: &impl Portable, serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn serialize<S: Serializer>(value: &impl Portable, serializer: S) -> Result<S::Ok, S::Error> {
     value.to_wire().serialize(serializer)
 }
 
-pub(super) fn deserialize<'de, T: Portable, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
+pub(crate) fn deserialize<'de, T: Portable, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
     T::from_wire(T::Wire::deserialize(deserializer)?).map_err(D::Error::custom)
 }
 
@@ -322,6 +322,8 @@ pub(crate) enum WireHeartbeatResponse {
     PartialSuccess(Option<LogPosition>),
     Conflict,
     HigherVote(WireVote),
+    /// Like `Conflict`, but the member knows that damage has cost it the entry, so it is safe to send that again.
+    LostToDamage,
 }
 
 impl From<AppendResult<Types>> for WireHeartbeatResponse {

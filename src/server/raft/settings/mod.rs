@@ -73,8 +73,8 @@ pub(crate) fn build_raft_config(options: &Options) -> Result<Arc<Config>, Fault>
         // A leader without a quorum is silent for this long, so that followers that still hear it can elect another. They
         // wait for both election timeouts, and then need time for a pre-vote.
         quorum_loss_probe_interval: Some(election_max_ms + election_max_ms.max(to_millis(options.election_min) * 2)),
-        // A member that lost its log must not be replicated to again under its old identity.
-        allow_log_reversion: None,
+        // `link::network` lets openraft see lost entries only if the member knows of their loss.
+        allow_log_reversion: Some(true),
         ..Config::default()
     };
     let config = config.validate().map_err(|error| Fault::Invariant(format!("raft settings: {error}")))?;

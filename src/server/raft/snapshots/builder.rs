@@ -8,6 +8,7 @@ use crate::raft::protocol::types::{Types, to_log_id};
 use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::snapshots::{BuiltBy, LocalSnapshot, Snapshots};
 use crate::raft::state::applier::Applier;
+use crate::raft::state::health::Event;
 use crate::raft::state::restored::decode_membership;
 use crate::storage::mutant::PlantedBug;
 use crate::storage::snapshot::{SnapshotMeta, SnapshotSummary};
@@ -15,7 +16,6 @@ use openraft::alias::SnapshotOf;
 use openraft::{RaftSnapshotBuilder, Snapshot};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// Writes one snapshot to the store.
 pub(crate) struct Builder {
@@ -28,13 +28,11 @@ struct CapturedState {
     image: Images,
     file_meta: SnapshotMeta,
     meta: Meta,
-    /// The count of `Snapshots::mark_outdated` before the state was captured.
-    outdated_marks: u64,
 }
 
 impl Builder {
     async fn write_and_publish(&self, work: CapturedState) {
-        let CapturedState { image, file_meta: stored, meta, outdated_marks } = work;
+        let CapturedState { image, file_meta: stored, meta } = work;
         let at = stored.last.index;
         // A crash must not leave a snapshot that is ahead of the log on this disk.
         if self.applier.planted_bug() != Some(PlantedBug::SnapshotAheadOfFlush) {
@@ -45,12 +43,12 @@ impl Builder {
         match self.snapshots.run_low_priority(move || snapshots.write_snapshot_file(&image, stored)).await {
             Ok(Some(stored)) => {
                 self.snapshots.tail.finish_snapshot(true);
-                self.snapshots.covered_marks.store(outdated_marks, Ordering::SeqCst);
+                self.snapshots.health.report(Event::SnapshotWritten);
                 self.snapshots.set_newest(LocalSnapshot { meta, summary: stored });
             }
             // The member is shutting down, and the log still has every entry.
             Ok(None) => {}
-            // The repair asks for another snapshot, but `set_repairing` would not if this were recorded in `failure`.
+            // The repair asks for another snapshot, but would not if this were recorded in `failure`.
             Err(fault) if fault.is_value_damaged() => self.snapshots.tail.finish_snapshot(false),
             Err(fault) => {
                 // Nothing is lost, because the log is still complete. The next attempt comes when it has grown a little
@@ -88,13 +86,13 @@ impl Snapshots {
         Builder { snapshots: self.clone(), applier: applier.clone(), captured: None }
     }
 
-    /// Captures the applied state for a snapshot. Returns `None` if nothing has been applied, or damage is being
-    /// repaired.
+    /// Captures the applied state for a snapshot. Returns `None` if nothing has been applied, or the replica's
+    /// health forbids it.
     fn capture_state(&self, applier: &Applier) -> Result<Option<CapturedState>, Fault> {
         self.use_value_files_if_due(applier);
-        // Read the count before the state is captured, so that damage found later still calls for another snapshot.
-        let outdated_marks = self.outdated_marks.load(Ordering::SeqCst);
-        let machine = applier.lock_whole_machines().ok().filter(|_| !self.is_held_back.load(Ordering::SeqCst));
+        // Report this before the state is captured, so that damage found later still calls for another snapshot.
+        self.health.report(Event::SnapshotBegun);
+        let machine = applier.lock_whole_machines().ok().filter(|_| self.health.get().may_snapshot_and_purge());
         let Some(machine) = machine else { return Ok(None) };
         let Some(at) = machine.applied() else { return Ok(None) };
 
@@ -112,7 +110,7 @@ impl Snapshots {
             created_wall_ms: self.clock.wall_ms(),
             extra: codec::encode(&BuiltBy(self.id))?.into(),
         };
-        Ok(Some(CapturedState { image, file_meta: stored, meta, outdated_marks }))
+        Ok(Some(CapturedState { image, file_meta: stored, meta }))
     }
 
     /// Writes a snapshot file. Returns `None` if the member is shutting down: shutdown must not wait for a large file,

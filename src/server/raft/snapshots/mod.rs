@@ -24,6 +24,7 @@ use crate::raft::protocol::message::{Head, Meta};
 use crate::raft::protocol::types::{MemberId, to_log_id, to_position};
 use crate::raft::settings::Options;
 use crate::raft::state::applier::Applier;
+use crate::raft::state::health::SharedHealth;
 use crate::raft::state::restored::{Digest, MachineFactory, Restored, decode_membership};
 use crate::raft::state::tail::LogTail;
 use crate::storage::blocks::BlockStore;
@@ -35,7 +36,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
@@ -64,17 +65,9 @@ pub(crate) struct Snapshots {
     sent: Mutex<BTreeMap<MemberId, u64>>,
     due: Notify,
     newest: watch::Sender<Option<LogPosition>>,
-    /// Whether the state is suspected of divergence, and so should not be written to a snapshot.
-    suspect: AtomicBool,
-    /// Whether the last attempt to write `suspect` to disk failed.
-    is_suspect_unsaved: AtomicBool,
+    health: SharedHealth,
     /// The damaged snapshots that the start did without.
     skipped_at_start: Mutex<BTreeSet<PathBuf>>,
-    /// Whether damage is being repaired. A snapshot would fail.
-    is_held_back: AtomicBool,
-    /// How often `mark_outdated` was called, and how many of those calls the newest snapshot came after.
-    outdated_marks: AtomicU64,
-    covered_marks: AtomicU64,
     /// Why the last snapshot could not be written.
     failure: Mutex<Option<String>>,
     partial: Mutex<Option<PartialSnapshot>>,
@@ -172,6 +165,7 @@ impl Snapshots {
         options: &Options,
         store: SnapshotStore,
         restorer: MachineFactory,
+        health: SharedHealth,
         tasks: TaskSet,
         clock: Arc<dyn Clock>,
         metrics: Metrics,
@@ -192,12 +186,8 @@ impl Snapshots {
             sent: Mutex::default(),
             due: Notify::new(),
             newest: watch::Sender::new(None),
-            suspect: AtomicBool::new(false),
-            is_suspect_unsaved: AtomicBool::new(false),
+            health,
             skipped_at_start: Mutex::default(),
-            is_held_back: AtomicBool::new(false),
-            outdated_marks: AtomicU64::new(0),
-            covered_marks: AtomicU64::new(0),
             failure: Mutex::new(None),
             partial: Mutex::new(None),
             staging: Staging::default(),
@@ -340,33 +330,6 @@ impl Snapshots {
     /// The partly received file of an interrupted transfer, if any.
     pub(crate) fn partial_snapshot(&self) -> &Mutex<Option<PartialSnapshot>> {
         &self.partial
-    }
-
-    /// Records on disk that this member has lost log entries that it acknowledged.
-    pub(crate) async fn mark_rolled_back(&self) -> Result<(), Fault> {
-        let store = self.store.clone();
-        self.run_blocking(move || store.mark_rolled_back()).await
-    }
-
-    /// Loads from disk whether this member's state was suspected of divergence when it last stopped.
-    pub(crate) fn load_suspect_flag(&self) -> Result<bool, Fault> {
-        let suspect = self.store.is_suspect()?;
-        self.suspect.store(suspect, Ordering::SeqCst);
-        Ok(suspect)
-    }
-
-    /// Records on disk whether this member's state, and any snapshot built from it, is suspected of divergence.
-    pub(crate) async fn store_suspect_flag(&self, suspect: bool) {
-        let has_changed = self.suspect.swap(suspect, Ordering::SeqCst) != suspect;
-        let has_failed_before = self.is_suspect_unsaved.swap(false, Ordering::SeqCst);
-        if !has_changed && !has_failed_before {
-            return;
-        }
-        let store = self.store.clone();
-        if let Err(fault) = self.run_blocking(move || store.set_suspect(suspect)).await {
-            self.is_suspect_unsaved.store(true, Ordering::SeqCst);
-            tracing::warn!(%fault, "failed to record on disk whether this member's state may have diverged");
-        }
     }
 }
 

@@ -6,6 +6,7 @@ use crate::raft::protocol::types::MemberId;
 use crate::raft::snapshots::state_machine::RaftNode;
 use crate::raft::snapshots::{LocalSnapshot, Snapshots};
 use crate::raft::state::applier::Applier;
+use crate::raft::state::health::Health;
 use crate::storage::snapshot::SnapshotId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -48,28 +49,17 @@ impl Snapshots {
         let replay_time = self.tail.replay_time();
         let is_due = self.tail.bytes_since_snapshot_start() > self.threshold_bytes.load(Ordering::Relaxed)
             || replay_time > REPLAY_TIME_MIN && replay_time > *self.last_duration.lock();
-        // A state that may have diverged must stay out of snapshots, or the log would be purged in favour of it.
-        if is_due && !self.suspect.load(Ordering::SeqCst) {
+        if is_due && self.health.get().may_snapshot_and_purge() {
             self.due.notify_one();
         }
     }
 
-    /// Records that the newest snapshot is damaged or refers to damaged data, so it should be written again.
-    pub(crate) fn mark_outdated(&self) {
-        self.outdated_marks.fetch_add(1, Ordering::SeqCst);
-    }
-
-    pub(crate) fn is_outdated(&self) -> bool {
-        self.covered_marks.load(Ordering::SeqCst) < self.outdated_marks.load(Ordering::SeqCst)
-    }
-
-    /// Holds snapshots back while damage is being repaired. Afterwards it requests one that is free of the damage.
-    pub(crate) fn set_repairing(&self, is_repairing: bool) {
-        self.is_held_back.store(is_repairing, Ordering::SeqCst);
+    /// Requests a snapshot that is free of the damage which the newest one has, once that is repaired.
+    pub(crate) fn request_snapshot_if_outdated(&self) {
         // This runs after every round of repair. After a failed write, asking each time would keep a full or broken
         // disk busy with snapshots that fail again.
-        let may_write = !is_repairing && !self.suspect.load(Ordering::SeqCst) && self.failure.lock().is_none();
-        if may_write && self.is_outdated() {
+        let health = self.health.get();
+        if health.is_snapshot_outdated() && health.may_snapshot_and_purge() && self.failure.lock().is_none() {
             self.request_snapshot();
         }
     }
@@ -78,7 +68,7 @@ impl Snapshots {
     pub(crate) async fn wait_until_held_back_for(&self, patience: Duration) {
         loop {
             tokio::time::sleep(patience).await;
-            if self.is_held_back.load(Ordering::SeqCst) {
+            if !self.health.get().may_snapshot_and_purge() {
                 return;
             }
         }
@@ -104,7 +94,7 @@ impl Snapshots {
         }
         store.use_value_files(Arc::clone(self.store.value_files()), self.value_file_bytes());
         // A snapshot moves the earlier values. After a self-contained one, the next would not be due for a long time.
-        if outside_bytes > self.log_bytes_min && !self.suspect.load(Ordering::SeqCst) {
+        if outside_bytes > self.log_bytes_min {
             self.request_snapshot();
         }
     }
@@ -124,12 +114,17 @@ impl Snapshots {
     pub(crate) async fn run_snapshot_and_purge_loop(self: Arc<Self>, raft: RaftNode, limit_purge: impl Fn(u64) -> u64) {
         let mut newest = self.newest.subscribe();
         loop {
-            let asked = tokio::select! {
-                () = self.due.notified() => raft.trigger().snapshot().await,
-                Ok(()) = newest.changed() => match self.find_purge_index().await {
-                    Some(index) => raft.trigger().purge_log(limit_purge(index)).await,
-                    None => Ok(()),
-                },
+            let is_purge_due = tokio::select! {
+                () = self.due.notified() => false,
+                Ok(()) = newest.changed() => true,
+            };
+            self.health.wait_until(Health::may_snapshot_and_purge).await;
+            let asked = if !is_purge_due {
+                raft.trigger().snapshot().await
+            } else if let Some(index) = self.find_purge_index().await {
+                raft.trigger().purge_log(limit_purge(index)).await
+            } else {
+                Ok(())
             };
             if asked.is_err() {
                 return;
@@ -162,19 +157,19 @@ impl Snapshots {
         timeout: Duration,
     ) -> Result<LogPosition, Failure> {
         let Some(wanted) = applier.progress().applied else { return Err(Failure::not_proposed(Why::NotReady)) };
-        // A snapshot of a state that may have diverged would let the log be purged in favour of that state.
-        if self.suspect.load(Ordering::SeqCst) {
+        // A repair ends by itself, so only this is not worth waiting for.
+        if self.health.get().is_suspect() {
             return Err(Failure::not_proposed(Why::Diverged));
         }
 
-        let (mut newest, marks) = (self.newest.subscribe(), self.outdated_marks.load(Ordering::SeqCst));
+        let mut newest = self.newest.subscribe();
         let written = async {
             loop {
                 // A snapshot that was marked as outdated does not count, even if it reaches far enough, because it may
                 // be damaged.
                 if let Some(at) = *newest.borrow_and_update()
                     && at.index >= wanted.index
-                    && self.covered_marks.load(Ordering::SeqCst) >= marks
+                    && !self.health.get().is_snapshot_outdated()
                 {
                     return Ok(at);
                 }

@@ -102,7 +102,7 @@ impl RaftStateMachine<Types> for StateMachine {
 
             // A step that waits has not finished the entry, so the same entry is tried again afterwards.
             loop {
-                self.applier.wait_until_allowed(entry.log_id.index).await;
+                self.applier.health.wait_until(|health| health.may_apply(entry.log_id.index)).await;
                 let step = self.apply_entry(&entry.log_id, &entry.payload);
                 let step = step.map_err(|fault| self.applier.report_fatal(fault))?;
                 if let Step::Restored(digest, _) = step {
@@ -152,9 +152,29 @@ impl RaftStateMachine<Types> for StateMachine {
         meta: &SnapshotMetaOf<Types>,
         stored: SnapshotHandle,
     ) -> Result<(), io::Error> {
-        // A long command that finished afterwards would put its old store back into the new state.
-        self.applier.wait_for_long_commands().await;
-        self.snapshots.install(&self.applier, meta, stored).await.map_err(|fault| self.applier.report_fatal(fault))
+        let SnapshotHandle::Received(import) = stored else {
+            return Err(self
+                .applier
+                .report_fatal(Fault::Invariant("only a received snapshot can be installed".into())));
+        };
+        let applier = &self.applier;
+        let prepare = |loaded| async move {
+            if *meta != loaded {
+                return Err(Fault::corrupt("received snapshot", "it is not what the leader said it is"));
+            }
+            // A long command that finished afterwards would put its old store back into the new state.
+            applier.wait_for_long_commands().await;
+            // The log writes in flight must be durable first, or a crash could keep the snapshot and lose them.
+            applier.flush_tracker.wait_for_all().await;
+            Ok(())
+        };
+        let (owner, at) = (applier.clone(), import.summary().meta.last.index);
+        let replace_state = move |restored| {
+            owner.replace_state(restored);
+            tracing::info!(at, "caught up from a snapshot");
+            Ok(())
+        };
+        self.snapshots.install(import, prepare, replace_state).await.map_err(|fault| applier.report_fatal(fault))
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<Types, SnapshotHandle>>, io::Error> {

@@ -4,8 +4,7 @@ use crate::model::Fault;
 use crate::raft::protocol::message::Meta;
 use crate::raft::protocol::types::{MemberId, Types};
 use crate::raft::snapshots::Snapshots;
-use crate::raft::state::applier::Applier;
-use crate::raft::state::restored::Digest;
+use crate::raft::state::restored::{Digest, Restored};
 use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotSummary, VerifiedImport};
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -100,8 +99,7 @@ impl SnapshotHandle {
     /// takes the receiver many times longer than loading the same data from a snapshot.
     pub(crate) fn is_too_stale_to_send(&self) -> bool {
         let Self::Local { snapshots, .. } = self else { return false };
-        // A state that may have diverged must not be written to a snapshot and passed on.
-        !snapshots.suspect.load(Ordering::SeqCst)
+        snapshots.health.get().may_snapshot_and_purge()
             && snapshots.tail.bytes_not_in_snapshot()
                 > snapshots.threshold_bytes.load(Ordering::Relaxed) / STALE_THRESHOLD_DIVISOR
     }
@@ -160,43 +158,31 @@ impl Snapshots {
         })
     }
 
-    /// Publishes a received snapshot and replaces the state machine with its contents.
-    pub(crate) async fn install(
+    /// Installs a peer's state, for a member that is behind, has diverged or is blocked.
+    ///
+    /// It loads the file, and waits until `prepare` has made the log and apply ready for it. It publishes only a file
+    /// that has loaded, because that removes older snapshots. It calls `replace_state` last, so that a restart finds the
+    /// state that was served.
+    pub(crate) async fn install<F: Future<Output = Result<(), Fault>>>(
         self: &Arc<Self>,
-        applier: &Arc<Applier>,
-        meta: &Meta,
-        stored: SnapshotHandle,
+        import: Arc<VerifiedImport>,
+        prepare: impl FnOnce(Meta) -> F,
+        replace_state: impl FnOnce(Restored) -> Result<(), Fault> + Send + 'static,
     ) -> Result<(), Fault> {
-        let SnapshotHandle::Received(import) = stored else {
-            return Err(Fault::Invariant("only a received snapshot can be installed".into()));
-        };
-
-        // The log writes in flight must be durable first, or a crash could keep the snapshot and lose them.
-        applier.flush_tracker.wait_for_all().await;
         let this = self.clone();
         // The store will serve requests later, so create it at normal priority and not on the background thread.
         let store = self.run_blocking(move || this.new_block_store()).await?;
+        let (this, file) = (self.clone(), import.clone());
+        let load = move || this.restore_from_file(file.summary().clone(), file.read()?, store);
+        let (restored, local) = self.run_low_priority(load).await?;
 
-        let (this, expected) = (self.clone(), meta.clone());
-        let loading = self.run_low_priority(move || {
-            let (restored, local) = this.restore_from_file(import.summary().clone(), import.read()?, store)?;
-            if local.meta != expected {
-                return Err(Fault::corrupt("received snapshot", "it is not what the leader said it is"));
-            }
-            // Publish only a file that has loaded, because publishing removes older snapshots. Do it before the state
-            // is replaced, so that a restart finds the state that was served.
-            import.publish()?;
-            Ok((restored, local))
-        });
-        let (restored, local) = loading.await?;
-
-        let (this, of) = (self.clone(), applier.clone());
+        prepare(local.meta.clone()).await?;
+        let this = self.clone();
         self.run_blocking(move || {
-            of.replace_state(restored);
-            let at = local.meta.last_log_id.map_or(0, |last| last.index);
+            import.publish()?;
+            let replaced = replace_state(restored);
             this.set_newest(local);
-            tracing::info!(at, "caught up from a snapshot");
-            Ok(())
+            replaced
         })
         .await
     }

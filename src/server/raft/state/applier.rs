@@ -13,6 +13,7 @@ use crate::raft::log::flushed::FlushTracker;
 use crate::raft::log::store::to_io_error;
 use crate::raft::protocol::types::Outcomes;
 use crate::raft::state::blockage::{Admission, Amended, Blockage, ProposalId};
+use crate::raft::state::health::{Event, SharedHealth};
 use crate::raft::state::recent_hashes::HashHistory;
 use crate::raft::state::restored::{Digest, PreparedBackup, RestoreTarget, Restored};
 use crate::raft::state::tail::LogTail;
@@ -94,8 +95,7 @@ pub(crate) struct Applier {
     pub(crate) progress: watch::Sender<Progress>,
     tail: Arc<LogTail>,
     hash_history: HashHistory,
-    /// Entries beyond this index wait.
-    index_limit: watch::Sender<u64>,
+    pub(crate) health: SharedHealth,
     pub(crate) blockage: Blockage,
     /// A loaded backup, ready for a log entry to activate it.
     pub(crate) prepared: Mutex<PreparedBackup>,
@@ -122,6 +122,7 @@ impl Debug for Applier {
 pub(crate) struct ApplierOptions {
     pub(crate) flush_tracker: Arc<FlushTracker>,
     pub(crate) tail: Arc<LogTail>,
+    pub(crate) health: SharedHealth,
     pub(crate) voided: Vec<ProposalId>,
     pub(crate) mutant: Option<Mutant>,
     pub(crate) publisher: Arc<dyn Publisher>,
@@ -133,7 +134,8 @@ pub(crate) struct ApplierOptions {
 impl Applier {
     pub(crate) fn new(restored: Restored, options: ApplierOptions) -> Self {
         let Restored { machine, store } = restored;
-        let ApplierOptions { flush_tracker: flushed, tail, voided, mutant, publisher, clock, metrics, fatal } = options;
+        let ApplierOptions { flush_tracker: flushed, tail, health, voided, mutant, publisher, clock, metrics, fatal } =
+            options;
         let readers = machine.readers();
         let progress = measure_applied_progress(&machine, &readers);
         notify_replaced(&*publisher, &readers);
@@ -148,8 +150,8 @@ impl Applier {
             progress: watch::Sender::new(progress),
             tail,
             hash_history: marks,
-            index_limit: watch::Sender::new(u64::MAX),
-            blockage: Blockage::new(voided),
+            blockage: Blockage::new(voided, health.clone()),
+            health,
             prepared: Mutex::new(None),
             flush_tracker: flushed,
             mutant,
@@ -179,7 +181,7 @@ impl Applier {
     /// Like `lock_machines`, for taking an image. Fails unless the state is that after a whole entry.
     pub(crate) fn lock_whole_machines(&self) -> Result<MutexGuard<'_, Machines>, Fault> {
         let machines = self.machine.lock();
-        if self.blockage.is_blocked() || machines.interrupted_at().is_some() {
+        if self.health.get().is_blocked() || machines.interrupted_at().is_some() {
             return Err(Fault::damaged_value("a write is waiting for it"));
         }
         Ok(machines)
@@ -219,29 +221,13 @@ impl Applier {
         &self.hash_history
     }
 
-    /// Pauses applying, and returns the index of the last applied entry.
+    /// Pauses applying on an outvoted member, and returns the index of the last applied entry.
     pub(crate) fn pause(&self) -> u64 {
         // Set the limit with the machine locked, so that no entry is applied after the returned index.
         let machine = self.machine.lock();
         let applied = machine.applied().map_or(0, |at| at.index);
-        self.index_limit.send_replace(applied);
+        self.health.report(Event::RebuildAt(applied));
         applied
-    }
-
-    pub(crate) fn resume_up_to(&self, index: u64) {
-        self.index_limit.send_replace(index);
-    }
-
-    pub(crate) fn resume(&self) {
-        self.index_limit.send_replace(u64::MAX);
-    }
-
-    pub(crate) async fn wait_until_allowed(&self, index: u64) {
-        if *self.index_limit.borrow() >= index {
-            return;
-        }
-        // This cannot fail, because `self` owns the sender.
-        drop(self.index_limit.subscribe().wait_for(|limit| *limit >= index).await);
     }
 
     /// Waits until this namespace has finished its long command, if it is applying one.
@@ -274,7 +260,7 @@ impl Applier {
     pub(crate) fn abandon_state_for(&self, index: u64) {
         let machine = self.machine.lock();
         let applied = machine.applied().map_or(0, |at| at.index);
-        if applied <= index && self.blockage.is_blocked() {
+        if applied <= index && self.health.get().is_blocked() {
             self.blockage.skip_through(applied, index);
         }
     }
@@ -282,7 +268,7 @@ impl Applier {
     /// Returns why an entry cannot be applied now, if it cannot. Call it with the machine locked.
     fn find_obstacle(&self, at: LogPosition) -> Option<Step> {
         // The caller waited for the limit without the lock, so `pause` may have lowered it since.
-        if *self.index_limit.borrow() < at.index {
+        if !self.health.get().may_apply(at.index) {
             return Some(Step::WaitForLimit);
         }
         match self.blockage.admit(at.index) {

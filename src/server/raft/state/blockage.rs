@@ -8,6 +8,7 @@
 
 use crate::model::log::{Batch, Outcome};
 use crate::model::{Failure, Fault, Rejection};
+use crate::raft::state::health::{Event, SharedHealth};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
 
@@ -93,45 +94,43 @@ fn to_rejection(fault: &Fault) -> Option<Rejection> {
 }
 
 #[derive(Debug)]
-pub(crate) struct Blockage(watch::Sender<State>);
+pub(crate) struct Blockage {
+    state: watch::Sender<State>,
+    health: SharedHealth,
+}
 
 impl Blockage {
     /// `voided` are the proposals that were voided before this start.
-    pub(crate) fn new(voided: Vec<ProposalId>) -> Self {
+    pub(crate) fn new(voided: Vec<ProposalId>, health: SharedHealth) -> Self {
         let void = Amendment::Void(Fault::lost_value("the request needs a value that is lost to disk damage"));
         let amendments = voided.into_iter().map(|proposal| (proposal, void.clone())).collect();
-        Self(watch::Sender::new(State { amendments, ..State::default() }))
+        Self { state: watch::Sender::new(State { amendments, ..State::default() }), health }
     }
 
     async fn wait_for(&self, holds: impl Fn(&State) -> bool) {
-        if !holds(&self.0.borrow()) {
+        if !holds(&self.state.borrow()) {
             // This cannot fail, because `self` owns the sender.
-            drop(self.0.subscribe().wait_for(holds).await);
+            drop(self.state.subscribe().wait_for(holds).await);
         }
     }
 
-    pub(crate) fn is_blocked(&self) -> bool {
-        self.0.borrow().is_blocked()
-    }
-
-    pub(crate) async fn wait_until_blocked(&self) {
-        self.wait_for(State::is_blocked).await;
-    }
-
-    pub(crate) async fn wait_until_unblocked(&self) {
-        self.wait_for(|state| !state.is_blocked()).await;
+    fn modify(&self, change: impl FnOnce(&mut State)) {
+        self.state.send_modify(|state| {
+            change(state);
+            self.health.report(Event::Blocked(state.is_blocked()));
+        });
     }
 
     /// Returns the earliest proposal that is stuck.
     pub(crate) fn find_stuck(&self) -> Option<Stuck> {
-        self.0.borrow().stuck.values().next().cloned()
+        self.state.borrow().stuck.values().next().cloned()
     }
 
     /// Says what to do with an entry. Call it with the machine locked, and do as it says.
     pub(super) fn admit(&self, index: u64) -> Admission {
-        let admission = self.0.borrow().admit(index);
+        let admission = self.state.borrow().admit(index);
         if admission == Admission::Skip {
-            self.0.send_modify(|state| {
+            self.modify(|state| {
                 state.skipping.iter_mut().for_each(|skipping| skipping.reached = skipping.reached.max(index));
             });
         }
@@ -145,7 +144,7 @@ impl Blockage {
 
     pub(super) fn mark_stuck(&self, proposal: ProposalId, fault: Fault, amended: &Amended) {
         let was_amended = amended.0.iter().any(|(position, _)| *position == proposal.1);
-        self.0.send_modify(|state| {
+        self.modify(|state| {
             if state.stuck.is_empty() {
                 tracing::warn!(entry = proposal.0, %fault, "a write needs a damaged value, so this member waits for it");
             }
@@ -155,18 +154,18 @@ impl Blockage {
 
     /// Records that the entries which match `is_over` no longer wait.
     pub(crate) fn unmark(&self, is_over: impl Fn(u64) -> bool) {
-        if !self.0.borrow().stuck.is_empty() {
-            self.0.send_modify(|state| state.stuck.retain(|index, _| !is_over(*index)));
+        if !self.state.borrow().stuck.is_empty() {
+            self.modify(|state| state.stuck.retain(|index, _| !is_over(*index)));
         }
     }
 
     pub(crate) fn allow_retry(&self) {
-        self.0.send_modify(|state| state.stuck.values_mut().for_each(|stuck| stuck.may_retry = true));
+        self.modify(|state| state.stuck.values_mut().for_each(|stuck| stuck.may_retry = true));
     }
 
     /// Gives up on the state, which has reached entry `applied`. Call it with the machine locked.
     pub(super) fn skip_through(&self, applied: u64, through: u64) {
-        self.0.send_modify(|state| {
+        self.modify(|state| {
             let skipping = state.skipping.get_or_insert(Skipping { reached: applied, through });
             skipping.through = skipping.through.max(through);
         });
@@ -174,12 +173,12 @@ impl Blockage {
 
     /// Returns the last entry that may be skipped, if the state was given up.
     pub(crate) fn skips_through(&self) -> Option<u64> {
-        self.0.borrow().skipping.map(|skipping| skipping.through)
+        self.state.borrow().skipping.map(|skipping| skipping.through)
     }
 
     /// Returns the last entry that was applied or skipped, if the state was given up.
     pub(super) fn skipped_to(&self) -> Option<u64> {
-        self.0.borrow().skipping.map(|skipping| skipping.reached)
+        self.state.borrow().skipping.map(|skipping| skipping.reached)
     }
 
     pub(crate) async fn wait_until_skipped_to(&self, index: u64) {
@@ -188,31 +187,31 @@ impl Blockage {
 
     /// Records that the state was replaced.
     pub(super) fn reset(&self) {
-        self.0.send_modify(|state| (state.stuck, state.skipping) = Default::default());
+        self.modify(|state| (state.stuck, state.skipping) = Default::default());
     }
 
     pub(crate) fn add_amendment(&self, proposal: ProposalId, amendment: Amendment) {
-        self.0.send_modify(|state| drop(state.amendments.insert(proposal, amendment)));
+        self.modify(|state| drop(state.amendments.insert(proposal, amendment)));
         self.allow_retry();
     }
 
     pub(crate) fn find_amendment(&self, proposal: ProposalId) -> Option<Amendment> {
-        self.0.borrow().amendments.get(&proposal).cloned()
+        self.state.borrow().amendments.get(&proposal).cloned()
     }
 
     pub(crate) fn list_voided(&self) -> Vec<ProposalId> {
-        let state = self.0.borrow();
+        let state = self.state.borrow();
         state.amendments.iter().filter(|(_, made)| matches!(made, Amendment::Void(_))).map(|(id, _)| *id).collect()
     }
 
     pub(crate) fn forget_amendments_up_to(&self, index: u64) {
-        self.0.send_modify(|state| state.amendments.retain(|(amended, _), _| *amended > index));
+        self.modify(|state| state.amendments.retain(|(amended, _), _| *amended > index));
     }
 
     /// Makes the amendments to the entry at `index`.
     pub(super) fn amend(&self, index: u64, batch: &mut Batch) -> Amended {
         let mut made = Vec::new();
-        for (&(_, position), amendment) in self.0.borrow().amendments.range((index, 0)..=(index, usize::MAX)) {
+        for (&(_, position), amendment) in self.state.borrow().amendments.range((index, 0)..=(index, usize::MAX)) {
             match (batch.proposals.get_mut(position), amendment) {
                 (Some(proposal), Amendment::Void(_)) => proposal.void(),
                 (Some(proposal), Amendment::DropReads) => proposal.drop_reads(),

@@ -47,7 +47,7 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
                         // apply.
                         Some(trimmed) => trimmed.finish(),
                         // A blockage lasts until a repair or a snapshot ends it, so there is no point in retrying soon.
-                        None if applier.blockage.is_blocked() => held = IDLE_PAUSE,
+                        None if applier.health.get().is_blocked() => held = IDLE_PAUSE,
                         // The namespace was deleted, or is applying a long command.
                         None => held = PAUSE,
                     }

@@ -3,11 +3,10 @@
 use super::cluster::Cluster;
 use super::*;
 use crate::model::{Outcome as Known, Why, codec};
-use crate::raft::link::agreement::DivergenceStatus;
 use crate::raft::protocol::message::{Head, Purpose, Verdict};
 use crate::raft::protocol::transport::Lane;
 use crate::storage::mutant::Mutant;
-use futures_util::{FutureExt, StreamExt, stream};
+use futures_util::{StreamExt, stream};
 use openraft::async_runtime::watch::WatchReceiver;
 
 /// Starts a cluster in which only member `odd` corrupts values that begin with "flip".
@@ -22,11 +21,11 @@ fn is_rejected_as_diverged(result: Result<(), Failure>) -> bool {
 
 /// Waits until a member's state is rebuilt and confirmed, and checks that it does not serve meanwhile.
 async fn wait_until_rebuilt(consensus: Consensus) {
-    let mut standing = consensus.link().agreement.watch_status();
+    let health = &consensus.link().applier.health;
     let following = async {
-        standing.wait_for(|standing| *standing == DivergenceStatus::Outvoted).await.unwrap();
+        health.wait_until(|health| health.divergence() == DivergenceStatus::Outvoted).await;
         loop {
-            let now = *standing.borrow_and_update();
+            let now = health.get().divergence();
             if now == DivergenceStatus::Sound {
                 break;
             }
@@ -37,7 +36,7 @@ async fn wait_until_rebuilt(consensus: Consensus) {
                     || consensus.integrity().divergence_status() == DivergenceStatus::Sound,
                 "a wrong state was served"
             );
-            standing.changed().await.unwrap();
+            health.wait_until(|health| health.divergence() != now).await;
         }
     };
     assert!(tokio::time::timeout(LONG, following).await.is_ok(), "never found or never rebuilt");
@@ -138,7 +137,7 @@ async fn start_with_outvoted_member(majority: &[MemberId]) -> Cluster {
     // The verdict is repeated, because one from the leader may still be on its way.
     eventually("it pauses apply", LONG, async || {
         link.agreement.apply_verdict(&Verdict::Outvoted { sound: majority.to_vec() });
-        link.applier.wait_until_allowed(u64::MAX).now_or_never().is_none()
+        !link.applier.health.get().may_apply(u64::MAX)
     })
     .await;
     cluster
@@ -174,8 +173,9 @@ async fn suspected_divergence_persists_across_a_restart() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
     node.put("k", "v").await.unwrap();
-    node.consensus.snapshots().store_suspect_flag(true).await;
+    let store = node.consensus.snapshots().store().clone();
     node.stop().await;
+    store.set_suspect(true).unwrap();
     let node = Node::restart(&disk).await;
     assert!(is_rejected_as_diverged(node.consensus.read_barrier(LONG).await));
     // A sole voter is its own majority.

@@ -7,6 +7,7 @@ mod long_commands;
 mod lost_entries;
 mod order;
 mod purged;
+mod salvage;
 mod single;
 mod value_files;
 
@@ -119,11 +120,11 @@ impl Node {
 
     /// Pauses applying. Entries are still committed.
     pub(crate) fn pause_applying(&self) {
-        self.consensus.link().applier.pause();
+        self.consensus.link().applier.health.force_apply_limit(Some(0));
     }
 
     pub(crate) fn resume_applying(&self) {
-        self.consensus.link().applier.resume();
+        self.consensus.link().applier.health.force_apply_limit(None);
     }
 
     fn get(&self, key: &str) -> Option<String> {

@@ -10,6 +10,7 @@ use crate::raft::protocol::types::{LogBatch, to_log_id};
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::state_machine::StateMachine;
 use crate::raft::state::applier::{Applier, ApplierOptions};
+use crate::raft::state::health::{Health, SharedHealth};
 use crate::raft::state::restored::MachineFactory;
 use crate::storage::mutant::Mutant;
 use openraft::storage::RaftStateMachine;
@@ -29,11 +30,20 @@ impl Fixture {
         let metrics = Metrics::new(&mut Registry::default());
         let restorer =
             MachineFactory { new_store: memory_store_factory(Arc::default()), machine: machine::Options::default() };
-        let snapshots =
-            Snapshots::new(&default_options(), store.clone(), restorer, tasks.clone(), clock.clone(), metrics.clone());
+        let health = SharedHealth::new(Health::at_start(false, false, None));
+        let snapshots = Snapshots::new(
+            &default_options(),
+            store.clone(),
+            restorer,
+            health.clone(),
+            tasks.clone(),
+            clock.clone(),
+            metrics.clone(),
+        );
         let (machine, _) = snapshots.restore_newest().await.unwrap();
         let flushed = Arc::new(FlushTracker::new(0));
         let options = ApplierOptions {
+            health,
             flush_tracker: flushed.clone(),
             tail: Arc::default(),
             voided: Vec::new(),

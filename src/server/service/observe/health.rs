@@ -42,6 +42,7 @@ pub(crate) const MEMORY_LOW: &str = "memory-low";
 pub(crate) const MEMORY_FULL: &str = "memory-full";
 /// This member has damaged values that it has not repaired, or a key's value is lost.
 pub(crate) const VALUES_DAMAGED: &str = "values-damaged";
+pub(crate) const LOG_DAMAGED: &str = "log-damaged";
 /// Autopilot cannot go on until an operator acts. Only the leader raises it.
 pub(crate) const AUTOPILOT_BLOCKED: &str = "autopilot-blocked";
 /// This store runs where another cluster expects one of its members.
@@ -310,6 +311,9 @@ impl<'a> Health<'a> {
         }
         if self.find_damage_alarm().is_some() {
             alarms.push(VALUES_DAMAGED);
+        }
+        if logs.clone().any(|consensus| consensus.repairs().lacks_entries()) {
+            alarms.push(LOG_DAMAGED);
         }
         if logs.any(|consensus| consensus.storage().stalled_for().is_some()) {
             alarms.push(SLOW_DISK);

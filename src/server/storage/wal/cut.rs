@@ -26,7 +26,8 @@ impl Wal {
         let dir = &self.inner.options.dir;
         let names = self.inner.disk.list(dir).map_err(|error| Fault::io("list the log's directory", &error))?;
         let is_older = |name: &String| {
-            segment::parse_file_name(name.trim_end_matches(segment::DROPPED_SUFFIX)).is_some_and(|found| found < number)
+            let name = name.trim_end_matches(segment::DROPPED_SUFFIX).trim_end_matches(segment::DAMAGED_SUFFIX);
+            segment::parse_file_name(name).is_some_and(|found| found < number)
         };
         let older = names.into_iter().find(is_older);
         if older.is_none() {

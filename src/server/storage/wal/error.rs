@@ -1,5 +1,6 @@
 //! The errors of opening a log. Their messages tell the operator what to do.
 
+use super::index::Position;
 use super::segment::file_name;
 use crate::model::Fault;
 use std::fmt;
@@ -28,7 +29,7 @@ pub enum Missing {
 const RECOVERY_ADVICE: &str = "Nothing was changed. Don't edit or delete log files. If other members hold the data, \
      remove this member from the cluster and add it again with an empty data directory \
      under a new identity. If it is the only member, restore it from a backup, or run \
-     `tenure recover`, which discards what can't be read";
+     `tenure recover`, which gives back the writes before the damage";
 
 #[derive(Debug, Clone, Error)]
 pub enum WalError {
@@ -65,9 +66,17 @@ pub enum WalError {
     Io(#[from] Fault),
 }
 
-/// `WalError` is a released type, and has no variant for this.
-pub(super) fn missing_end_error(last_found: u32) -> WalError {
-    let detail = format!("its file {} is missing. {RECOVERY_ADVICE}", file_name(last_found + 1));
+/// `WalError` is a released type, and has no variant for this or for `damaged_end_error`.
+pub(super) fn missing_end_error(segment: u32) -> WalError {
+    Fault::corrupt("the log", format!("its file {} is missing. {RECOVERY_ADVICE}", file_name(segment))).into()
+}
+
+pub(super) fn damaged_end_error(Position { segment, offset }: Position, durable_offset: u32) -> WalError {
+    let detail = format!(
+        "its file {} is damaged at byte {offset}: it was durable up to byte {durable_offset}, so this is not a torn \
+         write. {RECOVERY_ADVICE}",
+        file_name(segment)
+    );
     Fault::corrupt("the log", detail).into()
 }
 

@@ -5,13 +5,20 @@
 
 use super::record::Checkpoint;
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 /// A position in the log files. Positions sort in write order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Position {
     pub segment: u32,
     pub offset: u32,
+}
+
+impl Position {
+    pub(super) fn new(segment: u32, offset: usize) -> Self {
+        Self { segment, offset: u32::try_from(offset).unwrap_or(u32::MAX) }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

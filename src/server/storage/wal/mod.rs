@@ -8,11 +8,13 @@
 //! - Whatever a callback has acknowledged survives any crash.
 //! - After a crash, the log reflects a prefix of the calls.
 //! - Entries have no gaps.
-//! - A torn tail is truncated, but damage to data that had been durable is an error (`recover`).
+//! - A torn tail is truncated, but damage to data that had been durable is an error (`recover`, `anchor`). The
+//!   caller can then make a new log from what is left (`remains`, `rewrite`).
 //! - The first failed write or sync ends the process.
 //!
 //! It must not know what the bytes mean, nor any clock.
 
+mod anchor;
 mod index;
 mod record;
 mod recover;
@@ -20,15 +22,21 @@ mod segment;
 mod state;
 mod writer;
 
+mod check;
 mod cut;
 mod error;
 mod open;
 mod read;
+mod remains;
+mod rewrite;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::storage_wal::*;
+pub(crate) use anchor::LogEnd;
 pub use error::{Damage, Missing, WalError};
 pub use recover::fuzz_recover;
+pub(crate) use remains::Remains;
+pub(crate) use rewrite::NewLog;
 
 use super::disk::Disk;
 use super::mutant::{Mutant, PlantedBug};
@@ -170,6 +178,7 @@ impl Recovered {
 #[derive(Debug)]
 pub(crate) struct Shared {
     state: Mutex<State>,
+    anchor: Mutex<anchor::AnchorFile>,
     /// Wakes the writer when something was queued or the log is closing.
     work_available: Condvar,
     /// Notified when the queue has shrunk or the log has failed.
@@ -235,12 +244,15 @@ impl Wal {
     /// # Errors
     /// If the log is damaged, incomplete or of another format, in which case nothing is changed, or if the disk fails.
     pub fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Self, Recovered), WalError> {
-        open::open(disk, options, open::MissingEnd::Refuse)
+        open::open(disk, options)
     }
 
-    /// Like `open`, but takes what there is if the newest files are missing. `open` goes on refusing such a log.
-    pub(crate) fn open_remainder(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Self, Recovered), WalError> {
-        open::open(disk, options, open::MissingEnd::Accept)
+    /// Records whether others have a copy of the log. The entries say so too, but they may be what is damaged.
+    pub(crate) fn set_replicated(&self, is_replicated: bool) {
+        self.enqueue_change(Box::new(drop), |state| {
+            state.set_replicated(is_replicated);
+            Ok(())
+        });
     }
 
     /// Returns whether so much is queued that `append` would wait.

@@ -1,10 +1,12 @@
 //! Opens the log: finds the segments, replays them, makes the end safe to append to, and starts the writer.
 //!
-//! Nothing is written until the whole log has been read and validated.
+//! Apart from finishing a `rewrite`, nothing is written until the whole log has been read and validated.
 
-use super::error::missing_end_error;
-use super::index::{LogIndex, Position};
+use super::anchor::{Anchor, AnchorFile};
+use super::error::{damaged_end_error, missing_end_error};
+use super::index::Position;
 use super::recover::{Replay, SegmentEnd, decode_segment_header, find_nonzero_end};
+use super::rewrite::finish_rewrite;
 use super::state::{Lifecycle, OpenSegment, State, Tail};
 use super::writer::Writer;
 use super::{Missing, Recovered, Shared, Threading, Wal, WalError, WalInner, WalOptions, WriterRunner, segment};
@@ -16,18 +18,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-/// What to do if the newest segments are missing.
-#[derive(PartialEq)]
-pub(super) enum MissingEnd {
-    Refuse,
-    Accept,
-}
-
-pub(super) fn open(
-    disk: Arc<dyn Disk>,
-    options: WalOptions,
-    missing_end: MissingEnd,
-) -> Result<(Wal, Recovered), WalError> {
+pub(super) fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Wal, Recovered), WalError> {
     let io = |what: &str, error: &io::Error| Fault::io(format!("log: {what} {}", options.dir.display()), error);
     disk.create_dir_all(&options.dir).map_err(|error| io("create", &error))?;
     // A crash could otherwise lose a new directory, and with it every segment that was synced inside it.
@@ -35,28 +26,31 @@ pub(super) fn open(
         disk.sync_dir(parent).map_err(|error| io("sync the directory of", &error))?;
     }
 
+    let anchor = Anchor::read(&*disk, &options.dir);
+    finish_rewrite(&*disk, &options.dir, anchor.as_ref()).map_err(|error| io("replace the segments in", &error))?;
     let names = disk.list(&options.dir).map_err(|error| io("list", &error))?;
     let found: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();
     let log = ReplayedLog::replay_segments(&*disk, &options, &found)?;
 
-    // A spare is created only once the segment before it has its name. So a spare further ahead shows that the newest
-    // segments are lost. The rest replays without an error, but may lack acknowledged entries and the latest vote.
-    let is_beyond_gap = |name: &str| {
-        let spare = name.strip_suffix(segment::SPARE_SUFFIX).and_then(segment::parse_file_name);
-        spare.zip(found.last()).is_some_and(|(spare, last)| spare > last.saturating_add(1))
-    };
-    if let Some(last) = found.last().filter(|_| missing_end == MissingEnd::Refuse)
-        && names.iter().any(|name| is_beyond_gap(name))
-    {
-        return Err(missing_end_error(*last));
+    // A log whose end is lost replays without an error, but may lack acknowledged entries and the latest vote.
+    let Anchor { end: durable_end, is_replicated, .. } = anchor.unwrap_or_default();
+    let last_segment = durable_end.segment.max(segment::find_last_by_spare(&names).unwrap_or(0));
+    match log.last_segment.as_ref().map(|(number, end, _)| Position { segment: *number, offset: end.offset }) {
+        Some(end) if end.segment < last_segment => return Err(missing_end_error(end.segment + 1)),
+        // This would mask the planted bugs that lose the end.
+        Some(end) if end < durable_end && options.planted_bug().is_none() => {
+            return Err(damaged_end_error(end, durable_end.offset));
+        }
+        None if is_replicated => return Err(missing_end_error(last_segment)),
+        // The caller knows whether an empty log is one that was lost.
+        _ => {}
     }
 
     let is_leftover = |name: &str| name.ends_with(segment::SPARE_SUFFIX) || name.ends_with(segment::DROPPED_SUFFIX);
-    // A spare beyond a gap stays, because it is the only evidence of the loss for the next start.
-    for name in names.iter().filter(|name| is_leftover(name) && !is_beyond_gap(name)) {
+    for name in names.iter().filter(|name| is_leftover(name)) {
         disk.remove(&options.dir.join(name)).map_err(|error| io("remove what is left of segments of", &error))?;
     }
-    log.start_wal(disk, options, &found)
+    log.start_wal(disk, options, &found, is_replicated)
 }
 
 const READ_CHUNK_BYTES: usize = 256 << 10;
@@ -138,7 +132,13 @@ impl ReplayedLog {
         Ok(read_file_prefix(&*open.file, len).map_err(|error| fault(&error))?)
     }
 
-    fn start_wal(self, disk: Arc<dyn Disk>, options: WalOptions, found: &[u32]) -> Result<(Wal, Recovered), WalError> {
+    fn start_wal(
+        self,
+        disk: Arc<dyn Disk>,
+        options: WalOptions,
+        found: &[u32],
+        is_replicated: bool,
+    ) -> Result<(Wal, Recovered), WalError> {
         let index = self.replay.index;
         let mut recovered = Recovered {
             vote: self.replay.vote.clone(),
@@ -166,8 +166,10 @@ impl ReplayedLog {
             active = Some((*number, open.file.clone()));
         }
 
-        let mut state = new_state(index, tail, &options, self.files);
+        let mut state = State::new(index, tail, &options, self.files);
         (state.vote, state.committed) = (self.replay.vote, self.replay.committed);
+        state.is_replicated = is_replicated;
+        let anchor = Anchor { end: tail.position(), vote: state.vote.clone(), is_replicated, closed_at: None };
         if active.is_none() {
             state.begin_segment();
         }
@@ -178,9 +180,11 @@ impl ReplayedLog {
 
         let shared = Arc::new(Shared {
             state: Mutex::new(state),
+            anchor: Mutex::new(AnchorFile::new(anchor, options.dir.clone())),
             work_available: Condvar::new(),
             room_available: Condvar::new(),
         });
+        shared.anchor.lock().attach(&*disk)?;
         let mut writer = Writer::new(shared.clone(), disk.clone(), options.clone(), active);
         finish_open(&mut writer, &shared, first_group)?;
 
@@ -190,26 +194,6 @@ impl ReplayedLog {
 
         let runner = start_writer(writer, options.threading)?;
         Ok((Wal { inner: Arc::new(WalInner { shared, runner, disk, options }) }, recovered))
-    }
-}
-
-fn new_state(index: LogIndex, tail: Tail, options: &WalOptions, files: BTreeMap<u32, OpenSegment>) -> State {
-    State {
-        index,
-        vote: None,
-        committed: None,
-        committed_unsaved: false,
-        tail,
-        segment_bytes: options.segment_bytes_clamped(),
-        pieces: Vec::new(),
-        queued_bytes: 0,
-        written: Position { segment: tail.segment, offset: tail.offset },
-        marked: false,
-        spare_ready: false,
-        files,
-        life: Lifecycle::Open,
-        writer_waits: false,
-        recycled: Vec::new(),
     }
 }
 
@@ -223,7 +207,7 @@ fn open_segment(
     let file = disk.open(&options.dir.join(&name)).map_err(|error| fault(&error))?;
     let head = read_file_prefix(&*file, segment::HEADER_BYTES as u64).map_err(|error| fault(&error))?;
     let (header, seed) = decode_segment_header(number, &head)?;
-    Ok((header, OpenSegment { file, seed }))
+    Ok((header, OpenSegment { file, seed, previous_end: header.previous_end }))
 }
 
 /// Makes the end of the log durable and zeroes the torn bytes after it.

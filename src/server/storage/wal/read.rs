@@ -32,6 +32,13 @@ pub(super) fn read_entries(shared: &Shared, from: u64, to: u64, max_bytes: usize
     Ok(entries)
 }
 
+pub(super) fn read_entry(open: &OpenSegment, index: u64, slot: EntryLocation) -> Result<Bytes, Fault> {
+    let run = ReadBatch { first_index: index, segment: slot.at.segment, open: open.clone(), slots: vec![slot] };
+    let mut entries = Vec::new();
+    read_batch_from_disk(&run, &mut entries)?;
+    Ok(entries.swap_remove(0).bytes)
+}
+
 /// Decides under the lock which entries to return, so that later changes cannot leave a gap in the result.
 fn plan_reads(shared: &Shared, from: u64, to: u64, max_bytes: usize) -> Result<(Vec<ReadBatch>, Vec<WalEntry>), Fault> {
     let state = shared.state.lock();

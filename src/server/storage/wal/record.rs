@@ -131,6 +131,24 @@ pub(super) fn decode_record(bytes: &[u8], seed: u32, offset: u32) -> Option<(Hea
     (crc32c(body) == header.payload_crc).then(|| (header, &body[..len]))
 }
 
+/// Finds the seed of a segment whose header is damaged: the one with which two consecutive records are valid.
+pub(super) fn find_seed(segment: &[u8]) -> Option<u32> {
+    (0..segment.len()).step_by(ALIGNMENT).find_map(|at| {
+        let head = segment.get(at..at + HEADER_BYTES).filter(|head| head.starts_with(&MAGIC.to_le_bytes()))?;
+        let (offset, (fields, crc)) = (u32::try_from(at).ok()?, head.split_last_chunk()?);
+        let seed = undo_crc(undo_crc(u32::from_le_bytes(*crc), fields), &offset.to_le_bytes());
+        let next = at + size_on_disk(decode_record(&segment[at..], seed, offset)?.1.len());
+        decode_header(segment.get(next..)?, seed, u32::try_from(next).ok()?).map(|_| seed)
+    })
+}
+
+/// The inverse of `crc32c_append`: returns the checksum before `bytes` were appended.
+fn undo_crc(crc: u32, bytes: &[u8]) -> u32 {
+    const POLYNOMIAL: u32 = 0x82F6_3B78;
+    let undo_bit = |state: u32, _| if state >> 31 == 1 { (state ^ POLYNOMIAL) << 1 | 1 } else { state << 1 };
+    !bytes.iter().rev().fold(!crc, |state, byte| (0..8).fold(state, undo_bit) ^ u32::from(*byte))
+}
+
 /// The state that each segment starts with, so that all earlier segments can be deleted once their entries are purged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Checkpoint {

@@ -53,12 +53,12 @@ pub(super) fn find_nonzero_end(bytes: &[u8], from: usize) -> usize {
     from
 }
 
-fn saturating_offset(at: usize) -> u32 {
+pub(super) fn saturating_offset(at: usize) -> u32 {
     u32::try_from(at).unwrap_or(u32::MAX)
 }
 
 /// Returns the offset of a later record that was written when the bad record at `bad` was already durable.
-fn find_later_durable_record(bytes: &[u8], seed: u32, bad: usize, end: usize) -> Option<u32> {
+pub(super) fn find_later_durable_record(bytes: &[u8], seed: u32, bad: usize, end: usize) -> Option<u32> {
     let candidates = (bad..end).step_by(record::ALIGNMENT).skip(1);
     candidates.map(|at| (saturating_offset(at), bytes.get(at..))).find_map(|(offset, rest)| {
         let header = record::decode_header(rest?, seed, offset)?;

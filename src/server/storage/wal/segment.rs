@@ -21,6 +21,9 @@ pub(super) const SPARE_SUFFIX: &str = ".spare";
 /// The suffix of a segment that is no longer part of the log, while its space is being freed.
 pub(super) const DROPPED_SUFFIX: &str = ".dropped";
 
+/// The suffix of the segments of a damaged log that a new one has replaced.
+pub(super) const DAMAGED_SUFFIX: &str = ".damaged";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Header {
     pub segment: u32,
@@ -84,6 +87,12 @@ pub(super) fn dropped_file_name(segment: u32) -> String {
 
 pub(super) fn spare_file_name(segment: u32) -> String {
     format!("{}{SPARE_SUFFIX}", file_name(segment))
+}
+
+/// Returns the last segment that a spare shows to have existed. A spare is created only once the segment before it has
+/// its name.
+pub(super) fn find_last_by_spare(names: &[String]) -> Option<u32> {
+    names.iter().filter_map(|name| parse_file_name(name.strip_suffix(SPARE_SUFFIX)?)?.checked_sub(1)).max()
 }
 
 /// Returns the segment number in a file name, or `None` if the file is not a segment.

@@ -7,7 +7,7 @@
 
 use super::index::{EntryLocation, LogIndex, Position};
 use super::record::{self, Checkpoint, Kind};
-use super::{CompletionCallback, segment};
+use super::{CompletionCallback, WalOptions, segment};
 use crate::model::Fault;
 use crate::storage::disk::DiskFile;
 use bytes::Bytes;
@@ -25,6 +25,12 @@ pub(super) struct Tail {
     pub last_crc: u32,
 }
 
+impl Tail {
+    pub(super) fn position(&self) -> Position {
+        Position { segment: self.segment, offset: self.offset }
+    }
+}
+
 /// The consecutive bytes that a group puts into one segment.
 pub(super) struct SegmentWrite {
     pub segment: u32,
@@ -32,7 +38,10 @@ pub(super) struct SegmentWrite {
     pub start: u32,
     pub bytes: Vec<u8>,
     pub entries: bool,
-    pub vote: bool,
+    /// The last vote among its records.
+    pub vote: Option<Bytes>,
+    /// Set if `Wal::set_replicated` has changed that fact.
+    pub is_replicated: Option<bool>,
     /// Segments below this number can be deleted once this piece is durable.
     pub delete_before: u32,
     pub done: Vec<CompletionCallback>,
@@ -59,6 +68,8 @@ impl std::fmt::Debug for SegmentWrite {
 pub(super) struct OpenSegment {
     pub file: Arc<dyn DiskFile>,
     pub seed: u32,
+    /// Where the records of the segment before it end.
+    pub previous_end: u32,
 }
 
 #[derive(Debug)]
@@ -83,6 +94,7 @@ pub(super) struct State {
     pub written: Position,
     /// Nothing was written since the last mark.
     pub marked: bool,
+    pub is_replicated: bool,
     pub spare_ready: bool,
     pub files: BTreeMap<u32, OpenSegment>,
     pub life: Lifecycle,
@@ -98,6 +110,27 @@ pub(super) fn len_to_u32(len: usize) -> u32 {
 }
 
 impl State {
+    pub(super) fn new(index: LogIndex, tail: Tail, options: &WalOptions, files: BTreeMap<u32, OpenSegment>) -> Self {
+        Self {
+            index,
+            vote: None,
+            committed: None,
+            committed_unsaved: false,
+            tail,
+            segment_bytes: options.segment_bytes_clamped(),
+            pieces: Vec::new(),
+            queued_bytes: 0,
+            written: tail.position(),
+            marked: false,
+            is_replicated: false,
+            spare_ready: false,
+            files,
+            life: Lifecycle::Open,
+            writer_waits: false,
+            recycled: Vec::new(),
+        }
+    }
+
     pub(super) fn build_checkpoint(&self) -> Checkpoint {
         Checkpoint {
             vote: self.vote.clone(),
@@ -123,7 +156,8 @@ impl State {
                 start: offset,
                 bytes,
                 entries: false,
-                vote: false,
+                vote: None,
+                is_replicated: None,
                 delete_before: 0,
                 done: Vec::new(),
             };
@@ -171,7 +205,6 @@ impl State {
         let header = record::Header { kind, len: len_to_u32(payload.len()), index, group, payload_crc, crc: 0 };
         let crc = record::encode_record(&mut piece.bytes, seed, offset, &header, payload);
         piece.entries |= kind == Kind::Entry;
-        piece.vote |= kind == Kind::Vote;
         let footprint = record::size_on_disk(payload.len());
         self.tail.offset += len_to_u32(footprint);
         self.tail.last_crc = crc;
@@ -192,7 +225,14 @@ impl State {
 
     pub(super) fn save_vote(&mut self, vote: Bytes) {
         self.queue_record(Kind::Vote, 0, &vote, record::payload_crc(&vote));
+        self.current_segment_write().vote = Some(vote.clone());
         self.vote = Some(vote);
+    }
+
+    pub(super) fn set_replicated(&mut self, is_replicated: bool) {
+        if std::mem::replace(&mut self.is_replicated, is_replicated) != is_replicated {
+            self.current_segment_write().is_replicated = Some(is_replicated);
+        }
     }
 
     pub(super) fn truncate(&mut self, from: u64) {

@@ -3,8 +3,9 @@
 //! The first failed write or sync is final. The writer calls the fatal handler, fails every waiting callback, and never
 //! writes or acknowledges anything again.
 
+use super::anchor::LogEnd;
 use super::state::{Lifecycle, OpenSegment, SegmentWrite};
-use super::{CompletionCallback, Fatal, Shared, WalOptions, segment};
+use super::{CompletionCallback, Fatal, Shared, Threading, WalOptions, read, segment};
 use crate::model::Fault;
 use crate::storage::disk::{Disk, DiskFile, is_disk_full};
 use crate::storage::mutant::PlantedBug;
@@ -91,6 +92,7 @@ impl Writer {
                 return;
             }
         }
+        self.anchor_end_if_closed();
     }
 
     /// Writes everything that is queued. Returns false if a write fails.
@@ -100,7 +102,25 @@ impl Writer {
                 return false;
             }
         }
+        self.anchor_end_if_closed();
         true
+    }
+
+    /// Records which entry is the last, so that the next start knows exactly what damage has cost.
+    fn anchor_end_if_closed(&self) {
+        let state = self.shared.state.lock();
+        let Lifecycle::Closing = state.life else { return };
+        let next = state.index.next_index().unwrap_or(0);
+        drop(state);
+
+        let last = read::read_entries(&self.shared, next.saturating_sub(1), next, 0).unwrap_or_default().pop();
+        let end = LogEnd::new(next, last.as_ref().map(|last| &last.bytes[..]));
+        let mut anchor = self.shared.anchor.lock();
+        if anchor.content.closed_at.replace(end).is_none()
+            && let Err(fault) = anchor.write_and_sync()
+        {
+            self.fail_log(fault, Vec::new());
+        }
     }
 
     /// Returns the next group. Returns `None` once the log is closed or has failed, or if nothing is queued and `wait`
@@ -151,7 +171,7 @@ impl Writer {
         let mut pieces = group.into_iter();
         while let Some(mut piece) = pieces.next() {
             rotated |= piece.begins_segment();
-            let result = self.write_and_sync_segment(&piece);
+            let result = self.write_piece(&piece);
             let done = std::mem::take(&mut piece.done);
             if let Err(fault) = result {
                 // There is no retry, because a second sync can succeed although the kernel has dropped the data.
@@ -185,14 +205,50 @@ impl Writer {
         true
     }
 
-    fn write_and_sync_segment(&mut self, piece: &SegmentWrite) -> Result<(), Fault> {
+    fn write_piece(&mut self, piece: &SegmentWrite) -> Result<(), Fault> {
         // Such a piece has only callbacks, and everything that was queued before them is already durable.
+        if piece.bytes.is_empty() && piece.is_replicated.is_none() {
+            return Ok(());
+        }
+        self.options.observer.started();
+        if piece.vote.is_some() || piece.is_replicated.is_some() {
+            self.sync_segment_and_anchor(piece)?;
+        } else {
+            self.write_and_sync_segment(piece)?;
+        }
+        // A mark alone acknowledges nothing, so its loss is no damage.
+        if !piece.done.is_empty() || piece.begins_segment() {
+            let mut anchor = self.shared.anchor.lock();
+            anchor.content.end = piece.end_position();
+            anchor.write()?;
+        }
+        self.options.observer.finished(piece.bytes.len());
+        Ok(())
+    }
+
+    /// Flushes both files at the same time, because an election waits for them.
+    fn sync_segment_and_anchor(&mut self, piece: &SegmentWrite) -> Result<(), Fault> {
+        let (shared, SegmentWrite { vote, is_replicated, .. }) = (self.shared.clone(), piece);
+        let sync_anchor = || {
+            let mut anchor = shared.anchor.lock();
+            anchor.content.vote = vote.clone().or(anchor.content.vote.take());
+            anchor.content.is_replicated = is_replicated.unwrap_or(anchor.content.is_replicated);
+            anchor.write_and_sync()
+        };
+        std::thread::scope(|scope| {
+            let spawn = || std::thread::Builder::new().name("wal-anchor".into()).spawn_scoped(scope, sync_anchor).ok();
+            let thread = (self.options.threading == Threading::Own).then(spawn).flatten();
+            self.write_and_sync_segment(piece)?;
+            thread.and_then(|thread| thread.join().ok()).unwrap_or_else(sync_anchor)
+        })
+    }
+
+    fn write_and_sync_segment(&mut self, piece: &SegmentWrite) -> Result<(), Fault> {
         if piece.bytes.is_empty() {
             return Ok(());
         }
         self.average_group_bytes =
             (self.average_group_bytes * (AVERAGE_GROUPS - 1) + piece.bytes.len()) / AVERAGE_GROUPS;
-        self.options.observer.started();
         if piece.begins_segment() {
             self.begin_segment(piece)?;
         } else {
@@ -209,7 +265,6 @@ impl Writer {
                 self.check_sync_result(file.sync_data(), piece.segment)?;
             }
         }
-        self.options.observer.finished(piece.bytes.len());
         Ok(())
     }
 
@@ -220,8 +275,8 @@ impl Writer {
 
     fn must_sync(&self, piece: &SegmentWrite) -> bool {
         match self.options.planted_bug() {
-            Some(PlantedBug::NoFsyncOnAppend) => piece.vote,
-            Some(PlantedBug::NoFsyncOnVote) => piece.entries || !piece.vote,
+            Some(PlantedBug::NoFsyncOnAppend) => piece.vote.is_some(),
+            Some(PlantedBug::NoFsyncOnVote) => piece.entries || piece.vote.is_none(),
             _ => true,
         }
     }
@@ -236,7 +291,10 @@ impl Writer {
     /// Writes the first piece of a new segment. The file gets its name only once its header and first records are
     /// durable, so a named segment without a valid header is damaged, not torn.
     fn begin_segment(&mut self, piece: &SegmentWrite) -> Result<(), Fault> {
-        let reserved = self.spare.take();
+        // Whatever has removed the active segment may have removed the spare too.
+        let is_gone = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
+        let reserved =
+            self.spare.take().filter(|_| !self.disk.open_read(&self.spare_path(piece.segment)).is_err_and(is_gone));
         self.written_to = 0;
         let fault = |what: &str, error: &io::Error| self.segment_io_fault(what, piece.segment, error);
         let file = match reserved {
@@ -259,7 +317,8 @@ impl Writer {
         self.written_to = written_to;
         let mut state = self.shared.state.lock();
         state.spare_ready = false;
-        state.files.insert(piece.segment, OpenSegment { file, seed: piece.seed });
+        let previous_end = state.written.offset;
+        state.files.insert(piece.segment, OpenSegment { file, seed: piece.seed, previous_end });
         Ok(())
     }
 
@@ -323,16 +382,18 @@ impl Writer {
         }
 
         self.options.observer.started();
-        for segment in dropped.keys() {
-            let path = self.options.dir.join(segment::file_name(*segment));
-            let renamed = self.disk.rename(&path, &self.options.dir.join(segment::dropped_file_name(*segment)));
-            renamed.map_err(|error| self.segment_io_fault("drop", *segment, &error))?;
+        for (segment, open) in dropped {
+            let path = self.options.dir.join(segment::file_name(segment));
+            match self.disk.rename(&path, &self.options.dir.join(segment::dropped_file_name(segment))) {
+                Ok(()) => self.dropped_segments.push((segment, open.file)),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(self.segment_io_fault("drop", segment, &error)),
+            }
         }
         // Sync the renames before truncating, so that a segment that reappears after a crash is complete.
         self.disk
             .sync_dir(&self.options.dir)
             .map_err(|error| self.segment_io_fault("sync the directory of", needed, &error))?;
-        self.dropped_segments.extend(dropped.into_iter().map(|(segment, open)| (segment, open.file)));
         self.options.observer.finished(0);
         Ok(())
     }

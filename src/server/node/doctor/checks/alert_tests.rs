@@ -74,6 +74,7 @@ fn cause_fault(all: &mut ClusterFacts, alert: &str, is_critical: bool) -> &'stat
             (raise_alarm(all, "storage-full"), "quota")
         }
         "ValuesDamaged" => (raise_alarm(all, "values-damaged"), "values-damaged"),
+        "LogDamaged" => (raise_alarm(all, "log-damaged"), "log-damaged"),
         "AutopilotBlocked" => {
             raise_alarm(all, "autopilot-blocked");
             report_mut(all, 1).status.autopilot = Some("on".to_owned());

@@ -91,6 +91,16 @@ pub(super) fn check_unrepaired_damage(examined: &ClusterFacts) -> Vec<Finding> {
     examined.member_reports().filter_map(report).collect()
 }
 
+pub(super) fn check_damaged_logs(examined: &ClusterFacts) -> Vec<Finding> {
+    let report = |(name, _): (&str, &MemberReport)| {
+        let problem = format!("{name} has lost log entries to disk damage, and waits for a leader that has them");
+        let advice =
+            "start all other members. If this lasts although they run, see \"Damaged files\" in docs/on-call.md";
+        Finding::new(Level::Now, "log-damaged", problem).with_members([name]).with_advice(advice)
+    };
+    examined.member_reports().filter(|(_, own)| own.has_alarm("log-damaged")).map(report).collect()
+}
+
 /// Returns how long ago a member's last scrub ended.
 fn find_scrub_age_ms(own: &MemberReport) -> Option<u64> {
     let ended = Some(own.metrics_after.whole_value("tenure_scrub_end_time_seconds")).filter(|ended| *ended > 0)?;
@@ -107,7 +117,7 @@ pub(super) fn check_disk_wear(examined: &ClusterFacts) -> Vec<Finding> {
             None => "Its first scrub has not ended yet".to_owned(),
         };
         let problem = format!(
-            "{name} has found damaged data on its disk {} since it started. Versions and snapshots repaired: {}. Versions \
+            "{name} has found damaged data on its disk {} since it started. Versions and files repaired: {}. Versions \
              lost: {}. {scrub}",
             format_count(incidents, "time"),
             count("tenure_damage_repaired_total"),

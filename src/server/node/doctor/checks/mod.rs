@@ -32,6 +32,7 @@ const CHECKS: &[Check] = &[
     resources::check_storage_space,
     resources::check_memory,
     resources::check_namespace_limits,
+    damage::check_damaged_logs,
     connectivity::check_links,
     connectivity::check_quorum,
     groups::check_groups,

@@ -204,8 +204,10 @@ impl Elections {
         let mut pauses = Backoff::new(options.heartbeat / 2, options.election_min);
         while self.has_given_up_on(vote).await && self.read_vote().await == Some(vote) {
             self.disable_leader_lease(vote).await;
-            let with_pre_vote = true;
-            drop(raft.trigger().elect(with_pre_vote).await);
+            if self.replica.health.get().may_lead() {
+                let with_pre_vote = true;
+                drop(raft.trigger().elect(with_pre_vote).await);
+            }
             sleep(pauses.next_pause()).await;
         }
     }
@@ -252,6 +254,9 @@ impl Elections {
         request: WireVoteRequest,
     ) -> Result<VoteResponse<Types>, TransportError> {
         let request = request.into_request(self.read_vote().await);
+        if !self.replica.health.get().may_vote_for(request.last_log_id) {
+            return Err(to_transport_error("the candidate lacks entries that this member has lost to damage"));
+        }
         {
             let mut highest = self.requested_vote.lock();
             if highest.is_none_or(|vote| vote.leader_id < request.vote.leader_id) {
@@ -282,9 +287,10 @@ impl Elections {
             self.disable_leader_lease(vote).await;
         }
 
+        let may_vote = self.replica.health.get().may_vote_for(request.last_log_id);
         let mut response = link.raft.pre_vote(request).await.map_err(to_transport_error)?;
         // The vote may have changed while the leader was dialled.
-        response.vote_granted &= wants_election && response.vote == vote;
+        response.vote_granted &= wants_election && may_vote && response.vote == vote;
         if response.vote_granted {
             *self.last_pre_vote_granted_at.lock() = Some(self.replica.clock().monotonic());
         }

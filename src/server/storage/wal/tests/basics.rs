@@ -57,8 +57,7 @@ fn many_calls_share_one_write_and_one_sync() {
         Call::Committed,
         Call::Truncate(3),
     ]);
-    let operations = driver.disk.operation_count() - before;
-    assert_eq!(operations, 2, "{:?}", driver.disk.trace());
+    assert_eq!(trace_segments(&driver.disk, usize::try_from(before).unwrap()), [Operation::Write, Operation::SyncData]);
     assert_eq!(driver.outcomes.lock().acked, 23);
 }
 
@@ -85,8 +84,8 @@ fn everything_survives_a_clean_restart() {
     driver.wal.close();
     let before = again.disk.operation_count();
     let third = close_and_reopen(&again, 2048);
-    let writes = third.disk.trace().split_off(usize::try_from(before).unwrap());
-    assert!(writes.iter().all(|(operation, _)| *operation != Operation::Write), "an end that is marked is left alone");
+    let writes = trace_segments(&third.disk, usize::try_from(before).unwrap());
+    assert!(!writes.contains(&Operation::Write), "an end that is marked is left alone");
 }
 
 #[test]
@@ -196,7 +195,8 @@ fn purge_beyond_the_end_restarts_the_log_after_that_index() {
 #[test]
 fn preallocated_segment_keeps_the_log_writable_on_a_full_disk() {
     let mut driver = open_new_driver(4096);
-    driver.disk.set_capacity(Some(2 * 4096));
+    // Two segments and the anchor.
+    driver.disk.set_capacity(Some(2 * 4096 + 512));
     assert!(driver.wal.preallocated_free_bytes() > 4096);
     driver.queue_and_write(&[Call::Append(vec![2000]), Call::Append(vec![2000]), Call::Append(vec![500])]);
     assert_eq!(driver.outcomes.lock().acked, 3, "the reserve was used");

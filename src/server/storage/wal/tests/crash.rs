@@ -124,7 +124,7 @@ fn zeros_are_written_ahead_periodically_and_are_safe_to_lose() {
     let (driver, trace) = run(u64::MAX);
     let count = |wanted| trace.iter().filter(|(operation, _)| *operation == wanted).count();
     assert_eq!(count(Operation::SyncData), APPENDS);
-    assert_eq!(count(Operation::Write), APPENDS + 2, "zeros once for each 256 KiB, the first when the segment began");
+    assert_eq!(count(Operation::Write), 2 * APPENDS + 2, "the anchor each time, and zeros once for each 256 KiB");
     for operations in 0..=driver.disk.operation_count() {
         let (driver, _) = run(operations);
         for seed in 0..6 {

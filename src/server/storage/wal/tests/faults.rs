@@ -14,13 +14,14 @@ fn count_disk_operations() -> u64 {
     disk.operation_count()
 }
 
-/// A full disk is not fatal while only the next segment's space is being reserved.
+/// A full disk is not fatal while only the next segment's space is being reserved, or the anchor is created.
 fn is_nonfatal_fault(disk: &SimDisk, operation: u64, injected: Injected) -> bool {
     let trace = disk.trace();
     let Some((kind, path)) = usize::try_from(operation).ok().and_then(|at| trace.get(at)) else { return false };
     let reserving =
         matches!(kind, Operation::Create | Operation::Allocate) && path.to_string_lossy().ends_with(SPARE_SUFFIX);
-    injected == Injected::Enospc && reserving
+    let first_segment = trace.iter().position(|(_, path)| path.to_string_lossy().ends_with(SPARE_SUFFIX));
+    injected == Injected::Enospc && (reserving || usize::try_from(operation).ok() < first_segment)
 }
 
 /// Fails one operation, then cuts the power. Nothing acknowledged may be lost, and nothing may be acknowledged after

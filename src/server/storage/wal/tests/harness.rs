@@ -3,7 +3,7 @@
 use crate::model::Fault;
 use crate::storage::disk::Disk;
 use crate::storage::mutant::Mutant;
-use crate::storage::simdisk::SimDisk;
+use crate::storage::simdisk::{Operation, SimDisk};
 use crate::storage::wal::{CompletionCallback, Fatal, Recovered, Threading, Wal, WalEntry, WalError, WalOptions};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -275,6 +275,12 @@ pub(super) fn reopen_and_check_recovered(
     assert_eq!((recovered.vote, recovered.purged), (wal.vote(), wal.purged()));
     wal.close_without_flushing();
     Ok(())
+}
+
+/// Returns the operations after the first `skipped`, without those on the anchor.
+pub(super) fn trace_segments(disk: &SimDisk, skipped: usize) -> Vec<Operation> {
+    let trace = disk.trace().into_iter().skip(skipped);
+    trace.filter(|(_, path)| !path.ends_with("ANCHOR")).map(|(operation, _)| operation).collect()
 }
 
 pub(super) fn segment_files(disk: &SimDisk) -> Vec<String> {

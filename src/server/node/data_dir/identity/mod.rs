@@ -1,21 +1,29 @@
 //! The data directory's IDENTITY file, and the lock that keeps out a second process.
 //!
-//! The identity is stored twice, in the data root and next to the log, and both copies are fsynced. A member that is
-//! missing one has lost part of its disk and refuses to start: a voter that comes back under its old name without its
-//! log can elect a leader that lacks acknowledged writes.
+//! The identity is stored twice, in the data root and next to the log. Each copy has its checksum in a file beside it,
+//! because earlier releases refuse a new field. A damaged or missing copy is written again if its checksum shows that it
+//! was the same as the other. Otherwise the member has lost part of its disk, or has parts of two, and refuses to start:
+//! a voter that comes back under its old name without its log can elect a leader that lacks acknowledged writes.
 
-use super::permissions;
+use super::permissions::{self, IDENTITY_SUM_FILE};
 use crate::env::Entropy;
+use crate::storage::disk::{Disk, read_fully};
+use crate::storage::realdisk::RealDisk;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use thiserror::Error;
 
 const FILE: &str = "IDENTITY";
 const NEW_FILE: &str = "IDENTITY.tmp";
 const FORMAT: u32 = 1;
+const SMALL_FILE_BYTES_MAX: usize = 16 << 10;
+
+/// Held while identity files are written or compared, because the scrub also visits replicas that are being created.
+static WRITING: parking_lot::ReentrantMutex<()> = parking_lot::ReentrantMutex::new(());
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -67,7 +75,7 @@ pub enum IdentityError {
     )]
     Differ(PathBuf, PathBuf),
     #[error(
-        "{0} is damaged: {1}\nhint: restore the whole data directory, or start from a backup with `tenure snapshot restore`"
+        "{0} is damaged: {1}\nhint: `tenure recover` brings the data back. If other members hold it too, replace this member instead"
     )]
     Damaged(PathBuf, String),
     #[error(
@@ -87,7 +95,9 @@ fn io_error(context: String) -> impl FnOnce(io::Error) -> IdentityError {
 #[derive(Debug)]
 pub struct DataDir {
     pub root: PathBuf,
-    _lock: File,
+    lock: File,
+    /// What was last loaded or saved.
+    identity: Mutex<Option<Identity>>,
 }
 
 impl DataDir {
@@ -107,7 +117,7 @@ impl DataDir {
         match lock.try_lock() {
             Ok(()) => {
                 permissions::restrict_permissions(root);
-                Ok(Self { root: root.to_path_buf(), _lock: lock })
+                Ok(Self { root: root.to_path_buf(), lock, identity: Mutex::default() })
             }
             Err(std::fs::TryLockError::WouldBlock) => Err(IdentityError::InUse(root.to_path_buf())),
             Err(std::fs::TryLockError::Error(error)) => Err(io_error(format!("lock {}", path.display()))(error)),
@@ -150,6 +160,33 @@ impl DataDir {
 
     /// Reads the identity. Returns `None` if the directory has never been used.
     pub(super) fn load_identity(&self) -> Result<Option<Identity>, IdentityError> {
+        let _writing = WRITING.lock();
+        let identity = match self.compare_copies() {
+            Err(_) if mend_from_other_copy(&self.root)? => self.compare_copies()?,
+            compared => compared?,
+        };
+        // An earlier release writes no checksums. A start can do without them, as on a full disk.
+        if let Some(Err(error)) = identity.as_ref().map(|identity| write_checksums(&self.root, identity)) {
+            tracing::warn!(%error, "failed to write the identity's checksum");
+        }
+        self.identity.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&identity);
+        Ok(identity)
+    }
+
+    /// Writes the files again unless they have what was last loaded or saved. Returns whether it has.
+    pub(super) fn mend_identity(&self) -> Result<bool, IdentityError> {
+        let _writing = WRITING.lock();
+        let identity = self.identity.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        identity.map_or(Ok(false), |identity| mend_copies(&self.root, &identity))
+    }
+
+    /// Whether `root` is still the directory that was locked, and not another that has taken its place.
+    pub(super) fn is_still_at_its_path(&self) -> bool {
+        let [locked, named] = [self.lock.metadata(), self.root.join("LOCK").metadata()];
+        locked.is_ok_and(|locked| named.is_ok_and(|named| (locked.dev(), locked.ino()) == (named.dev(), named.ino())))
+    }
+
+    fn compare_copies(&self) -> Result<Option<Identity>, IdentityError> {
         let (root_path, wal_path) = (self.root.join(FILE), self.wal().join(FILE));
         match (read_identity(&root_path)?, read_identity(&wal_path)?) {
             // A crash came between the two renames of `save`.
@@ -176,10 +213,9 @@ impl DataDir {
 
     /// Writes both copies durably. If a crash comes after the log's is replaced, the next start replaces the other.
     pub fn save(&self, identity: &Identity) -> Result<(), IdentityError> {
-        stage_identity(&self.root, identity)?;
-        stage_identity(&self.wal(), identity)?;
-        publish_identity(&self.wal())?;
-        publish_identity(&self.root)
+        let _writing = WRITING.lock();
+        *self.identity.lock().unwrap_or_else(PoisonError::into_inner) = Some(identity.clone());
+        write_copies(&self.root, identity)
     }
 
     fn is_being_saved(&self, identity: &Identity) -> bool {
@@ -192,7 +228,7 @@ impl DataDir {
             let clear = || {
                 for entry in std::fs::read_dir(&dir)? {
                     let entry = entry?;
-                    if entry.file_type()?.is_file() && entry.file_name() != FILE {
+                    if entry.file_type()?.is_file() && !entry.file_name().to_string_lossy().starts_with(FILE) {
                         std::fs::remove_file(entry.path())?;
                     }
                 }
@@ -220,19 +256,107 @@ impl DataDir {
 
 /// Whether the member in this directory has joined a cluster.
 pub(in crate::node) fn has_joined(root: &Path) -> bool {
-    read_identity(&root.join(FILE)).is_ok_and(|identity| identity.is_some_and(|identity| identity.bootstrapped))
+    find_best_copy(root).is_some_and(|identity| identity.bootstrapped)
 }
 
 /// Whether a store was created in this directory, even if one copy of its identity is lost.
-pub(super) fn exists_in(root: &Path) -> bool {
+pub(in crate::node) fn exists_in(root: &Path) -> bool {
     root.join(FILE).exists() || root.join("wal").join(FILE).exists()
 }
 
 /// Whether a directory has a readable copy of its identity, and none that names another cluster.
 pub(super) fn belongs_to_cluster(root: &Path, cluster_id: u64) -> bool {
-    let paths = [root.join(FILE), root.join("wal").join(FILE)];
-    let copies: Vec<_> = paths.iter().filter_map(|path| read_identity(path).ok()?).collect();
+    let copies = list_readable_copies(root);
     !copies.is_empty() && copies.iter().all(|identity| identity.cluster_id == cluster_id)
+}
+
+fn list_copy_dirs(root: &Path) -> [PathBuf; 2] {
+    [root.join("wal"), root.to_owned()]
+}
+
+fn read_copy(dir: &Path) -> Option<Identity> {
+    read_identity(&dir.join(FILE)).ok()?
+}
+
+fn list_readable_copies(root: &Path) -> Vec<Identity> {
+    list_copy_dirs(root).iter().filter_map(|dir| read_copy(dir)).collect()
+}
+
+fn format_checksum(identity: &Identity) -> String {
+    format!("{:08x}\n", crc32c::crc32c(&serde_json::to_vec(identity).unwrap_or_default()))
+}
+
+fn has_checksum_of(dir: &Path, identity: &Identity) -> bool {
+    read_uncached(&dir.join(IDENTITY_SUM_FILE)).is_ok_and(|text| text == Some(format_checksum(identity)))
+}
+
+/// Returns the identity that both directories show, each by its copy or by its checksum.
+fn find_checked_copy(root: &Path) -> Option<Identity> {
+    let shows =
+        |dir: &Path, identity: &Identity| has_checksum_of(dir, identity) || read_copy(dir).as_ref() == Some(identity);
+    list_readable_copies(root).into_iter().find(|identity| list_copy_dirs(root).iter().all(|dir| shows(dir, identity)))
+}
+
+/// Returns the copy that is most likely right, and changes nothing.
+fn find_best_copy(root: &Path) -> Option<Identity> {
+    find_checked_copy(root).or_else(|| list_readable_copies(root).into_iter().next())
+}
+
+/// Returns the cluster that the directory belongs to, if a copy can be read. It changes nothing.
+pub(in crate::node) fn read_cluster_id(root: &Path) -> Result<Option<u64>, IdentityError> {
+    match &list_readable_copies(root)[..] {
+        // Damage that leaves a copy readable does not change two numbers.
+        [wal, own] if wal.node_id != own.node_id && wal.incarnation != own.incarnation => {
+            Err(IdentityError::Differ(root.join(FILE), root.join("wal").join(FILE)))
+        }
+        _ => Ok(find_best_copy(root).map(|identity| identity.cluster_id)),
+    }
+}
+
+/// Returns whether a file was damaged, and could be written again.
+pub(super) fn mend_from_other_copy(root: &Path) -> Result<bool, IdentityError> {
+    let _writing = WRITING.lock();
+    find_checked_copy(root).map_or(Ok(false), |identity| mend_copies(root, &identity))
+}
+
+fn mend_copies(root: &Path, identity: &Identity) -> Result<bool, IdentityError> {
+    let is_intact = |dir: &PathBuf| read_copy(dir).as_ref() == Some(identity) && has_checksum_of(dir, identity);
+    let Some(dir) = list_copy_dirs(root).into_iter().find(|dir| !is_intact(dir)) else { return Ok(false) };
+    tracing::error!(path = %dir.join(FILE).display(), "found a copy of the identity damaged, and writes it again");
+    write_copies(root, identity).map(|()| true)
+}
+
+fn write_copies(root: &Path, identity: &Identity) -> Result<(), IdentityError> {
+    let dirs = list_copy_dirs(root);
+    dirs.iter().try_for_each(|dir| stage_identity(dir, identity))?;
+    dirs.iter().try_for_each(|dir| publish_identity(dir))?;
+    write_checksums(root, identity)
+}
+
+/// Nothing is flushed, because a checksum matters only once a copy is damaged, and each start writes a lost one again.
+fn write_checksums(root: &Path, identity: &Identity) -> Result<(), IdentityError> {
+    for dir in list_copy_dirs(root).iter().filter(|dir| !has_checksum_of(dir, identity)) {
+        let path = dir.join(IDENTITY_SUM_FILE);
+        let written = create_private(&path).and_then(|mut file| file.write_all(format_checksum(identity).as_bytes()));
+        written.map_err(io_error(format!("write {}", path.display())))?;
+    }
+    Ok(())
+}
+
+fn create_private(path: &Path) -> io::Result<File> {
+    OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(path)
+}
+
+/// Reads a small text file past the page cache. Returns `None` if it does not exist.
+pub(super) fn read_uncached(path: &Path) -> io::Result<Option<String>> {
+    let file = match RealDisk.open_read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        file => file?,
+    };
+    let mut bytes = vec![0; SMALL_FILE_BYTES_MAX];
+    file.evict_from_cache(0, bytes.len() as u64);
+    let filled = read_fully(&*file, &mut bytes, 0)?;
+    Ok(Some(String::from_utf8_lossy(&bytes[..filled]).into_owned()))
 }
 
 /// Creates a directory and its missing parents, so that they survive a power cut.
@@ -255,10 +379,8 @@ fn sync_dir(dir: &Path) -> io::Result<()> {
 }
 
 fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
-    let text = match std::fs::read_to_string(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(io_error(format!("read {}", path.display()))(error)),
+    let Some(text) = read_uncached(path).map_err(io_error(format!("read {}", path.display())))? else {
+        return Ok(None);
     };
     let identity: Identity =
         serde_json::from_str(&text).map_err(|error| IdentityError::Damaged(path.to_path_buf(), error.to_string()))?;
@@ -275,7 +397,7 @@ fn stage_identity(dir: &Path, identity: &Identity) -> Result<(), IdentityError> 
     let text =
         serde_json::to_string(identity).map_err(|error| IdentityError::Damaged(path.clone(), error.to_string()))?;
     let written = (|| {
-        let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&path)?;
+        let mut file = create_private(&path)?;
         file.write_all(text.as_bytes())?;
         file.write_all(b"\n")?;
         file.sync_all()?;
@@ -291,89 +413,4 @@ fn publish_identity(dir: &Path) -> Result<(), IdentityError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::env::SeededEntropy;
-
-    #[test]
-    fn restore_is_unfinished_until_it_has_saved_the_identity() {
-        let (temp, (_other, _, identity)) = (tempfile::tempdir().unwrap(), open_temp_data_dir());
-        let dir = DataDir::open(temp.path()).unwrap();
-        assert!(!dir.has_unfinished_restore());
-        std::fs::create_dir(dir.restore_scratch()).unwrap();
-        assert!(dir.has_unfinished_restore());
-        dir.save(&identity).unwrap();
-        assert!(!dir.has_unfinished_restore());
-    }
-
-    fn open_temp_data_dir() -> (tempfile::TempDir, DataDir, Identity) {
-        let temp = tempfile::tempdir().unwrap();
-        let dir = DataDir::open(temp.path()).unwrap();
-        let identity = dir.load_or_create_identity(&SeededEntropy::new(1)).unwrap();
-        (temp, dir, identity)
-    }
-
-    #[test]
-    fn identity_is_created_only_once() {
-        let (_temp, dir, first) = open_temp_data_dir();
-        assert_eq!(dir.load_or_create_identity(&SeededEntropy::new(2)).unwrap(), first);
-    }
-
-    #[test]
-    fn second_lock_on_the_data_dir_is_rejected() {
-        let (temp, _dir, _) = open_temp_data_dir();
-        assert!(matches!(DataDir::open(temp.path()), Err(IdentityError::InUse(_))));
-    }
-
-    #[test]
-    fn missing_identity_copy_is_rejected_once_bootstrapped() {
-        for lost in ["IDENTITY", "wal/IDENTITY"] {
-            let (temp, dir, identity) = open_temp_data_dir();
-            dir.save(&Identity { bootstrapped: true, ..identity }).unwrap();
-            std::fs::remove_file(temp.path().join(lost)).unwrap();
-            let refused = dir.load_or_create_identity(&SeededEntropy::new(2));
-            assert!(matches!(refused, Err(IdentityError::HalfMissing { .. })), "{lost}: {refused:?}");
-        }
-    }
-
-    #[test]
-    fn interrupted_identity_creation_is_completed() {
-        let (temp, dir, identity) = open_temp_data_dir();
-        std::fs::remove_file(temp.path().join("IDENTITY")).unwrap();
-        assert_eq!(dir.load_or_create_identity(&SeededEntropy::new(2)).unwrap(), identity);
-        assert!(temp.path().join("IDENTITY").exists());
-    }
-
-    #[test]
-    fn crash_after_any_step_of_a_save_leaves_the_old_or_the_new_identity() {
-        for steps in 1..=3 {
-            let (_temp, dir, old) = open_temp_data_dir();
-            let new = old.clone().into_founder(&SeededEntropy::new(3));
-            std::fs::write(dir.wal().join("1.wal"), "x").unwrap();
-            stage_identity(&dir.root, &new).unwrap();
-            if steps >= 2 {
-                stage_identity(&dir.wal(), &new).unwrap();
-            }
-            if steps >= 3 {
-                publish_identity(&dir.wal()).unwrap();
-            }
-            let expected = Some(if steps >= 3 { new } else { old });
-            assert_eq!(dir.load_identity().unwrap(), expected, "after {steps} steps");
-            assert_eq!(read_identity(&dir.root.join(FILE)).unwrap(), expected, "after {steps} steps");
-        }
-    }
-
-    #[test]
-    fn damaged_mismatched_or_missing_identity_is_rejected() {
-        let (temp, dir, identity) = open_temp_data_dir();
-        std::fs::write(temp.path().join("wal/IDENTITY"), "{}").unwrap();
-        assert!(matches!(dir.load_or_create_identity(&SeededEntropy::new(2)), Err(IdentityError::Damaged(..))));
-        stage_identity(&dir.wal(), &Identity { incarnation: identity.incarnation + 1, ..identity }).unwrap();
-        publish_identity(&dir.wal()).unwrap();
-        assert!(matches!(dir.load_or_create_identity(&SeededEntropy::new(2)), Err(IdentityError::Differ(..))));
-        std::fs::remove_file(temp.path().join("IDENTITY")).unwrap();
-        std::fs::remove_file(temp.path().join("wal/IDENTITY")).unwrap();
-        std::fs::write(temp.path().join("wal/1.seg"), "x").unwrap();
-        assert!(matches!(dir.load_or_create_identity(&SeededEntropy::new(2)), Err(IdentityError::Unnamed(_))));
-    }
-}
+mod tests;

@@ -1,0 +1,33 @@
+//! Writes the identity files and the member's key again if they are damaged while the member runs. It must not know
+//! when the scrub runs.
+
+use super::identity::{self, DataDir};
+use super::member_key;
+use super::permissions::GROUPS_DIR;
+use crate::model::group::GroupId;
+use crate::net::tls::MemberKey;
+use crate::raft::MendFiles;
+use std::fmt::Display;
+use std::sync::{Arc, Weak};
+
+#[derive(Debug)]
+pub(in crate::node) struct IdentityFiles {
+    /// Weak, so that the directory's lock goes with the member.
+    pub(in crate::node) data: Weak<DataDir>,
+    pub(in crate::node) key: Arc<MemberKey>,
+}
+
+impl MendFiles for IdentityFiles {
+    fn mend(&self) -> u64 {
+        let Some(data) = self.data.upgrade().filter(|data| data.is_still_at_its_path()) else { return 0 };
+        let groups = std::fs::read_dir(data.root.join(GROUPS_DIR)).into_iter().flatten().flatten();
+        let replicas = groups.filter(|dir| dir.file_name().to_string_lossy().parse::<GroupId>().is_ok());
+        count(data.mend_identity())
+            + count(member_key::store_key(&data.root, &self.key))
+            + replicas.map(|dir| count(identity::mend_from_other_copy(&dir.path()))).sum::<u64>()
+    }
+}
+
+fn count(was_mended: Result<bool, impl Display>) -> u64 {
+    was_mended.inspect_err(|error| tracing::error!(%error, "failed to mend a damaged file")).is_ok_and(|was| was).into()
+}

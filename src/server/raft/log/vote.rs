@@ -1,0 +1,30 @@
+//! The vote as it is stored. It carries the limit on further votes, so that both have the same two copies.
+
+use crate::model::codec::Since;
+use crate::model::{Fault, LogPosition, codec};
+use crate::raft::protocol::types::Vote;
+use crate::raft::protocol::wire;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct StoredVote {
+    #[serde(with = "wire")]
+    pub(crate) vote: Vote,
+    /// Set while damage has cost the log entries: no entry that this member acknowledged comes after this position.
+    ///
+    /// It is set at any feature level. An earlier release then refuses the log, which is right, because it would vote as
+    /// though it had never had those entries.
+    #[serde(with = "Since::<7>")]
+    pub(crate) lost_up_to: Option<LogPosition>,
+}
+
+impl StoredVote {
+    pub(crate) fn decode(bytes: Option<&Bytes>) -> Result<Option<Self>, Fault> {
+        bytes.map(|bytes| codec::decode("vote", bytes)).transpose()
+    }
+
+    pub(crate) fn encode(&self) -> Result<Bytes, Fault> {
+        codec::encode(self).map(Bytes::from)
+    }
+}
