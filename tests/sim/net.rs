@@ -191,11 +191,15 @@ impl Net {
                     continue;
                 }
                 wires.delivered_count += 1;
-                (!stale).then_some(parcel)
+                if stale {
+                    // The reset travels back like data, so it does not overtake what the dead process has sent.
+                    let at = wires.pick_arrival_us(parcel.to, parcel.from);
+                    wires.drop_at(at, parcel.action);
+                    continue;
+                }
+                parcel
             };
-            if let Some(parcel) = parcel {
-                (parcel.action)();
-            }
+            (parcel.action)();
         }
     }
 
@@ -206,10 +210,7 @@ impl Net {
         let life = wires.members.get(&to).map(|home| home.generation);
         let at = wires.pick_arrival_us(from, to).max(after);
         if to != CLIENTS && life.is_none() {
-            // The sender cannot learn of the reset sooner than of what the dead process has sent last.
-            let reset =
-                Message { from: CLIENTS, to: CLIENTS, generation: None, action: Box::new(move || drop(action)) };
-            wires.enqueue(at, reset);
+            wires.drop_at(at, Box::new(action));
             return at;
         }
         let parcel = Message { from, to, generation: life, action: Box::new(action) };
@@ -304,7 +305,11 @@ impl NetState {
     /// Drops a parcel. Its connection hangs for a while and is then reset.
     fn drop_and_reset_later(&mut self, parcel: Message) {
         let reset_us = self.now_us + self.rng.between(1_000, 1_500_000);
-        let Message { action, .. } = parcel;
+        self.drop_at(reset_us, parcel.action);
+    }
+
+    /// Dropping an action is how its sender learns that the connection is gone.
+    fn drop_at(&mut self, reset_us: u64, action: Action) {
         self.enqueue(
             reset_us,
             Message { from: CLIENTS, to: CLIENTS, generation: None, action: Box::new(move || drop(action)) },
