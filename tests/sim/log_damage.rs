@@ -16,7 +16,7 @@ use tenure::storage::simdisk::{SimDisk, Survivors};
 use tenure::storage::wal::{Threading, Wal, WalOptions};
 
 const DIR: &str = "/data/wal";
-const ANCHOR: &str = "/data/wal/ANCHOR";
+const ANCHOR: &str = "/data/wal/ANCHOR.spare";
 const BLOCK_BYTES: usize = 4096;
 const SETUP_TIMEOUT_US: u64 = 30_000_000;
 /// Damage on a running member waits for the next scrub.
@@ -33,7 +33,7 @@ struct Damager {
 fn is_log_intact(disk: &SimDisk) -> bool {
     let options =
         WalOptions { threading: Threading::Pumped, segment_bytes: 0, ..WalOptions::new(DIR, Arc::new(|_| {})) };
-    Wal::open(Arc::new(disk.fork()), options).is_ok()
+    Wal::open(Arc::new(disk.fork()), options).is_ok_and(|(_, log)| log.torn_bytes == 0)
 }
 
 fn pass_time(world: &mut World, duration_us: u64) {

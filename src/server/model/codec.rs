@@ -21,7 +21,8 @@ thread_local! {
 }
 
 /// Marks a field that was added at a feature level: `#[serde(with = "Since::<5>")]`. Earlier versions lack the field, and
-/// it reads as its default. It must keep that value until the cluster has reached the level.
+/// it reads as its default. It must keep that value until the cluster has reached the level, unless earlier
+/// releases are meant to refuse the value.
 pub(crate) struct Since<const LEVEL: u8>;
 
 impl<const LEVEL: u8> Since<LEVEL> {

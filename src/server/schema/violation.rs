@@ -59,9 +59,11 @@ impl Violations {
         self.push(|| Violation { key: to_text(key), path: String::new(), reason, scope: to_text(&scope.0) });
     }
 
+    /// Keeps all if some are omitted, because those may concern the keys.
     pub(crate) fn retain_keys(&mut self, keys: &[&Bytes]) {
-        self.listed.retain(|violation| keys.iter().any(|key| String::from_utf8_lossy(key) == violation.key));
-        self.omitted = 0;
+        if self.omitted == 0 {
+            self.listed.retain(|violation| keys.iter().any(|key| String::from_utf8_lossy(key) == violation.key));
+        }
     }
 
     pub(crate) fn append(&mut self, other: Self) {

@@ -33,7 +33,7 @@ fn erase(cluster: &Cluster, member: usize, more: &[&str]) -> CommandOutput {
     run(cluster, member, &[&["compact", "--erase"], more].concat())
 }
 
-async fn connect(cluster: &Cluster, member: usize) -> Api {
+pub(super) async fn connect(cluster: &Cluster, member: usize) -> Api {
     let api = Api::new(&cluster.client_address(member));
     eventually("feature level 5", TIMEOUT, async || api.get("/v1/status").await["feature_level"].as_u64() >= Some(5))
         .await;

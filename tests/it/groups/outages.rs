@@ -177,7 +177,7 @@ async fn later_member_restarts_with_the_founders_settings_and_relays_probes_with
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn founder_gets_back_the_logs_of_all_its_groups_under_the_same_ids() {
     let mut cluster = Cluster::start(3, &[]).await;
-    let [founder, other] = [super::connect(&cluster, 0).await, super::connect(&cluster, 1).await];
+    let [founder, other] = [super::erasure::connect(&cluster, 0).await, super::erasure::connect(&cluster, 1).await];
     create_namespace(&founder, "team", Some(add_group(&founder, &["n1", "n2", "n3"]).await)).await;
     let paths = ["/v1/kv/k?ns=default", "/v1/kv/k?ns=team"];
     for path in paths {

@@ -13,7 +13,8 @@ pub(super) fn warn_about_lost_values(source: &Source) {
     for (namespace, revision) in list_cuts_at_damage(source) {
         print_warning(&format!(
             "the log is damaged, so the namespace {namespace} was recovered only up to revision {revision}. Any later \
-             write is missing: another member or a backup may have more"
+             write is missing, and so is any later change to users or authentication. Another member or a backup may \
+             have more"
         ));
     }
     for (namespace, key) in list_lost_keys(source) {

@@ -33,7 +33,10 @@ pub(in crate::node) fn load_or_generate_key(data_dir: &Path) -> Result<Arc<Membe
             }
             Ok(key)
         }
-        (Err(error), _) | (_, Err(error)) => Err(error),
+        (Err(error), _) | (_, Err(error)) => {
+            let hint = "replace this member with `tenure member replace`. If it is the only one, run `tenure recover`";
+            return Err(setting_error(format!("{error}, and there is no intact copy\nhint: {hint}")));
+        }
         (Ok(None), Ok(None)) => MemberKey::generate_pem()
             .and_then(|text| MemberKey::from_pem(&text))
             .and_then(|key| store_key(data_dir, &key).map(|_| key)),
@@ -47,13 +50,14 @@ fn read_key(path: &Path) -> Result<Option<MemberKey>, TlsError> {
     text.map(|text| MemberKey::from_pem(&text).map_err(|error| TlsError::for_file(path, error))).transpose()
 }
 
-/// Writes the copies that do not hold this key. Returns whether there were any.
+/// Writes the copies that are missing or damaged. Returns whether there were any.
 pub(super) fn store_key(data_dir: &Path, key: &MemberKey) -> Result<bool, TlsError> {
     let mut has_written = false;
     for path in [KEY_FILE, KEY_COPY_FILE].map(|name| data_dir.join(name)) {
         match read_key(&path) {
-            Ok(Some(stored)) if stored.hash() == key.hash() => continue,
-            Ok(_) => {}
+            // If it is another key, somebody has replaced one file, and this may be the last copy of the right one.
+            Ok(Some(_)) => continue,
+            Ok(None) => {}
             Err(error) => tracing::error!(%error, "found a copy of this member's key damaged, and writes it again"),
         }
         write_private_file(&path, key.to_pem())?;
@@ -119,7 +123,7 @@ pub(in crate::node) async fn register_member_key(consensus: Consensus, id: Membe
                 return;
             }
             if known.key_hash().is_some() && members.len() > 1 {
-                let hint = "put its peer.key back, or remove the member and add it again with an empty data directory";
+                let hint = "put its peer.key back (see peer.key.copy), or remove the member and add it again with an empty data directory";
                 tracing::error!("this member is registered with a different TLS key, so its peers reject it: {hint}");
                 return;
             }

@@ -87,7 +87,10 @@ impl ReplicaDirs {
         }
         let why = match dir.load_identity() {
             Ok(Some(identity)) if identity == self.build_identity(identity.node_id) => {
-                let parts = self.open_files(&dir, identity.node_id)?;
+                let parts = match self.open_files(&dir, identity.node_id) {
+                    Err(NodeError::Log(_)) if has_no_segments(&dir) => return self.set_aside(path, "it has no log"),
+                    parts => parts?,
+                };
                 if has_had_entries(&parts.recovered) {
                     return Ok(Some(parts));
                 }
@@ -101,6 +104,10 @@ impl ReplicaDirs {
             Err(error @ IdentityError::Io { .. }) => return Err(error.into()),
             Err(error) => error.to_string().lines().next().unwrap_or_default().to_owned(),
         };
+        self.set_aside(path, &why)
+    }
+
+    fn set_aside(&self, path: &Path, why: &str) -> Result<Option<ReplicaParts>, NodeError> {
         let kept = path.with_extension(format!("lost.{}", self.clock.wall_ms() / 1_000));
         rename_durably(path, &kept)?;
         tracing::warn!(kept = %kept.display(), "moved a replica's directory aside and will rejoin its group: {why}");
@@ -159,6 +166,11 @@ impl ReplicaStore for ReplicaDirs {
         let path = self.path_of(group);
         discard(&path).map_err(|error| to_fault(&path, &error))
     }
+}
+
+fn has_no_segments(dir: &DataDir) -> bool {
+    fs::read_dir(dir.wal())
+        .is_ok_and(|files| files.flatten().all(|file| file.path().extension() != Some("wal".as_ref())))
 }
 
 fn to_fault(path: &Path, error: &dyn std::fmt::Display) -> Fault {

@@ -23,6 +23,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The log is replayed from a copy, whose segments need little spare room.
 const COPY_SEGMENT_BYTES: u64 = 8 << 20;
+const UNKNOWN_CLUSTER: u64 = 0;
 
 #[derive(Debug, Clone)]
 pub struct RecoverReport {
@@ -64,7 +65,7 @@ pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, 
     for group in table.groups.keys().filter(|group| group_dir(from, **group).exists()) {
         match load_replica(&group_dir(from, *group), *group, &target.scratch_dir().join(format!("group-{group}"))) {
             Ok((other, Source { cluster_id, uncertain_writes, cut_at_damage, .. }))
-                if cluster_id == source.cluster_id =>
+                if [cluster_id, UNKNOWN_CLUSTER].contains(&source.cluster_id) =>
             {
                 source.cut_at_damage.extend(cut_at_damage);
                 source.uncertain_writes.extend(uncertain_writes);
@@ -136,7 +137,7 @@ fn rebuild_state(
 ) -> Result<(Machines, Source), Fault> {
     let snapshots = SnapshotStore::open(Arc::new(RealDisk), old.snapshot())?;
     let in_snapshot = snapshots.newest_loadable()?.snapshot.map(|(summary, _)| summary.meta.cluster_id);
-    let cluster_id = in_snapshot.or(cluster_id).unwrap_or(0);
+    let cluster_id = in_snapshot.or(cluster_id).unwrap_or(UNKNOWN_CLUSTER);
 
     // Every fault is also returned to the caller.
     let copy =

@@ -19,7 +19,8 @@ use std::time::Duration;
 
 const REMINDER_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Waits for the entries that damage has cost, and then keeps the log informed whether it could get them back again.
+/// Waits for the entries that damage has cost, if any. From then on it records beside the log whether there are other
+/// voters, which decides whether a start may give up damaged entries.
 pub(super) async fn run(repairs: Arc<Repairs>) {
     let Repairs { replica, roster, wal, .. } = &*repairs;
     if let Some(lost_up_to) = replica.health.get().lost_up_to() {

@@ -29,7 +29,7 @@ pub(crate) fn open_log(
     let error = match Wal::open(disk.clone(), options.clone()) {
         // Records that contradict each other although their checksums fit are not the disk's fault.
         Err(error) if !matches!(error, WalError::Gap { .. } | WalError::Inconsistent { .. }) => error,
-        opened => return opened,
+        opened => return keep_newer_vote(opened?),
     };
     let remains = Remains::read(&*disk, &options.dir)?;
     let is_damage = remains.has_read_errors || !matches!(error, WalError::Io(Fault::Io { .. }));
@@ -51,9 +51,22 @@ pub(crate) fn open_log(
 
     let vote = stored.as_ref().map(StoredVote::encode).transpose()?;
     remains.rewrite(&*disk, &options, NewLog { vote, ..kept.log })?;
-    let outcome = if kept.lost_up_to.is_some() { "the other members have the rest" } else { "no write is lost" };
+    let outcome = if kept.lost_up_to.is_some() { "the rest must come from a leader" } else { "no write is lost" };
     tracing::error!(dir = %options.dir.display(), "found a damaged log, and kept what can be read: {outcome}");
     Wal::open(disk, options)
+}
+
+/// After a power cut, damage to the last vote can pass for a torn write. Its second copy is always flushed.
+fn keep_newer_vote((wal, mut recovered): (Wal, Recovered)) -> Result<(Wal, Recovered), WalError> {
+    let anchored = wal.anchored_vote();
+    let leader_of = |vote: &Option<Bytes>| StoredVote::decode(vote.as_ref()).map(|found| Some(found?.vote.leader_id));
+    if anchored != recovered.vote {
+        if leader_of(&anchored)? > leader_of(&recovered.vote)? {
+            recovered.vote = anchored;
+        }
+        recovered.vote.iter().for_each(|vote| wal.save_vote(vote.clone(), Box::new(drop)));
+    }
+    Ok((wal, recovered))
 }
 
 /// Copies what can be used of the log in `from` to a new one, and does not change the original. Returns whether damage

@@ -33,8 +33,6 @@ pub(crate) struct LogStore {
     state: Arc<Mutex<State>>,
     /// The last entry that was in the log at startup.
     last_at_startup: Option<LogId>,
-    /// `StoredVote::lost_up_to` at startup.
-    lost_at_startup: Option<LogId>,
 }
 
 #[derive(Debug, Default)]
@@ -42,6 +40,8 @@ struct State {
     vote: Option<Vote>,
     /// The last vote that was passed to the log, durable or not.
     stored_vote: Option<StoredVote>,
+    /// How far the log may have gone before damage cut it short.
+    lost_at_startup: Option<LogId>,
     committed: Option<LogId>,
     purged: Option<LogId>,
     last: Option<LogId>,
@@ -70,17 +70,19 @@ impl LogStore {
         }
 
         let flushed = Arc::new(FlushTracker::new(next_index(last)));
-        let state = Arc::new(Mutex::new(State { vote, stored_vote, committed, purged, last }));
         let lost_at_startup = stored_vote.and_then(|stored| stored.lost_up_to).map(to_log_id);
-        Ok(Self { wal, flush_tracker: flushed, state, last_at_startup: last, lost_at_startup })
+        let state = Arc::new(Mutex::new(State { vote, stored_vote, lost_at_startup, committed, purged, last }));
+        Ok(Self { wal, flush_tracker: flushed, state, last_at_startup: last })
     }
 
     pub(crate) fn lost_at_startup(&self) -> Option<LogId> {
-        self.lost_at_startup
+        self.state.lock().lost_at_startup
     }
 
     /// Records that the lost entries are back, once all that was appended is durable.
     pub(crate) async fn forget_lost_entries(&self) -> io::Result<()> {
+        let last = self.state.lock().last;
+        self.state.lock().lost_at_startup = last;
         // The vote's second copy can reach the disk before entries that were queued with it.
         let (done, flushed) = new_flush_waiter();
         self.wal.append(Vec::new(), done);
@@ -126,7 +128,7 @@ impl LogStore {
     }
 
     pub(crate) fn had_entry_at_startup(&self, index: u64) -> bool {
-        [self.last_at_startup, self.lost_at_startup].iter().flatten().any(|last| last.index >= index)
+        [self.last_at_startup, self.lost_at_startup()].iter().flatten().any(|last| last.index >= index)
     }
 
     /// Makes the log fit a peer's snapshot that ends at the committed entry `at`. Call it before Raft starts.

@@ -12,6 +12,7 @@ pub(crate) struct StoredVote {
     #[serde(with = "wire")]
     pub(crate) vote: Vote,
     /// Set while damage has cost the log entries: no entry that this member acknowledged comes after this position.
+    /// It is a bound, and need not name an entry: a number that damage hides is `u64::MAX`.
     ///
     /// It is set at any feature level. An earlier release then refuses the log, which is right, because it would vote as
     /// though it had never had those entries.

@@ -157,8 +157,16 @@ fn damage_that_a_snapshot_covers_costs_nothing() {
 fn member_does_not_start_if_both_copies_of_the_vote_may_be_lost() {
     let [disk, _] = write_stopped_logs(true);
     damage_entry(&disk, 15);
-    disk.remove(&Path::new(DIR).join("ANCHOR")).unwrap();
+    disk.remove(&Path::new(DIR).join("ANCHOR.spare")).unwrap();
     assert!(start(&disk).is_err());
+
+    let [killed, _] = write_stopped_logs(true);
+    let files = read_files(&killed);
+    for (path, bytes) in files.iter().rev().filter(|(_, bytes)| bytes[0] != 0).take(2) {
+        let last = bytes.iter().rposition(|byte| *byte != 0).unwrap();
+        killed.open(path).unwrap().write_at(b"!", last as u64).unwrap();
+    }
+    assert!(start(&killed).is_err(), "the last record may not be a torn write");
 }
 
 #[test]
@@ -194,7 +202,7 @@ fn scrub_finds_damage_in_any_entry_and_mends_the_anchor() {
         let (disk, wal) = write_log(false);
         assert_eq!((find_damage(&wal), wal.mend_anchor().unwrap()), (None, false));
         damage_entry(&disk, index);
-        disk.remove(&Path::new(DIR).join("ANCHOR")).unwrap();
+        disk.remove(&Path::new(DIR).join("ANCHOR.spare")).unwrap();
         assert!(find_damage(&wal).is_some(), "entry {index}");
         assert_eq!([wal.mend_anchor().unwrap(), wal.mend_anchor().unwrap()], [true, false]);
     }
@@ -206,4 +214,26 @@ fn append_takes_one_flush() {
     let before = disk.trace().len();
     append(&wal, LAST_TERM, 25..26);
     assert_eq!(disk.trace()[before..].iter().filter(|(operation, _)| *operation == Operation::SyncData).count(), 1);
+}
+
+#[test]
+fn damaged_header_of_any_file_costs_nothing() {
+    let [killed, _] = write_stopped_logs(false);
+    for (path, _) in read_files(&killed) {
+        let disk = killed.fork();
+        disk.open(&path).unwrap().write_at(b"!", 20).unwrap();
+        assert_eq!(start(&disk).unwrap().last_position(), Some(LAST), "{}", path.display());
+    }
+}
+
+#[test]
+fn vote_survives_a_power_cut_that_also_destroys_its_record() {
+    let (disk, wal) = write_log(true);
+    let segments = read_files(&disk).into_iter().filter(|(path, _)| path.extension().unwrap() == "wal");
+    wal.save_vote(wire::encode(&Vote::new(LAST_TERM + 1, 1)).unwrap().into(), Box::new(drop));
+    wal.run_writer_inline();
+    let disk = disk.fork();
+    disk.crash(Survivors::Nothing);
+    segments.for_each(|(path, before)| disk.create_synced_file(&path, &before));
+    assert_eq!(start(&disk).unwrap().vote_term(), LAST_TERM + 1);
 }

@@ -16,7 +16,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-const FILE_NAME: &str = "ANCHOR";
+/// An earlier release adds to the log without updating the anchor, which must then no longer count. 0.5.0 deletes all
+/// files with this suffix when it starts, and the releases before it leave `OLD_SPARE_NAME`.
+pub(super) const FILE_NAME: &str = "ANCHOR.spare";
+const OLD_SPARE_NAME: &str = "next.spare";
 const NEW_FILE_NAME: &str = "ANCHOR.tmp";
 /// The file is padded to one sector, which a disk writes whole, and which needs no more space later.
 const SECTOR_BYTES: usize = 512;
@@ -48,9 +51,15 @@ impl LogEnd {
     }
 }
 
+/// Whether a directory with these files should have an anchor that can be read.
+pub(super) fn is_expected(names: &[String]) -> bool {
+    names.iter().any(|name| name == FILE_NAME) && names.iter().all(|name| name != OLD_SPARE_NAME)
+}
+
 impl Anchor {
-    /// Reads the file past the page cache. Returns `None` if it is missing or damaged.
+    /// Reads the file past the page cache. Returns `None` if it is missing, damaged or out of date.
     pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Option<Self> {
+        disk.open_read(&dir.join(OLD_SPARE_NAME)).err()?;
         let (file, mut buffer) = (disk.open_read(&dir.join(FILE_NAME)).ok()?, [0; READ_BYTES_MAX]);
         file.evict_from_cache(0, READ_BYTES_MAX as u64);
         let filled = read_fully(&*file, &mut buffer, 0).ok()?;

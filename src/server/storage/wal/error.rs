@@ -27,8 +27,8 @@ pub enum Missing {
 }
 
 const RECOVERY_ADVICE: &str = "Nothing was changed. Don't edit or delete log files. If other members hold the data, \
-     remove this member from the cluster and add it again with an empty data directory \
-     under a new identity. If it is the only member, restore it from a backup, or run \
+     move this member's data directory aside, and run `tenure member replace` with its name. \
+     If it is the only member, restore it from a backup, or run \
      `tenure recover`, which gives back the writes before the damage";
 
 #[derive(Debug, Clone, Error)]
@@ -66,7 +66,7 @@ pub enum WalError {
     Io(#[from] Fault),
 }
 
-/// `WalError` is a released type, and has no variant for this or for `damaged_end_error`.
+/// `WalError` is a released type, and has no variant for the errors about the log's end.
 pub(super) fn missing_end_error(segment: u32) -> WalError {
     Fault::corrupt("the log", format!("its file {} is missing. {RECOVERY_ADVICE}", file_name(segment))).into()
 }
@@ -75,6 +75,15 @@ pub(super) fn damaged_end_error(Position { segment, offset }: Position, durable_
     let detail = format!(
         "its file {} is damaged at byte {offset}: it was durable up to byte {durable_offset}, so this is not a torn \
          write. {RECOVERY_ADVICE}",
+        file_name(segment)
+    );
+    Fault::corrupt("the log", detail).into()
+}
+
+pub(super) fn unexplained_end_error(segment: u32, offset: u32) -> WalError {
+    let detail = format!(
+        "its file {} is damaged at byte {offset}, and so is the file that says whether this is a torn write. \
+         {RECOVERY_ADVICE}",
         file_name(segment)
     );
     Fault::corrupt("the log", detail).into()

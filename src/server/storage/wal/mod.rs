@@ -35,7 +35,7 @@ pub use crate::compat::renamed::storage_wal::*;
 pub(crate) use anchor::LogEnd;
 pub use error::{Damage, Missing, WalError};
 pub use recover::fuzz_recover;
-pub(crate) use remains::Remains;
+pub(crate) use remains::{ENTRY_PAYLOAD_BYTES_MIN, Remains};
 pub(crate) use rewrite::NewLog;
 
 use super::disk::Disk;
@@ -345,6 +345,11 @@ impl Wal {
     #[must_use]
     pub fn vote(&self) -> Option<Bytes> {
         self.inner.shared.state.lock().vote.clone()
+    }
+
+    /// Returns the vote's second copy. After a crash, either copy may be the newer one.
+    pub(crate) fn anchored_vote(&self) -> Option<Bytes> {
+        self.inner.shared.anchor.lock().content.vote.clone()
     }
 
     /// Returns the latest position passed to `save_committed`.

@@ -2,8 +2,8 @@
 //!
 //! Apart from finishing a `rewrite`, nothing is written until the whole log has been read and validated.
 
-use super::anchor::{Anchor, AnchorFile};
-use super::error::{damaged_end_error, missing_end_error};
+use super::anchor::{self, Anchor, AnchorFile};
+use super::error::{damaged_end_error, missing_end_error, unexplained_end_error};
 use super::index::Position;
 use super::recover::{Replay, SegmentEnd, decode_segment_header, find_nonzero_end};
 use super::rewrite::finish_rewrite;
@@ -33,7 +33,7 @@ pub(super) fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Wal, Rec
     let log = ReplayedLog::replay_segments(&*disk, &options, &found)?;
 
     // A log whose end is lost replays without an error, but may lack acknowledged entries and the latest vote.
-    let Anchor { end: durable_end, is_replicated, .. } = anchor.unwrap_or_default();
+    let durable_end = anchor.as_ref().map(|anchor| anchor.end).unwrap_or_default();
     let last_segment = durable_end.segment.max(segment::find_last_by_spare(&names).unwrap_or(0));
     match log.last_segment.as_ref().map(|(number, end, _)| Position { segment: *number, offset: end.offset }) {
         Some(end) if end.segment < last_segment => return Err(missing_end_error(end.segment + 1)),
@@ -41,16 +41,22 @@ pub(super) fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Wal, Rec
         Some(end) if end < durable_end && options.planted_bug().is_none() => {
             return Err(damaged_end_error(end, durable_end.offset));
         }
-        None if is_replicated => return Err(missing_end_error(last_segment)),
-        // The caller knows whether an empty log is one that was lost.
+        None if durable_end.segment > 0 => return Err(missing_end_error(last_segment)),
         _ => {}
     }
 
+    if anchor.is_none() && anchor::is_expected(&names) {
+        tracing::error!(dir = %options.dir.display(), "found the log's anchor damaged");
+        if let Some((number, end, _)) = log.last_segment.as_ref().filter(|(_, end, _)| end.torn_end > end.offset) {
+            return Err(unexplained_end_error(*number, end.offset));
+        }
+    }
+
     let is_leftover = |name: &str| name.ends_with(segment::SPARE_SUFFIX) || name.ends_with(segment::DROPPED_SUFFIX);
-    for name in names.iter().filter(|name| is_leftover(name)) {
+    for name in names.iter().filter(|name| is_leftover(name) && (*name != anchor::FILE_NAME || anchor.is_none())) {
         disk.remove(&options.dir.join(name)).map_err(|error| io("remove what is left of segments of", &error))?;
     }
-    log.start_wal(disk, options, &found, is_replicated)
+    log.start_wal(disk, options, &found, anchor)
 }
 
 const READ_CHUNK_BYTES: usize = 256 << 10;
@@ -137,7 +143,7 @@ impl ReplayedLog {
         disk: Arc<dyn Disk>,
         options: WalOptions,
         found: &[u32],
-        is_replicated: bool,
+        anchor: Option<Anchor>,
     ) -> Result<(Wal, Recovered), WalError> {
         let index = self.replay.index;
         let mut recovered = Recovered {
@@ -168,8 +174,10 @@ impl ReplayedLog {
 
         let mut state = State::new(index, tail, &options, self.files);
         (state.vote, state.committed) = (self.replay.vote, self.replay.committed);
-        state.is_replicated = is_replicated;
-        let anchor = Anchor { end: tail.position(), vote: state.vote.clone(), is_replicated, closed_at: None };
+        // Its vote stays, because it may be the newer one.
+        let anchor = anchor.unwrap_or_else(|| Anchor { vote: state.vote.clone(), ..Anchor::default() });
+        let anchor = Anchor { end: tail.position(), closed_at: None, ..anchor };
+        state.is_replicated = anchor.is_replicated;
         if active.is_none() {
             state.begin_segment();
         }

@@ -6,7 +6,7 @@
 //! Invariants: each run was at some time a part of the log. The log had no acknowledged entry beyond `end`. This module
 //! must not write, nor know which entries are needed.
 
-use super::anchor::{Anchor, LogEnd};
+use super::anchor::{self, Anchor, LogEnd};
 use super::index::{EntryLocation, Position};
 use super::record::{self, Checkpoint, Kind};
 use super::recover::{decode_segment_header, find_later_durable_record, find_nonzero_end, saturating_offset};
@@ -19,8 +19,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
-/// The least that an entry of Raft takes on disk. A shorter stretch of damage has held none.
-const ENTRY_BYTES_MIN: usize = 64;
+/// No entry may be shorter, which the layer above must ensure.
+pub(crate) const ENTRY_PAYLOAD_BYTES_MIN: usize = 25;
+/// A shorter stretch of damage has held no entry.
+const ENTRY_BYTES_MIN: usize = record::HEADER_BYTES + ENTRY_PAYLOAD_BYTES_MIN.next_multiple_of(record::ALIGNMENT);
 /// A read error costs this much.
 const BLOCK_BYTES: usize = 4096;
 
@@ -50,7 +52,6 @@ pub(crate) struct Remains {
     pub(super) anchor: Option<Anchor>,
     /// The last segment that is known to have existed.
     pub(super) last_segment: u32,
-    last_entry_at: Position,
     runs: Vec<Run>,
     files: BTreeMap<u32, OpenSegment>,
 }
@@ -82,7 +83,12 @@ impl Remains {
             let is_end_intact = if number == remains.last_segment {
                 let lacks_entries = Position::new(number, end + ENTRY_BYTES_MIN) <= remains.durable_end();
                 let is_whole = read_header(&**file).is_some_and(|header| bytes.len() >= header.allocated as usize);
-                !lacks_entries && unreadable_end <= end && (is_whole || bytes.len() >= end + ENTRY_BYTES_MIN)
+                let is_unexplained =
+                    remains.anchor.is_none() && anchor::is_expected(&names) && find_nonzero_end(&bytes, end) > end;
+                !lacks_entries
+                    && !is_unexplained
+                    && unreadable_end <= end
+                    && (is_whole || bytes.len() >= end + ENTRY_BYTES_MIN)
             } else if let Some(next) = segments.get(&(number + 1)).and_then(|next| read_header(&**next)) {
                 let offset = saturating_offset(end);
                 if offset > next.previous_end || offset == next.previous_end && last_crc != next.previous_crc {
@@ -90,6 +96,13 @@ impl Remains {
                     return Err(WalError::Inconsistent { segment: number, offset, detail });
                 }
                 end + ENTRY_BYTES_MIN > next.previous_end as usize
+            } else if let Some(next) = segments.get(&(number + 1)) {
+                // The seed is the checksum of the lost header, which said where this segment ends.
+                drop(bytes);
+                let (next, _) = read_despite_errors(&**next)?;
+                let [allocated, previous_end] = [next.len(), end].map(saturating_offset);
+                let header = segment::Header { segment: number + 1, allocated, previous_end, previous_crc: last_crc };
+                record::find_seed(&next) == Some(header.encode().1)
             } else {
                 false
             };
@@ -98,9 +111,7 @@ impl Remains {
             }
         }
 
-        // An earlier release, which ignores the anchor, may have added to the log since it was closed.
-        let current = remains.anchor.clone().filter(|anchor| remains.last_entry_at < anchor.end);
-        remains.end = current.and_then(|anchor| anchor.closed_at).or(remains.end);
+        remains.end = remains.anchor.clone().and_then(|anchor| anchor.closed_at).or(remains.end);
         Ok(remains)
     }
 
@@ -164,7 +175,7 @@ impl Remains {
                 if payload.is_some() {
                     self.add_entry(index, EntryLocation { at, len: header.len });
                 }
-                (self.end, self.last_entry_at) = (Some(LogEnd::new(index.saturating_add(1), payload)), at);
+                self.end = Some(LogEnd::new(index.saturating_add(1), payload));
             }
             (Kind::Truncate, _) => self.truncate(index),
             (Kind::Vote, Some(vote)) => self.vote = Some(Bytes::copy_from_slice(vote)),

@@ -119,7 +119,8 @@ pub(in crate::commands) async fn discover_members(session: &Session) -> Result<D
     silent.retain(|silent| !view.members.iter().any(|member| member.client_url == silent.url));
     for Responder { identity: who, endpoint } in &here {
         if !view.members.is_empty() && view.members.iter().all(|member| member.id != who.id) {
-            let reason = format!("{} answers there, but the other members have removed it from the cluster", who.name);
+            let fate = if view.leader.is_some() { "have removed it from the cluster" } else { "do not list it" };
+            let reason = format!("{} answers there, but the other members {fate}", who.name);
             silent.push(SilentEndpoint { url: endpoint.base_url().to_owned(), reason });
         }
     }

@@ -66,8 +66,8 @@ pub enum IdentityError {
     InUse(PathBuf),
     #[error(
         "{missing} is missing but {present} exists: part of this member's disk is lost\nhint: do not copy the file \
-         back by hand; restore the whole data directory, or move it away and start from a backup with `tenure \
-         snapshot restore`"
+         back by hand. Move the data directory away, and run `tenure member replace`. If this is the only member, run \
+         `tenure recover`, or start from a backup with `tenure snapshot restore`"
     )]
     HalfMissing { missing: PathBuf, present: PathBuf },
     #[error(

@@ -16,6 +16,8 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
     let mut findings = Vec::new();
     match voters.len() {
         0 => {}
+        // The later members may be in the entries that it has lost.
+        _ if examined.member_reports().any(|(_, own)| own.has_alarm("log-damaged")) => {}
         1 => {
             let problem = match examined.groups.len() {
                 ..=1 => "the cluster has only one voting member, so it is unavailable whenever that member is down",

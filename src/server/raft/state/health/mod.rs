@@ -125,6 +125,8 @@ impl Health {
         !self.is_rolled_back() && (last >= self.lost_up_to() || PlantedBug::VoteIgnoresLostEntries.is_active())
     }
 
+    /// Whether this member may stand for election. One that cannot serve may, because its log can be the only complete
+    /// one. It then hands over.
     pub(crate) fn may_lead(self) -> bool {
         self.log == Log::Whole
     }
@@ -149,7 +151,7 @@ impl Health {
 
     /// Both let go of the log and of older snapshots. Those may have the last right state, or the last copy of a record.
     pub(crate) fn may_snapshot_and_purge(self) -> bool {
-        !self.is_suspect() && !self.is_repairing && !self.is_blocked
+        !self.is_suspect() && !self.is_repairing && !self.is_blocked && !self.is_rolled_back()
     }
 
     /// Whether this member would take a peer's snapshot in place of its state.

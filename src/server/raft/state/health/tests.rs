@@ -51,7 +51,7 @@ fn each_fault_ends_only_with_its_own_cure() {
 #[test]
 fn each_fault_takes_effect_in_every_state() {
     for state in list_states() {
-        for fault in [Outvoted, Blocked(true), Repairing(true)] {
+        for fault in [Outvoted, Blocked(true), Repairing(true), RolledBack] {
             assert!(!state.after(fault).may_snapshot_and_purge(), "{fault:?} in {state:?}");
         }
         for fault in [Outvoted, Blocked(true), RolledBack] {

@@ -196,7 +196,7 @@ fn purge_beyond_the_end_restarts_the_log_after_that_index() {
 fn preallocated_segment_keeps_the_log_writable_on_a_full_disk() {
     let mut driver = open_new_driver(4096);
     // Two segments and the anchor.
-    driver.disk.set_capacity(Some(2 * 4096 + 512));
+    driver.disk.set_capacity(Some(3 * 4096));
     assert!(driver.wal.preallocated_free_bytes() > 4096);
     driver.queue_and_write(&[Call::Append(vec![2000]), Call::Append(vec![2000]), Call::Append(vec![500])]);
     assert_eq!(driver.outcomes.lock().acked, 3, "the reserve was used");

@@ -20,7 +20,7 @@ fn is_nonfatal_fault(disk: &SimDisk, operation: u64, injected: Injected) -> bool
     let Some((kind, path)) = usize::try_from(operation).ok().and_then(|at| trace.get(at)) else { return false };
     let reserving =
         matches!(kind, Operation::Create | Operation::Allocate) && path.to_string_lossy().ends_with(SPARE_SUFFIX);
-    let first_segment = trace.iter().position(|(_, path)| path.to_string_lossy().ends_with(SPARE_SUFFIX));
+    let first_segment = trace.iter().position(|(_, path)| path.ends_with("0000000001.wal.spare"));
     injected == Injected::Enospc && (reserving || usize::try_from(operation).ok() < first_segment)
 }
 

@@ -280,7 +280,7 @@ pub(super) fn reopen_and_check_recovered(
 /// Returns the operations after the first `skipped`, without those on the anchor.
 pub(super) fn trace_segments(disk: &SimDisk, skipped: usize) -> Vec<Operation> {
     let trace = disk.trace().into_iter().skip(skipped);
-    trace.filter(|(_, path)| !path.ends_with("ANCHOR")).map(|(operation, _)| operation).collect()
+    trace.filter(|(_, path)| !path.to_string_lossy().contains("ANCHOR")).map(|(operation, _)| operation).collect()
 }
 
 pub(super) fn segment_files(disk: &SimDisk) -> Vec<String> {
