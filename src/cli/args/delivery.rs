@@ -38,7 +38,7 @@ pub(crate) struct RunArgs {
     /// Do not start or restart COMMAND if a prefix has no keys
     #[arg(long)]
     pub(crate) fail_if_empty: bool,
-    /// Save the variables in this file, and start COMMAND from it if no member responds, or with --rolling during a bad change. Only you can read a new file
+    /// Save the variables in this file, and start COMMAND from it if no member responds, or with --rolling if a change is bad and the history is gone. Only you can read a new file
     #[arg(long, value_name = "FILE")]
     pub(crate) cache: Option<PathBuf>,
     /// Restart COMMAND whenever its environment changes
@@ -133,8 +133,8 @@ pub(crate) struct Rollout {
     /// With --rolling: how many instances may take a change at the same time
     #[arg(long, value_name = "COUNT", default_value = "1", value_parser = clap::value_parser!(u64).range(1..=100), requires = "rolling")]
     pub(crate) at_once: u64,
-    /// With --rolling: health check that must pass after a change. An http or https URL must return a status from 200 to
-    /// 299; tcp://HOST:PORT must accept a connection
+    /// With --rolling: health check that must pass after a change, and then runs every second. An http or https URL must
+    /// return a status from 200 to 299; tcp://HOST:PORT must accept a connection
     #[arg(long, value_name = "URL", requires = "rolling")]
     pub(crate) health: Option<Address>,
     /// CA certificates to trust for an https health check, in PEM format [default: the system's CA certificates]

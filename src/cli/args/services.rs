@@ -105,6 +105,13 @@ pub(crate) struct Discover {
     /// that file whenever the instances change
     #[arg(long, value_name = "FILE", requires = "services")]
     pub(crate) template: Option<PathBuf>,
+    /// Wait until all instances of rolling.NAME have this revision, or the last change to this prefix. Exits with code 10
+    /// if it fails on one
+    #[arg(long = "rollout", value_name = "REVISION|PREFIX", requires = "services", conflicts_with_all = ["watch", "template"])]
+    pub(crate) awaited_change: Option<String>,
+    /// With --rollout: give up after this long, with exit code 8
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse::duration, requires = "awaited_change")]
+    pub(crate) wait: Duration,
     #[command(flatten)]
     pub(crate) delivery: Delivery,
 }

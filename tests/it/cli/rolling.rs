@@ -86,6 +86,48 @@ fn count_of_turns_can_change() {
 }
 
 #[test]
+fn failure_outlasts_the_fleet_and_reaches_whoever_waits() {
+    let (_node, shell) = start_shop();
+    write_file(&shell, "app", "echo $DB_POOL >>started; [ $DB_POOL -gt 0 ] 2>/dev/null && exec sleep 1000");
+    let script = r#"
+        start() {
+            $TENURE run --prefix shop/ --restart --rolling shop --settle 1s --debounce 1ms -- sh app >>log 2>&1 &
+            pids=$!
+        }
+        start; $TENURE discover rolling.shop --rollout shop/ --wait 30s || exit 1
+        $TENURE put other 1; $TENURE put other 2; $TENURE compact --keep-revisions 0
+        bad=$($TENURE put shop/db/pool 4O -o value)
+        $TENURE discover rolling.shop --rollout $bad 2>said; [ $? = 10 ] || exit 2
+        grep -q ":$pids: the command ended" said && grep -q "tenure undo $bad" said || exit 3
+        kill $pids; wait $pids; start
+        fleet 'revision=2 state=held' 1
+        [ "$(grep -c 4O started)" = 1 ] && [ -z "$($TENURE discover 2>&1 | grep @)" ] || exit 4
+        $TENURE undo $bad --yes
+        $TENURE discover rolling.shop --rollout shop/ --wait 30s || exit 5
+        $TENURE discover rolling.shop --rollout $bad; [ $? = 10 ] || exit 6
+        $TENURE discover rolling.shop --rollout 9999 --wait 100ms; [ $? = 8 ]"#;
+    shell.run_script(&format!("{FLEET}{script}")).assert_success();
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn corrected_template_is_rolled_out_and_a_new_host_gets_the_last_good_file() {
+    let (_node, shell) = start_shop();
+    let script = r#"
+        start() {
+            $TENURE render t --to out$1 --check '! grep -q typo {}' --rolling shop --settle 1ms -- true >log$1 2>&1 &
+            pids="$pids $!"
+        }
+        echo old | tee out1 out2; echo '{{ key("shop/db/pool") }} typo' >t
+        start 1; start 2; fleet state=fell-back 1; fleet state=held 1
+        echo '{{ key("shop/db/pool") }}' >t; sleep 15; fleet state=current 2
+        $TENURE put shop/db/pool typo; fleet state=held 1
+        start 3; fleet state=held 2
+        [ "$(cat out? | xargs)" = '20 20 20' ]"#;
+    shell.run_script(&format!("{FLEET}{script}")).assert_success();
+}
+
+#[test]
 fn render_puts_the_last_good_file_back() {
     let (_node, shell) = start_shop();
     write_file(&shell, "t.j2", "{{ key('shop/db/pool') }}\n");
@@ -115,19 +157,21 @@ fn render_falls_back_to_what_an_earlier_process_replaced() {
     assert_eq!(std::fs::read_to_string(shell.file_path("out")).unwrap(), "good\n");
 }
 
-/// Answers with `POOL`. It crashes unless that is a number, and never becomes healthy with 0.
+/// Answers with `POOL`. It crashes unless that is a number, and never becomes healthy with 0. With 500, it crashes
+/// soon after it has settled. It is unhealthy while a file `down-POOL` or `down-PORT` exists.
 const SERVER: &str = r#"
-import http.server, os, sys, time
+import http.server, os, signal, sys, time
 pool = int(os.environ["POOL"])
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        self.send_response(200 if pool else 503)
+        self.send_response(200 if pool and not any(os.path.exists(f"down-{n}") for n in (pool, sys.argv[1])) else 503)
         self.send_header("Content-Length", str(len(str(pool))))
         self.end_headers()
         self.wfile.write(str(pool).encode())
     def log_message(self, *_):
         pass
 time.sleep(0.3)
+signal.alarm(2 if pool == 500 else 0)
 http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
 "#;
 
@@ -136,7 +180,7 @@ async fn fetch(port: u16) -> Option<String> {
     response.ok()?.error_for_status().ok()?.text().await.ok()
 }
 
-fn start_instance(endpoints: &str, port: u16) -> Child {
+fn start_instance(dir: &Path, endpoints: &str, port: u16) -> Child {
     let mut command = Command::new(binary_path());
     command.args([
         "--endpoints",
@@ -152,7 +196,7 @@ fn start_instance(endpoints: &str, port: u16) -> Child {
     ]);
     command.args(["--check", &format!("http://127.0.0.1:{port}/"), "--settle", "1s", "--healthy-within", "5s"]);
     command.args(["--", "python3", "-c", SERVER, &port.to_string()]);
-    command.stdin(Stdio::null()).kill_on_drop(true).spawn().unwrap()
+    command.current_dir(dir).stdin(Stdio::null()).kill_on_drop(true).spawn().unwrap()
 }
 
 fn start_nginx(dir: &Path, port: u16, backends: &[u16]) -> Child {
@@ -182,6 +226,37 @@ async fn list_states(api: &Api) -> Vec<(u32, String)> {
         Some((item["key"].as_str()?.rsplit(':').next()?.parse().ok()?, value["meta"]["state"].as_str()?.to_owned()))
     };
     listed["items"].as_array().into_iter().flatten().filter_map(parse).collect()
+}
+
+/// Returns the instance that is changing.
+async fn wait_for_a_turn(api: &Api, instances: &[Child]) -> usize {
+    loop {
+        if let Some((pid, _)) = list_states(api).await.iter().find(|(_, state)| state == "changing") {
+            return instances.iter().position(|instance| instance.id() == Some(*pid)).unwrap();
+        }
+    }
+}
+
+/// Starts the instances that have exited again, as a supervisor would, until all hold back and serve `pool`.
+async fn restart_until_held(
+    api: &Api,
+    instances: &mut [Child],
+    ports: &[u16],
+    pool: &str,
+    start: impl Fn(u16) -> Child,
+) {
+    let supervise = async {
+        while list_states(api).await.iter().filter(|(_, state)| state == "held").count() < ports.len() {
+            for (instance, port) in instances.iter_mut().zip(ports) {
+                if instance.try_wait().unwrap().is_some() && fetch(*port).await.is_none() {
+                    *instance = start(*port);
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    tokio::time::timeout(3 * TIMEOUT, supervise).await.expect("all instances hold back");
+    assert_eq!(join_all(ports.iter().copied().map(fetch)).await, vec![Some(pool.to_owned()); ports.len()]);
 }
 
 async fn wait_for_fleet(api: &Api, ports: &[u16], pool: &str, fell_back: usize) {
@@ -223,16 +298,8 @@ async fn four_of_five_instances_always_serve_behind_nginx() {
     api.put("shop/pool", "20").await;
     let (proxy, ports) = (free_port(), [(); 5].map(|()| free_port()));
     let _nginx = start_nginx(dir.path(), proxy, &ports);
-    let mut instances = ports.map(|port| start_instance(&endpoints, port));
+    let mut instances = ports.map(|port| start_instance(dir.path(), &endpoints, port));
     wait_for_fleet(&api, &ports, "20", 0).await;
-    let pids = instances.each_ref().map(|instance| instance.id().unwrap());
-    let wait_for_a_turn = async || {
-        loop {
-            if let Some((pid, _)) = list_states(&api).await.iter().find(|(_, state)| state == "changing") {
-                return pids.iter().position(|known| known == pid).unwrap();
-            }
-        }
-    };
 
     let changes = async {
         api.put("shop/pool", "30").await;
@@ -244,22 +311,52 @@ async fn four_of_five_instances_always_serve_behind_nginx() {
             wait_for_fleet(&api, &ports, "30", 0).await;
         }
         api.put("shop/pool", "40").await;
-        wait_for_a_turn().await;
+        wait_for_a_turn(&api, &instances).await;
         api.put("shop/pool", "50").await;
         wait_for_fleet(&api, &ports, "50", 0).await;
         api.put("shop/pool", "60").await;
-        wait_for_a_turn().await;
+        wait_for_a_turn(&api, &instances).await;
         cluster.kill(leader);
         wait_for_fleet(&api, &ports, "60", 0).await;
     };
     require_service_during(proxy, &ports, 0, changes).await;
 
-    let kill_in_turn = async {
-        api.put("shop/pool", "70").await;
-        let victim = wait_for_a_turn().await;
-        instances[victim].kill().await.unwrap();
-        let others: Vec<u16> = ports.into_iter().filter(|port| *port != ports[victim]).collect();
-        wait_for_fleet(&api, &others, "70", 0).await;
+    let start = |port| start_instance(dir.path(), &endpoints, port);
+    // One instance is killed in its turn, and one is stopped by a liveness probe while it hangs.
+    let stop_in_turn = async {
+        for (pool, signal, delay_ms) in [("70", "-KILL", 0), ("0", "-TERM", 2000)] {
+            api.put("shop/pool", pool).await;
+            let victim = instances[wait_for_a_turn(&api, &instances).await].id().unwrap();
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+            Command::new("kill").args([signal, &victim.to_string()]).status().await.unwrap();
+            restart_until_held(&api, &mut instances, &ports, "60", start).await;
+        }
     };
-    require_service_during(proxy, &ports, 1, kill_in_turn).await;
+    require_service_during(proxy, &ports, 0, stop_in_turn).await;
+
+    // By the time the first instance crashes, the second has begun its turn.
+    let crash_late = async {
+        api.put("shop/pool", "500").await;
+        wait_for_a_turn(&api, &instances).await;
+        restart_until_held(&api, &mut instances, &ports, "60", start).await;
+    };
+    require_service_during(proxy, &ports, 1, crash_late).await;
+
+    let down = |name: u16| dir.path().join(format!("down-{name}"));
+    let change_beside_an_unhealthy_instance = async {
+        std::fs::write(down(ports[0]), "").unwrap();
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        api.put("shop/pool", "80").await;
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        std::fs::remove_file(down(ports[0])).unwrap();
+        wait_for_fleet(&api, &ports, "80", 0).await;
+    };
+    require_service_during(proxy, &ports, 0, change_beside_an_unhealthy_instance).await;
+
+    // The database fails over, and the new one takes longer than `--healthy-within`.
+    [80, 90].into_iter().for_each(|pool| std::fs::write(down(pool), "").unwrap());
+    api.put("shop/pool", "90").await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    std::fs::remove_file(down(90)).unwrap();
+    wait_for_fleet(&api, &ports, "90", 0).await;
 }

@@ -1,10 +1,13 @@
 //! An instance's turn, which is a claim on a semaphore. This module must not know what happens during a turn.
 
 use crate::args::Rollout;
-use crate::client::Client;
+use crate::client::{Client, Method, Request};
 use crate::session::print_note;
+use serde_json::{Value, json};
+use std::convert::Infallible;
 use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
+use tokio::sync::watch;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A claim that cannot be released expires with its TTL.
@@ -37,7 +40,7 @@ impl Turn {
     }
 
     /// Waits for the turn, through any outage.
-    pub(super) async fn acquire(&mut self) {
+    async fn acquire(&mut self) {
         let mut reported = None;
         while let Err(error) = self.try_acquire().await {
             if let AcquireError::Failed(error) = error
@@ -61,30 +64,40 @@ impl Turn {
         {}
     }
 
-    /// Returns `None` if the turn is lost first.
-    pub(super) async fn run_while_held<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            biased;
-            () = self.renew_until_lost() => None,
-            done = work => Some(done),
+    /// Holds a turn whenever one is wanted. A lost turn is acquired again, because a restart cannot be taken back.
+    pub(super) async fn hold_while_wanted(
+        &mut self,
+        is_wanted: &watch::Sender<bool>,
+        is_held: &watch::Sender<bool>,
+    ) -> Infallible {
+        self.report_missing_right().await;
+        let mut is_wanted = is_wanted.subscribe();
+        loop {
+            is_wanted.wait_for(|is_wanted| *is_wanted).await.ok();
+            let hold = async {
+                self.acquire().await;
+                is_held.send_replace(true);
+                self.renew_until_lost().await;
+            };
+            tokio::select! {
+                () = hold => {}
+                _ = is_wanted.changed() => {}
+            }
+            is_held.send_if_modified(std::mem::take);
+            self.release().await;
         }
     }
 
-    /// Finishes `work` even if the turn is lost, because a restart cannot be taken back. The turn is then acquired again.
-    pub(super) async fn hold_during<T>(&mut self, work: impl Future<Output = T>) -> T {
-        let mut work = std::pin::pin!(work);
-        loop {
-            if let Some(done) = self.run_while_held(&mut work).await {
-                return done;
-            }
-            let acquire_again = async {
-                self.release().await;
-                self.acquire().await;
-            };
-            tokio::select! {
-                done = &mut work => return done,
-                () = acquire_again => {}
-            }
+    /// The first change may be weeks away.
+    async fn report_missing_right(&self) {
+        let name = &self.plan.name;
+        let question = json!({ "action": "take", "semaphores": name });
+        let answer = self.client.send(&Request::new(Method::Post, "/v1/auth/check").with_json_body(&question)).await;
+        if answer.and_then(|answer| answer.json::<Value>()).is_ok_and(|answer| answer["allowed"] == false) {
+            print_note(&format!(
+                "{}: cannot take turns, so no change will arrive: the role needs --take-semaphore {name}",
+                self.label
+            ));
         }
     }
 

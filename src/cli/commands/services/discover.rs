@@ -3,6 +3,7 @@
 
 use crate::args::Discover;
 use crate::commands::map_diff::{ChangeKind, Difference, diff_maps};
+use crate::commands::rolling::wait::wait_for_rollout;
 use crate::commands::templates;
 use crate::exit::CliError;
 use crate::output::{Mode, Printer, escape_bytes};
@@ -22,6 +23,9 @@ pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(
     }
     if let Some(template) = &args.template {
         return Box::pin(templates::render_services(session, template, &args.services, &args.delivery)).await;
+    }
+    if let Some(change) = &args.awaited_change {
+        Box::pin(wait_for_rollout(&session.client, &args.services, change, args.wait)).await?;
     }
     let services = ServiceQuery { client: &session.client, names: &args.services, on_notice: print_notice };
     if !args.watch {

@@ -9,7 +9,7 @@ mod source;
 mod target;
 
 use super::keys::follow::RETRY_DELAY;
-use super::rolling::{Beginning, Fleet, Program, Setback, Source, Version};
+use super::rolling::{Beginning, Change, Fleet, Program, Setback, Source, Version};
 use crate::args::{Delivery, Render};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
@@ -64,7 +64,7 @@ async fn deliver(session: &mut Session, template: &Template<'_>, args: &Delivery
     let Some(fleet) = fleet else {
         return Err(program.supervise(Box::pin(updater.keep_updated())).await?);
     };
-    let current = program.supervise(Box::pin(updater.find_first_version())).await?;
+    let current = program.supervise(Box::pin(updater.find_first_version(&fleet))).await?;
     Err(fleet.follow(&mut updater, &mut program, Beginning::Running(current)).await)
 }
 
@@ -123,13 +123,15 @@ impl Updater<'_> {
         }
     }
 
-    async fn find_first_version(&mut self) -> Version<Vec<u8>> {
+    async fn find_first_version(&mut self, fleet: &Fleet<'_>) -> Version<Vec<u8>> {
         loop {
             if let Some(value) = self.target.read_last_good() {
-                return Version { value, revision: None };
+                return Version { value, change: Change::default() };
             }
             // Without a file, the program is not serving yet, so the first one takes no turn.
-            if let Some(first) = self.read().await {
+            let (newest, source) = (self.read().await, self.renderer.source);
+            let safer = fleet.find_safer_start(self, source, newest.as_ref().map(|newest| newest.change)).await;
+            if let Some(first) = safer.or(newest) {
                 let written = self.target.write(&first.value).await;
                 self.report(written.as_ref().err());
                 if written.is_ok() {
@@ -145,11 +147,15 @@ impl Source<Vec<u8>> for Updater<'_> {
     async fn read(&mut self) -> Option<Version<Vec<u8>>> {
         let read = async {
             let value = self.renderer.render().await?.into_bytes();
-            Ok(Version { value, revision: self.renderer.find_last_change().await? })
+            Ok(Version { value, change: self.renderer.find_last_change().await? })
         };
         let read: Result<_, CliError> = read.await;
         self.report(read.as_ref().err());
         read.ok()
+    }
+
+    async fn read_at(&mut self, revision: i64) -> Result<Version<Vec<u8>>, CliError> {
+        self.renderer.render_at(revision).await
     }
 
     async fn wait_for_change(&mut self) {

@@ -11,6 +11,7 @@ use crate::commands::keys::follow::{Followed, find_last_change, wait_for_changes
 use crate::commands::keys::pages::Pager;
 use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_values, mark_secrets};
+use crate::commands::rolling::{Change, Version, hash_source};
 use crate::exit::CliError;
 use crate::formats::nested::{Nested, is_folder_marker, read_document, require_text};
 use crate::formats::prefix_schema::PrefixSchema;
@@ -18,7 +19,7 @@ use crate::output::escape_bytes;
 use crate::session::{Session, print_note};
 use std::collections::BTreeSet;
 use std::path::Path;
-use tenure_client::internal::instance::{Instance, SERVICES_PREFIX};
+use tenure_client::internal::instance::{Instance, ROLLOUT_RECORD, SERVICES_PREFIX};
 
 /// The number of keys and prefixes that one watch can have.
 const WATCH_TARGETS_MAX: usize = 64;
@@ -52,11 +53,13 @@ pub(super) struct Renderer<'a> {
     reading: Reading,
     /// The last revision that is known to have changed a key.
     changed_at: Option<i64>,
+    /// The hash of the template as it was last read.
+    pub(super) source: u32,
 }
 
 impl<'a> Renderer<'a> {
     pub(super) fn new(session: &'a mut Session, template: &'a Template<'a>, args: &'a Delivery) -> Self {
-        Self { session, template, args, reading: Reading::default(), changed_at: None }
+        Self { session, template, args, reading: Reading::default(), changed_at: None, source: 0 }
     }
 
     /// The template is read on every call, so it can be edited at any time.
@@ -69,6 +72,14 @@ impl<'a> Renderer<'a> {
         rendered.map_err(|error| hide_values(error, &self.reading.secret_values))
     }
 
+    /// Renders the present template with the keys as they were at a revision.
+    pub(super) async fn render_at(&mut self, revision: i64) -> Result<Version<Vec<u8>>, CliError> {
+        let mut past = Renderer::new(self.session, self.template, self.args);
+        past.reading.revision = Some(revision);
+        let text = past.read_until_rendered().await.map_err(|error| hide_values(error, &past.reading.secret_values))?;
+        Ok(Version { value: text.into_bytes(), change: past.find_last_change().await? })
+    }
+
     async fn read_until_rendered(&mut self) -> Result<String, CliError> {
         let Template { path, services, .. } = self.template;
         let name = path.display().to_string();
@@ -77,6 +88,7 @@ impl<'a> Renderer<'a> {
         if source.trim().is_empty() {
             return Err(CliError::other(format!("{name}: the template is empty")));
         }
+        self.source = hash_source((services.join(" ") + &source).as_bytes());
         let mut needed: BTreeSet<_> = services.iter().cloned().map(Lookup::Service).collect();
         loop {
             if self.reading.data.len() + needed.len() > LOOKUPS_MAX {
@@ -103,7 +115,8 @@ impl<'a> Renderer<'a> {
             Lookup::Service(service) => ("prefix", format!("{SERVICES_PREFIX}{service}/")),
             Lookup::ServiceNames => ("prefix", SERVICES_PREFIX.to_owned()),
         };
-        let request = Request::new(Method::Get, "/v1/kv").with_optional_param("revision", self.reading.revision.take());
+        let revision = self.reading.revision.take();
+        let request = Request::new(Method::Get, "/v1/kv").with_optional_param("revision", revision);
         let request = match &lookup {
             Lookup::Key(key) => request.with("start", key).with("end", format!("{key}\0")),
             _ => request.with("prefix", &name),
@@ -114,7 +127,7 @@ impl<'a> Renderer<'a> {
             _ => PrefixSchema::default(),
         };
         // From here on, a failure lasts until the keys change, so they must be watched.
-        self.reading.revision = Some(page.revision);
+        self.reading.revision = revision.or(Some(page.revision));
         self.reading.targets.insert((parameter, name));
         // A revision that the store has not reached is from one that was replaced.
         self.changed_at.take_if(|changed_at| *changed_at > page.revision);
@@ -160,6 +173,7 @@ impl<'a> Renderer<'a> {
         for entry in entries {
             match Instance::from_entry(&entry.key_bytes(), &entry.value_bytes()) {
                 Ok(instance) => instances.extend(instance.address.is_some().then_some(instance)),
+                Err(_) if entry.key_bytes().ends_with(ROLLOUT_RECORD.as_bytes()) => {}
                 Err(why) => {
                     self.reading.notes.insert(format!("skipping {}: {why}", escape_bytes(&entry.key_bytes())));
                 }
@@ -189,13 +203,13 @@ impl<'a> Renderer<'a> {
         vec![Followed { parameter: "prefix", name: common.unwrap_or_default() }]
     }
 
-    /// Returns the last revision that changed what the last rendering has read.
-    pub(super) async fn find_last_change(&mut self) -> Result<Option<i64>, CliError> {
+    /// Returns the last change to what the last rendering has read.
+    pub(super) async fn find_last_change(&mut self) -> Result<Change, CliError> {
         if let Some(revision) = self.reading.revision {
             let found = find_last_change(&self.session.client, &self.list_targets(), revision).await;
             self.changed_at = self.changed_at.max(found.inspect_err(|_| self.reading.revision = None)?);
         }
-        Ok(self.changed_at)
+        Ok(Change { revision: self.changed_at, source: self.source })
     }
 
     /// Returns the error if an outage ends the wait.

@@ -76,7 +76,8 @@ export function servicesSource(cluster: Cluster, service: string): Source<readon
     try {
       return { text, instance: decodeInstance(name, key, text) };
     } catch (error) {
-      cluster.warn(`ignoring the instance ${JSON.stringify(`${name}/${key}`)}`, error);
+      // `tenure run --rolling` keeps its record beside the instances.
+      if (key !== '@rollout') cluster.warn(`ignoring the instance ${JSON.stringify(`${name}/${key}`)}`, error);
       return { text, instance: undefined };
     }
   };

@@ -9,6 +9,9 @@ import { Badge } from "../../parts/figures.js";
 export const HEALTH = {
   healthy: { title: "Healthy", tone: "good", meaning: "Lease renewed in time" },
   overdue: { title: "Overdue", tone: "warn", meaning: "Under a third of the lease is left" },
+  failing: { title: "Failing", tone: "bad", meaning: "Its program exits, or fails its check" },
+  changing: { title: "Changing", meaning: "Its program is starting, and has not settled yet" },
+  behind: { title: "Behind", tone: "warn", meaning: "It keeps an older configuration, because the newest does not work" },
   unchecked: { title: "Unchecked", meaning: "No lease, so a failure goes unnoticed" },
 };
 

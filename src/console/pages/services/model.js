@@ -3,7 +3,8 @@ import { isOverdue } from "../../core/lease-times.js";
 
 /**
  * @typedef {import("../../core/entries.js").Entry} Entry
- * @typedef {"healthy" | "overdue" | "unchecked"} Health `healthy`: its lease lives, and is not known to be overdue.
+ * @typedef {"healthy" | "overdue" | "unchecked" | "failing" | "changing" | "behind"} Health `healthy`: its lease lives, and is
+ *   not known to be overdue. The last three are for instances of `--rolling`.
  * @typedef {{ key: string, service: string, name: string, address?: string, node?: string, meta: Record<string, unknown>,
  *   flaw?: string, secret?: boolean }} Registration `flaw` says why `tenure discover` skips it. A secret one has only its names.
  * @typedef {Registration & { lease?: string, ttlMs?: number, since: import("../../parts/leases.js").Since | null }} Registered
@@ -14,6 +15,13 @@ import { isOverdue } from "../../core/lease-times.js";
  */
 
 export const ROOT = "services/";
+
+const ROLLOUT_RECORD = "@rollout";
+/** @type {Map<unknown, Health>} */
+const HEALTH_OF_STATE = new Map([
+  ["failing", "failing"], ["falling-back", "failing"], ["starting", "changing"], ["changing", "changing"],
+  ["fell-back", "behind"], ["held", "behind"], ["blocked", "behind"],
+]);
 
 const NAME = /^[\w.:-]{1,200}$/;
 const PLAIN_WORD = /^[\p{L}\p{N}._~:/?[\]@+,=%&-]+$/u;
@@ -42,7 +50,7 @@ function parseValue(text) {
  */
 export function parseRegistration({ key = "", value, secret }) {
   const [, service, name] = /^services\/([^/]+)\/(.+)$/s.exec(key) ?? [];
-  if (!service) return null;
+  if (!service || name === ROLLOUT_RECORD) return null;
   const { address, node, meta } = value === undefined ? {} : parseValue(value);
   const isAddress = typeof address === "string" && PLAIN_WORD.test(address) && ADDRESS.test(address);
   let flaw;
@@ -51,6 +59,12 @@ export function parseRegistration({ key = "", value, secret }) {
   else if (!isAddress && address !== undefined && address !== null) flaw = "its address is not HOST:PORT or a URL";
   const asText = (/** @type {unknown} */ field) => (typeof field === "string" && field ? field : undefined);
   return { key, service, name, address: asText(address), node: asText(node), meta: isObject(meta) ? meta : {}, flaw, secret };
+}
+
+/** An instance of `--rolling` keeps its lease while its program is down. @param {Registration} registration @returns {Health | undefined} */
+function judgeRollingInstance({ service, meta }) {
+  if (!service.startsWith("rolling.")) return undefined;
+  return meta.health === "failing" ? "failing" : HEALTH_OF_STATE.get(meta.state);
 }
 
 /**
@@ -63,14 +77,14 @@ export function groupServices(registered, departures, remainingTimes) {
   /** @type {Map<string, Service>} */
   const services = new Map();
   const serviceNamed = (/** @type {string} */ name) => {
-    const service = services.get(name) ?? { name, instances: [], departures: [], counts: { healthy: 0, overdue: 0, unchecked: 0 } };
+    const service = services.get(name) ?? { name, instances: [], departures: [], counts: { healthy: 0, overdue: 0, unchecked: 0, failing: 0, changing: 0, behind: 0 } };
     services.set(name, service);
     return service;
   };
   for (const instance of registered.toSorted((a, b) => compareNames(a.name, b.name))) {
     const remainingMs = instance.lease === undefined ? undefined : remainingTimes?.get(instance.lease);
     const isLate = remainingMs !== undefined && isOverdue(remainingMs, instance.ttlMs ?? 0);
-    const health = instance.lease === undefined ? "unchecked" : isLate ? "overdue" : "healthy";
+    const health = instance.lease === undefined ? "unchecked" : isLate ? "overdue" : (judgeRollingInstance(instance) ?? "healthy");
     const service = serviceNamed(instance.service);
     service.instances.push({ ...instance, health, remainingMs });
     service.counts[health]++;

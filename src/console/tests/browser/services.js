@@ -53,6 +53,16 @@ test("other ways to register are shown as text, and the page catches up after a 
   await checkAccessibility(page);
 });
 
+test("the instances of a rollout show the state of their programs", async () => {
+  const states = { a: { state: "failing", why: "it crashed" }, b: { state: "held" }, c: { state: "current", health: "failing" } };
+  for (const [name, meta] of Object.entries(states)) await suite.api("PUT", `/v1/kv/services/rolling.shop/${name}?ttl=1h`, { meta });
+  await suite.api("PUT", "/v1/kv/services/rolling.shop/@rollout", { good: [], attempts: [] });
+  const page = await suite.open("services/rolling.shop", { user: "root" });
+  await page.getByText("2 failing").waitFor();
+  await row(page, "Instances", "shop/b").getByText("Behind").waitFor();
+  assert.equal(await page.getByText("@rollout").count(), 0);
+});
+
 test("an instance that stops renewing is overdue, and leaves when its lease expires", async () => {
   const page = await suite.open("services/late", { user: "root" });
   await page.getByText("No instance of late is registered").waitFor();

@@ -25,5 +25,5 @@ test("health follows the lease, and a service without instances comes first", ()
   const [web, api] = groupServices(instances, [parse("a:1")], new Map([["late", 4000], ["fresh", 7000]]));
   assert.deepEqual([web.name, web.instances.length, web.departures.length], ["web", 0, 1]);
   assert.deepEqual(api.instances.map(({ name, health }) => `${name} ${health}`), ["2 healthy", "3 healthy", "4 unchecked", "10 overdue"]);
-  assert.deepEqual(api.counts, { healthy: 2, overdue: 1, unchecked: 1 });
+  assert.deepEqual(api.counts, { healthy: 2, overdue: 1, unchecked: 1, failing: 0, changing: 0, behind: 0 });
 });

@@ -4,7 +4,7 @@
 
 use super::environment::Environment;
 use crate::args::RunArgs;
-use crate::commands::rolling::Version;
+use crate::commands::rolling::{Change, Version};
 use crate::commands::transfer::export::AtomicFile;
 use crate::exit::CliError;
 use crate::output::escape_bytes;
@@ -14,18 +14,22 @@ use std::path::Path;
 pub(super) struct Cache<'a> {
     pub(super) path: &'a Path,
     options: Value,
+    source: u32,
 }
 
 impl<'a> Cache<'a> {
     pub(super) fn new(path: &'a Path, namespace: Option<&str>, args: &RunArgs) -> Self {
         let prefixes: Vec<_> = args.prefixes.iter().map(|prefix| escape_bytes(&prefix.0)).collect();
-        Self { path, options: json!({ "namespace": namespace, "prefixes": prefixes, "keep_case": args.keep_case }) }
+        Self {
+            path,
+            source: super::hash_prefixes(args),
+            options: json!({ "namespace": namespace, "prefixes": prefixes, "keep_case": args.keep_case }),
+        }
     }
 
-    pub(super) fn save(&self, Version { value: environment, revision }: &Version<Environment>) -> Result<(), CliError> {
-        let text = json!({ "options": self.options, "revision": revision, "variables": environment.variables() })
-            .to_string()
-            + "\n";
+    pub(super) fn save(&self, Version { value: environment, change }: &Version<Environment>) -> Result<(), CliError> {
+        let text = json!({ "options": self.options, "revision": change.revision, "variables": environment.variables() })
+            .to_string() + "\n";
         let there = std::fs::read(self.path).unwrap_or_default();
         if there == text.as_bytes() || environment.variables().is_empty() {
             return Ok(());
@@ -53,6 +57,6 @@ impl<'a> Cache<'a> {
         }
         let value =
             serde_json::from_value(saved["variables"].clone()).map(Environment::from_variables).map_err(damaged)?;
-        Ok(Version { value, revision: saved["revision"].as_i64() })
+        Ok(Version { value, change: Change { revision: saved["revision"].as_i64(), source: self.source } })
     }
 }

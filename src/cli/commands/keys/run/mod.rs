@@ -11,7 +11,7 @@ use super::follow::{Followed, find_last_change, wait_for_changes_to_settle};
 use super::pages::Pager;
 use crate::args::RunArgs;
 use crate::client::{Method, Request};
-use crate::commands::rolling::{Beginning, Fleet, Program as _, Source, Version};
+use crate::commands::rolling::{Beginning, Change, Fleet, Program as _, Source, Version, hash_source};
 use crate::exit::{CliError, OUTCOME_UNKNOWN, UNAVAILABLE, WRAPPER_FAILED};
 use crate::formats::nested::is_folder_marker;
 use crate::session::{Session, print_note};
@@ -24,7 +24,7 @@ pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), Cli
     let fleet = Fleet::new(&args.rollout, "run", &session.client)?;
     let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace(), args));
     let mut keys = Keys { session, args, cache: cache.as_ref(), revision: None, changed_at: None, reported: None };
-    let mut current = keys.read_or_load().await.map_err(|error| CliError::Failed {
+    let mut current = keys.read_or_load(fleet.as_ref()).await.map_err(|error| CliError::Failed {
         message: error.message(),
         hint: error.hint(),
         code: WRAPPER_FAILED,
@@ -32,7 +32,7 @@ pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), Cli
     let mut process = Process::new(args, cache.as_ref())?;
     if let Some(fleet) = fleet {
         let beginning =
-            Beginning::Starting { newest: current, fallback: cache.as_ref().and_then(|cache| cache.load().ok()) };
+            Beginning::Starting { newest: current, cached: cache.as_ref().and_then(|cache| cache.load().ok()) };
         return Err(fleet.follow(&mut keys, &mut process, beginning).await);
     }
     loop {
@@ -40,6 +40,10 @@ pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), Cli
         process.start(&current.value).await?;
         current = process.supervise(Box::pin(keys.wait_for_restart(&current.value))).await?;
     }
+}
+
+fn hash_prefixes(args: &RunArgs) -> u32 {
+    hash_source(&args.prefixes.iter().map(|prefix| &prefix.0[..]).collect::<Vec<_>>().join(&0))
 }
 
 /// Reads and watches the prefixes.
@@ -60,15 +64,20 @@ impl<'a> Keys<'a> {
         self.args.prefixes.iter().map(|prefix| Followed { parameter: "prefix", name: &prefix.0 }).collect()
     }
 
-    /// Falls back to the cache in an outage, and with `--rolling` also if the keys make no valid environment. A refusal is
-    /// neither: the cache must not get around it.
-    async fn read_or_load(&mut self) -> Result<Version<Environment>, CliError> {
-        let is_rolling = self.args.rollout.rolling.is_some();
-        let allows_cache = |error: &CliError| {
-            matches!(error.exit_code(), UNAVAILABLE | OUTCOME_UNKNOWN)
-                || (is_rolling && !matches!(error, CliError::Client(_)))
-        };
-        match (self.try_read().await, self.cache) {
+    /// Falls back to the cache in an outage. With `--rolling`, it falls back to the last good revision or the cache if the
+    /// keys make no valid environment. A refusal is neither: the cache must not get around it.
+    async fn read_or_load(&mut self, fleet: Option<&Fleet<'_>>) -> Result<Version<Environment>, CliError> {
+        let (read, source) = (self.try_read(None).await, hash_prefixes(self.args));
+        let is_bad_change = |error: &CliError| fleet.is_some() && !matches!(error, CliError::Client(_));
+        if let Some((error, fleet)) = read.as_ref().err().filter(|error| is_bad_change(error)).zip(fleet)
+            && let Some(good) = Box::pin(fleet.find_safer_start(self, source, None)).await
+        {
+            print_note(&format!("run: {}; starting with the last revision that worked", error.message()));
+            return Ok(good);
+        }
+        let allows_cache =
+            |error: &CliError| matches!(error.exit_code(), UNAVAILABLE | OUTCOME_UNKNOWN) || is_bad_change(error);
+        match (read, self.cache) {
             (Err(error), Some(cache)) if allows_cache(&error) => match cache.load() {
                 Ok(cached) => {
                     let (problem, path) = (error.message(), cache.path.display());
@@ -90,16 +99,16 @@ impl<'a> Keys<'a> {
         self.reported = problem;
     }
 
-    /// Reads all prefixes at one revision.
-    async fn try_read(&mut self) -> Result<Version<Environment>, CliError> {
-        let (mut environment, mut revision) = (Environment::default(), None);
+    /// Reads all prefixes at one revision, by default the newest.
+    async fn try_read(&mut self, mut revision: Option<i64>) -> Result<Version<Environment>, CliError> {
+        let mut environment = Environment::default();
         self.revision = None;
         for prefix in &self.args.prefixes {
             let request = Request::new(Method::Get, "/v1/kv").with("prefix", &prefix.0);
             let mut pager = Pager::new(request.with_optional_param("revision", revision));
             let mut layer = environment.add_layer(&prefix.0, self.args.keep_case);
             while let Some(page) = pager.next_page(self.session).await? {
-                revision = Some(page.revision);
+                revision = revision.or(Some(page.revision));
                 // A revision that the store has not reached is from one that was replaced.
                 self.changed_at.take_if(|changed_at| *changed_at > page.revision);
                 self.changed_at = self.changed_at.max(page.items.iter().map(|entry| entry.mod_revision).max());
@@ -119,7 +128,10 @@ impl<'a> Keys<'a> {
         if self.args.fail_if_empty {
             environment.require_keys_in_every_prefix()?;
         }
-        Ok(Version { value: environment, revision: self.changed_at })
+        Ok(Version {
+            value: environment,
+            change: Change { revision: self.changed_at, source: hash_prefixes(self.args) },
+        })
     }
 
     /// Waits until the keys make a valid environment that differs from `current`. Without `--restart`, it never returns.
@@ -138,9 +150,16 @@ impl<'a> Keys<'a> {
 
 impl Source<Environment> for Keys<'_> {
     async fn read(&mut self) -> Option<Version<Environment>> {
-        let read = self.try_read().await;
+        let read = self.try_read(None).await;
         self.report(read.as_ref().err().map(CliError::message));
         read.ok()
+    }
+
+    async fn read_at(&mut self, revision: i64) -> Result<Version<Environment>, CliError> {
+        let (session, args) = (&mut *self.session, self.args);
+        Keys { session, args, cache: None, revision: None, changed_at: None, reported: None }
+            .try_read(Some(revision))
+            .await
     }
 
     async fn wait_for_change(&mut self) {

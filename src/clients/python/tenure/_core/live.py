@@ -82,7 +82,8 @@ def follow_services(name: str) -> Source[list[Instance]]:
                 instances.clear()
             for change in revision.changes:
                 instances.pop(change.key, None)
-                if change.value is not None:
+                # `tenure run --rolling` keeps its record beside the instances.
+                if change.value is not None and not change.key.endswith(b"/@rollout"):
                     try:
                         instances[change.key] = decode_instance(change.key, change.value)
                     except Invalid as error:

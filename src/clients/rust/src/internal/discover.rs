@@ -6,7 +6,7 @@
 use super::follow::{FollowPlan, Follower, Step};
 use super::freshness::Freshness;
 use super::http::{Client, Entry, Error, Lines, Method, Request};
-use super::instance::{Instance, SERVICES_PREFIX};
+use super::instance::{Instance, ROLLOUT_RECORD, SERVICES_PREFIX};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -149,6 +149,7 @@ impl ServiceQuery<'_> {
     fn apply_put(&self, roster: &mut InstanceList, key: Vec<u8>, value: &[u8]) -> bool {
         match Instance::from_entry(&key, value) {
             Ok(instance) => roster.instances.insert(key, instance.clone()) != Some(instance),
+            Err(_) if key.ends_with(ROLLOUT_RECORD.as_bytes()) => false,
             Err(why) => {
                 (self.on_notice)(Notice::Invalid { key: &key, why: &why });
                 roster.instances.remove(&key).is_some()

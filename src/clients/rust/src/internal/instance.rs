@@ -10,6 +10,8 @@ use std::str::FromStr;
 
 /// The key prefix of all services.
 pub const SERVICES_PREFIX: &str = "services/";
+/// The last part of the key in which `--rolling` keeps its record. No instance can have this name.
+pub const ROLLOUT_RECORD: &str = "@rollout";
 const NAME_BYTES_MAX: usize = 200;
 
 /// Checks that the text has no characters with a special meaning in a configuration file.

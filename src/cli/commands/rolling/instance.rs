@@ -1,0 +1,293 @@
+//! Carries out the planner's decisions for one instance: it reads versions, checks the program, holds the turn and stores
+//! the record.
+//!
+//! Invariants: a healthy program is stopped only after its attempt is stored, and for a version that was read during the
+//! turn. An outcome is stored before the turn ends. A program that does not work waits for the store only briefly.
+
+use super::planner::{Plan, Planner};
+use super::record::{Failure, View};
+use super::registry::{fetch_view, is_outage};
+use super::status::State;
+use super::turn::Turn;
+use super::{Fleet, Program, Setback, Source, Version, describe_revision};
+use crate::client::Error;
+use crate::env::host_time;
+use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout};
+
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+const SETTLED_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the fleet is read by an instance that waits for others to serve, or for the store.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a program that does not work, or a command that ends, waits for the store.
+pub(super) const STORE_PATIENCE: Duration = Duration::from_secs(2);
+
+pub(super) struct Instance<'a, V> {
+    fleet: &'a Fleet<'a>,
+    planner: RefCell<Planner<V>>,
+    /// The fleet as it was last read, and when to read it again even if nothing happens here.
+    view: RefCell<View>,
+    next_fetch: Cell<Duration>,
+    news: Notify,
+    wants_turn: watch::Sender<bool>,
+    has_turn: watch::Sender<bool>,
+    /// Whether the newest version was read during the present turn.
+    is_turn_ready: Cell<bool>,
+    /// What was last said, so that it is said once.
+    held_by: RefCell<Option<Failure>>,
+    has_noted_wait: Cell<bool>,
+    has_noted_refusal: Cell<bool>,
+}
+
+impl<'a, V: Clone + PartialEq> Instance<'a, V> {
+    pub(super) fn new(fleet: &'a Fleet<'a>, planner: Planner<V>, view: View) -> Self {
+        Self {
+            fleet,
+            planner: planner.into(),
+            view: view.into(),
+            next_fetch: Cell::default(),
+            news: Notify::new(),
+            wants_turn: watch::Sender::default(),
+            has_turn: watch::Sender::default(),
+            is_turn_ready: Cell::default(),
+            held_by: RefCell::default(),
+            has_noted_wait: Cell::default(),
+            has_noted_refusal: Cell::default(),
+        }
+    }
+
+    pub(super) async fn run(&self, source: &mut impl Source<V>, program: &mut impl Program<V>) -> Setback {
+        let Fleet { client, registry, args, label, .. } = self.fleet;
+        let mut turn = Turn::new(client, &registry.name().service, args, label);
+        let work = async {
+            // A program that is running must not be called current before the keys are known.
+            if self.planner.borrow().has_settled() {
+                program.supervise(self.read(source)).await?;
+            }
+            tokio::select! {
+                ended = Box::pin(self.run_program(program)) => ended,
+                never = Box::pin(self.follow_source(source)) => match never {},
+            }
+        };
+        let Err(setback) = tokio::select! {
+            ended = Box::pin(work) => ended,
+            never = Box::pin(registry.keep_registered()) => match never {},
+            never = Box::pin(turn.hold_while_wanted(&self.wants_turn, &self.has_turn)) => match never {},
+        };
+        self.planner.borrow_mut().record_stop();
+        if self.planner.borrow().plan_departure(&self.view.borrow()) != self.view.borrow().record
+            || *self.has_turn.borrow()
+        {
+            timeout(STORE_PATIENCE, self.store_departure()).await.ok();
+        }
+        tokio::join!(turn.release(), registry.deregister());
+        setback
+    }
+
+    async fn run_program(&self, program: &mut impl Program<V>) -> Result<Infallible, Setback> {
+        loop {
+            match self.take_next_step(program).await {
+                Err(Setback::Failed { why, exit }) => {
+                    if !self.planner.borrow_mut().record_exit(&why, host_time()) {
+                        return Err(Setback::Stopped(exit));
+                    }
+                    self.note_failure(&why);
+                }
+                step => step?,
+            }
+        }
+    }
+
+    async fn take_next_step(&self, program: &mut impl Program<V>) -> Result<(), Setback> {
+        let next = async {
+            tokio::select! {
+                version = Box::pin(self.wait_for_start()) => Some(version),
+                () = Box::pin(self.check_until_settled()) => None,
+            }
+        };
+        if let Some(version) = program.supervise(next).await? {
+            self.planner.borrow_mut().record_start(version.clone(), host_time());
+            self.fleet.registry.publish(self.plan().status);
+            program.start(&version.value).await?;
+            self.planner.borrow_mut().record_started(host_time());
+        } else {
+            let version = self.planner.borrow().running_version().clone();
+            program.keep(&version)?;
+            if self.plan().status.state != State::Starting {
+                self.fleet.note(&format!("{} is in effect", describe_revision(version.change.revision)));
+            }
+            self.planner.borrow_mut().record_settled();
+        }
+        Ok(())
+    }
+
+    fn note_failure(&self, why: &str) {
+        let revision = describe_revision(self.planner.borrow().running_version().change.revision);
+        let next = self.plan().start.map(|next| format!("; trying {}", describe_revision(next.change.revision)));
+        self.fleet.note(&format!("{revision} does not work: {why}{}", next.unwrap_or_default()));
+    }
+
+    async fn read(&self, source: &mut impl Source<V>) {
+        let newest = source.read().await;
+        let mut planner = self.planner.borrow_mut();
+        planner.set_newest(newest);
+        planner.has_drifted = planner.has_settled() && !source.is_in_effect(&planner.running_version().value);
+    }
+
+    async fn follow_source(&self, source: &mut impl Source<V>) -> Infallible {
+        let mut has_turn = self.has_turn.subscribe();
+        loop {
+            let is_in_turn = *has_turn.borrow_and_update();
+            self.read(source).await;
+            self.is_turn_ready.set(is_in_turn);
+            self.news.notify_one();
+            tokio::select! {
+                () = source.wait_for_change() => {}
+                _ = has_turn.changed() => self.is_turn_ready.set(false),
+            }
+        }
+    }
+
+    /// Checks the program for as long as it runs. Without `--health`, running is enough.
+    async fn check_until_settled(&self) {
+        loop {
+            let result = match &self.fleet.probe {
+                Some(probe) => probe.run().await,
+                None if self.planner.borrow().has_settled() => std::future::pending().await,
+                None => Ok(()),
+            };
+            let (now, was_healthy) = (host_time(), self.planner.borrow().is_healthy());
+            let failure = self.planner.borrow_mut().record_check(result, now);
+            failure.inspect(|why| self.note_failure(why));
+            // What to do with a program that does not work also depends on the time.
+            if !was_healthy || !self.planner.borrow().is_healthy() {
+                self.news.notify_one();
+            }
+            let pause = match self.planner.borrow().time_to_settle(now) {
+                Some(Duration::ZERO) => return,
+                Some(left) => left.min(PROBE_INTERVAL),
+                None if self.planner.borrow().has_settled() => SETTLED_PROBE_INTERVAL,
+                None => PROBE_INTERVAL,
+            };
+            sleep(pause).await;
+        }
+    }
+
+    fn has_turn(&self) -> bool {
+        *self.has_turn.borrow() && *self.wants_turn.borrow() && self.is_turn_ready.get()
+    }
+
+    fn plan(&self) -> Plan<V> {
+        self.planner.borrow().plan(&self.view.borrow(), self.has_turn(), host_time())
+    }
+
+    /// Keeps the status and the record current, until the program is to get a version.
+    async fn wait_for_start(&self) -> Version<V> {
+        let (mut answered, mut last) = (self.fleet.registry.answered.subscribe(), None);
+        loop {
+            let Plan { status, start, .. } = self.plan();
+            let situation = Some((status, self.has_turn()));
+            if start.is_some() || situation != last || host_time() >= self.next_fetch.get() {
+                last = situation;
+                if let Some(version) = self.plan_with_store().await {
+                    return version;
+                }
+            }
+            answered.mark_unchanged();
+            tokio::select! {
+                () = self.news.notified() => {}
+                // The store may have been replaced, or have lost this instance's registration.
+                _ = answered.changed() => last = None,
+                () = sleep(self.next_fetch.get().saturating_sub(host_time())) => {}
+            }
+        }
+    }
+
+    async fn plan_with_store(&self) -> Option<Version<V>> {
+        let patience = if self.planner.borrow().is_healthy() { self.fleet.args.ttl } else { STORE_PATIENCE };
+        let Ok(Ok(Plan { start, wants_turn, status, held_by, record })) = timeout(patience, self.store_plan()).await
+        else {
+            // The reader of the keys reports an outage.
+            self.next_fetch.set(host_time() + POLL_INTERVAL);
+            return self.plan().start.filter(|_| !self.planner.borrow().is_healthy());
+        };
+        if let Some(wanted) = wants_turn {
+            self.wants_turn.send_if_modified(|wants| std::mem::replace(wants, wanted) != wanted);
+        }
+
+        let waits_for_others = start.is_none() && wants_turn == Some(true) && self.has_turn();
+        if !self.has_noted_wait.replace(waits_for_others) && waits_for_others {
+            self.fleet.note("waiting with the change until more of the other instances are healthy");
+        }
+        if self.held_by.replace(held_by.clone()) != held_by
+            && let Some(Failure { instance, candidate, why, .. }) = held_by
+        {
+            let revision = describe_revision(candidate.change.revision);
+            self.fleet.note(&format!("not taking {revision}, because it failed on {instance}: {why}"));
+        }
+        self.next_fetch.set(match status.state {
+            _ if waits_for_others => host_time() + POLL_INTERVAL,
+            State::Current if record.is_good(status.change) => Duration::MAX,
+            _ => host_time().saturating_add(self.fleet.args.ttl),
+        });
+        start
+    }
+
+    /// Returns a plan whose status and record are stored, as far as this instance may store them.
+    async fn store_plan(&self) -> Result<Plan<V>, Error> {
+        let Fleet { client, registry, .. } = self.fleet;
+        loop {
+            // An attempt without its registration would count as vanished.
+            let status = self.plan().status;
+            registry.publish(status.clone());
+            registry.wait_until_published().await;
+            self.planner.borrow_mut().name = registry.name().instance;
+            let (view, revision) =
+                self.ignore_refusal(fetch_view(client, &registry.name().service).await)?.unwrap_or_default();
+            let (is_registered, stored) = (view.find_peer(registry.process).is_some(), view.record.clone());
+            self.view.replace(view);
+
+            let plan = self.plan();
+            if is_registered && plan.record != stored {
+                let is_stored = self.ignore_refusal(registry.store_record(&plan.record, revision).await)?;
+                if is_stored == Some(false) {
+                    continue;
+                }
+            }
+            self.planner.borrow_mut().record_saved(&plan.record);
+            self.view.borrow_mut().record.clone_from(&plan.record);
+            // The program, the keys or the turn may have changed meanwhile.
+            let latest = self.plan();
+            if latest.status == status && latest.start == plan.start {
+                return Ok(plan);
+            }
+        }
+    }
+
+    /// Without the rights for the record, or in a full store, instances still take turns and fall back.
+    fn ignore_refusal<T>(&self, result: Result<T, Error>) -> Result<Option<T>, Error> {
+        match result {
+            Err(error) if !is_outage(&error) => {
+                if !self.has_noted_refusal.replace(true) {
+                    self.fleet.note(&format!("cannot use the rollout's record, so a bad change may spread: {error}"));
+                }
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
+    async fn store_departure(&self) -> Result<(), Error> {
+        let Fleet { client, registry, .. } = self.fleet;
+        loop {
+            let (view, revision) = fetch_view(client, &registry.name().service).await?;
+            let record = self.planner.borrow().plan_departure(&view);
+            if record == view.record || registry.store_record(&record, revision).await? {
+                return Ok(());
+            }
+        }
+    }
+}

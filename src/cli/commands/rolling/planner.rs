@@ -1,0 +1,366 @@
+//! Decides what one instance does next, from what has happened to its program and from the fleet's record.
+//!
+//! Invariants: a healthy program is stopped only during a turn, while enough others serve, and for a change that has not
+//! failed. A program that does not work gets each version that might, again and again. This module must not know the
+//! store, a process or a clock.
+
+use super::Version;
+use super::record::{Attempt, Candidate, Failure, Outcome, Record, View};
+use super::status::{ProcessId, State, Status};
+use std::time::Duration;
+use tenure_dial::internal::Backoff;
+
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+/// Each round of versions gets twice the time of the last, up to this multiple, in case the program is merely slow.
+const PATIENCE_FACTOR_MAX: u32 = 16;
+/// A program that had settled is unhealthy after this many failed checks in a row.
+const FAILED_CHECKS_MAX: u32 = 3;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Rules {
+    pub(super) at_once: u64,
+    pub(super) settle: Duration,
+    pub(super) healthy_within: Duration,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+enum Condition {
+    NotStarted,
+    /// Its check fails, or has not run yet.
+    Starting(Option<String>),
+    PassingSince(Duration),
+    Healthy {
+        failed_checks: u32,
+    },
+    /// It had settled, and now its check fails.
+    Unhealthy,
+    /// It runs, but has not become healthy in time.
+    Overdue,
+    Exited,
+}
+
+pub(super) struct Plan<V> {
+    /// It must be stored before a healthy program is stopped.
+    pub(super) record: Record,
+    pub(super) start: Option<Version<V>>,
+    /// `None` if the instance keeps what it has, whether that is a turn or not.
+    pub(super) wants_turn: Option<bool>,
+    pub(super) status: Status,
+    pub(super) held_by: Option<Failure>,
+}
+
+#[derive(Debug)]
+pub(super) struct Planner<V> {
+    rules: Rules,
+    process: ProcessId,
+    pub(super) name: String,
+    newest: Version<V>,
+    is_blocked: bool,
+    /// Whether the program no longer has what it was given, as when its file was edited.
+    pub(super) has_drifted: bool,
+    /// The version that the program was last started with, or is about to be.
+    running: Version<V>,
+    /// The last version that worked, and while that is rolling out, the last good one.
+    worked: Vec<Version<V>>,
+    has_settled_once: bool,
+    condition: Condition,
+    /// When the program was last started, exited or became unhealthy.
+    since: Duration,
+    /// The starts that have failed, and those that a newer version has cut short, since the program was last healthy.
+    failures: u32,
+    interruptions: u32,
+    /// The last new version that has failed here, and why.
+    rejected: Option<(Version<V>, String)>,
+    /// What the program is trying, or has passed while that is still rolling out.
+    candidate: Option<Candidate>,
+    unsaved: Vec<(Candidate, Outcome)>,
+}
+
+impl<V: Clone + PartialEq> Planner<V> {
+    /// For a program that already has this version.
+    pub(super) fn running(rules: Rules, process: ProcessId, version: Version<V>) -> Self {
+        let condition = Condition::Healthy { failed_checks: 0 };
+        Self { condition, has_settled_once: true, ..Self::starting(rules, process, version.clone(), Some(version)) }
+    }
+
+    /// For a program that has yet to start, which takes no turn.
+    pub(super) fn starting(rules: Rules, process: ProcessId, newest: Version<V>, fallback: Option<Version<V>>) -> Self {
+        let mut planner = Self {
+            rules,
+            process,
+            name: String::new(),
+            newest: newest.clone(),
+            is_blocked: false,
+            has_drifted: false,
+            running: newest.clone(),
+            worked: vec![fallback.unwrap_or_else(|| newest.clone())],
+            has_settled_once: false,
+            condition: Condition::NotStarted,
+            since: Duration::ZERO,
+            failures: 0,
+            interruptions: 0,
+            rejected: None,
+            candidate: None,
+            unsaved: Vec::new(),
+        };
+        planner.set_newest(Some(newest));
+        planner
+    }
+
+    pub(super) fn running_version(&self) -> &Version<V> {
+        &self.running
+    }
+
+    pub(super) fn is_healthy(&self) -> bool {
+        matches!(self.condition, Condition::Healthy { .. })
+    }
+
+    /// Whether the program has settled with the version that it runs.
+    pub(super) fn has_settled(&self) -> bool {
+        self.is_healthy() || self.condition == Condition::Unhealthy
+    }
+
+    /// `None` means that the keys cannot be read, or make no version.
+    pub(super) fn set_newest(&mut self, newest: Option<Version<V>>) {
+        self.is_blocked = newest.is_none();
+        let Some(newest) = newest else { return };
+        // Other keys or another template may give the same result.
+        for known in
+            self.worked.iter_mut().take(1).chain([&mut self.running]).filter(|known| known.value == newest.value)
+        {
+            known.change = newest.change;
+        }
+        if let Some(candidate) = self.candidate.as_mut().filter(|own| own.change != self.running.change) {
+            candidate.change = self.running.change;
+            if self.is_healthy() {
+                self.add_outcome(Outcome::Passed);
+            }
+        }
+        self.rejected.take_if(|(rejected, _)| *rejected != newest);
+        self.newest = newest;
+    }
+
+    fn to_candidate(&self, version: &Version<V>) -> Candidate {
+        Candidate {
+            change: version.change,
+            is_source_proven: self.worked.iter().all(|known| known.change.source == version.change.source),
+        }
+    }
+
+    /// Going back to the last good version is no attempt, unless that undoes a change.
+    fn find_candidate(&self, version: &Version<V>) -> Option<Candidate> {
+        let is_good = self.worked.last().is_some_and(|good| good.value == version.value);
+        (!is_good || *version == self.newest && self.worked.len() > 1).then(|| self.to_candidate(version))
+    }
+
+    fn add_outcome(&mut self, outcome: Outcome) {
+        if let Some(candidate) = self.candidate {
+            self.unsaved.retain(|(other, _)| other.change != candidate.change);
+            self.unsaved.push((candidate, outcome));
+        }
+    }
+
+    pub(super) fn record_start(&mut self, version: Version<V>, now: Duration) {
+        self.interruptions += u32::from(matches!(self.condition, Condition::Starting(_)));
+        (self.candidate, self.has_drifted) = (self.find_candidate(&version), false);
+        (self.running, self.condition, self.since) = (version, Condition::Starting(None), now);
+    }
+
+    /// Starts the time for becoming healthy, once the former program has stopped or the reload has ended.
+    pub(super) fn record_started(&mut self, now: Duration) {
+        self.since = now;
+    }
+
+    /// Returns why the version has failed, if this check decides that.
+    pub(super) fn record_check(&mut self, result: Result<(), String>, now: Duration) -> Option<String> {
+        use Condition::{Healthy, Overdue, PassingSince, Starting, Unhealthy};
+        let factor = 2_u32.saturating_pow(self.failures.div_ceil(2)).min(PATIENCE_FACTOR_MAX);
+        let is_late = now.saturating_sub(self.since) >= self.rules.healthy_within.saturating_mul(factor);
+        match (&self.condition, result.map_err(|why| format!("the health check fails: {why}"))) {
+            (Starting(_) | Overdue, Ok(())) => self.condition = PassingSince(now),
+            (Starting(_) | PassingSince(_), Err(why)) if is_late => {
+                self.fail(Overdue, &why);
+                return Some(why);
+            }
+            (Starting(_) | PassingSince(_), Err(why)) => self.condition = Starting(Some(why)),
+            (Healthy { failed_checks }, Err(_)) if failed_checks + 1 < FAILED_CHECKS_MAX => {
+                self.condition = Healthy { failed_checks: failed_checks + 1 };
+            }
+            (Healthy { .. }, Err(why)) => {
+                (self.condition, self.since) = (Unhealthy, now);
+                self.add_outcome(Outcome::Died(why));
+            }
+            (Unhealthy, Err(why)) if is_late && self.list_versions().len() > 1 => {
+                self.fail(Overdue, &why);
+                return Some(why);
+            }
+            (Healthy { .. } | Unhealthy, Ok(())) => {
+                if !self.is_healthy() {
+                    self.add_outcome(Outcome::Passed);
+                }
+                self.condition = Healthy { failed_checks: 0 };
+            }
+            _ => {}
+        }
+        None
+    }
+
+    /// Returns how much longer the program has to pass its check, if it does and has not settled yet.
+    pub(super) fn time_to_settle(&self, now: Duration) -> Option<Duration> {
+        let Condition::PassingSince(since) = self.condition else { return None };
+        Some(self.rules.settle.saturating_sub(now.saturating_sub(since)))
+    }
+
+    pub(super) fn record_settled(&mut self) {
+        self.add_outcome(Outcome::Passed);
+        self.rejected.take_if(|(rejected, _)| rejected.value == self.running.value);
+        let good = self.worked.pop().filter(|good| good.value != self.running.value);
+        self.worked = [self.running.clone()].into_iter().chain(good).collect();
+        (self.failures, self.interruptions, self.has_settled_once) = (0, 0, true);
+        self.condition = Condition::Healthy { failed_checks: 0 };
+    }
+
+    /// Records that the program has exited, or could not be started or reloaded. Returns whether the command goes on. It
+    /// ends if the program had settled, or has never worked with any version.
+    pub(super) fn record_exit(&mut self, why: &str, now: Duration) -> bool {
+        let had_settled = self.has_settled();
+        self.fail(Condition::Exited, why);
+        self.since = now;
+        !had_settled && (self.has_settled_once || (self.failures as usize) < self.list_versions().len())
+    }
+
+    fn fail(&mut self, condition: Condition, why: &str) {
+        self.add_outcome(if self.has_settled() { Outcome::Died } else { Outcome::Failed }(why.to_owned()));
+        if self.running == self.newest {
+            self.rejected = Some((self.running.clone(), why.to_owned()));
+        }
+        (self.condition, self.failures) = (condition, self.failures.saturating_add(1));
+    }
+
+    /// Records that the user has stopped the command. A liveness probe stops it in the same way, so that is clean only if
+    /// the check was not failing.
+    pub(super) fn record_stop(&mut self) {
+        if let Condition::Starting(Some(why)) = &self.condition {
+            self.add_outcome(Outcome::Failed(format!("it was stopped while {why}")));
+        }
+    }
+
+    /// Returns the record that an instance leaves behind: its failures, and nothing that would count as vanished.
+    pub(super) fn plan_departure(&self, view: &View) -> Record {
+        let mut record = self.update_record(view, None);
+        record.attempts.retain(|attempt| attempt.process != self.process || attempt.has_failed());
+        record
+    }
+
+    /// Call it once a plan's record is stored.
+    pub(super) fn record_saved(&mut self, record: &Record) {
+        let is_stored = |(candidate, outcome): &(Candidate, Outcome)| {
+            let mut own = record.attempts.iter().filter(|attempt| attempt.process == self.process);
+            record.is_good(candidate.change) || own.any(|own| (&own.candidate, &own.outcome) == (candidate, outcome))
+        };
+        // A check may have added an outcome meanwhile. Those before it in the list are saved or superseded.
+        let pending = self.unsaved.pop().filter(|last| !is_stored(last) && Some(last.0) == self.candidate);
+        self.unsaved = Vec::from_iter(pending);
+        if self.is_healthy() && record.is_good(self.running.change) {
+            self.candidate = None;
+        }
+        if record.is_good(self.worked[0].change) {
+            self.worked.truncate(1);
+        }
+    }
+
+    /// The versions that an unhealthy program gets in turn.
+    fn list_versions(&self) -> Vec<&Version<V>> {
+        [&self.newest].into_iter().chain(self.worked.iter().filter(|known| known.value != self.newest.value)).collect()
+    }
+
+    /// `has_turn` says whether this instance holds a turn.
+    pub(super) fn plan(&self, view: &View, has_turn: bool, now: Duration) -> Plan<V> {
+        let is_new = !self.is_blocked && self.newest.value != self.running.value && self.rejected.is_none();
+        let held_by = view.find_failure(self.to_candidate(&self.newest)).filter(|_| is_new);
+        let untried = (is_new && held_by.is_none()).then_some(&self.newest);
+        let wanted = untried.or((self.has_drifted && !self.is_blocked).then_some(&self.running));
+
+        let start = match &self.condition {
+            Condition::Healthy { .. } => {
+                wanted.filter(|_| has_turn && view.count_others_down(self.process) < self.rules.at_once)
+            }
+            Condition::NotStarted if view.should_start_with(self.worked[0].change, self.newest.change) => {
+                Some(&self.worked[0])
+            }
+            Condition::NotStarted => Some(&self.newest),
+            Condition::Unhealthy => wanted,
+            Condition::Starting(Some(_)) => untried.filter(|_| self.may_interrupt(view, now)),
+            Condition::Starting(None) | Condition::PassingSince(_) => None,
+            Condition::Overdue | Condition::Exited => untried.or_else(|| self.choose_retry(now)),
+        };
+
+        let state = match self.failures {
+            _ if self.has_settled() && self.is_blocked => State::Blocked,
+            _ if self.has_settled() && wanted.is_some() => State::Waiting,
+            _ if self.has_settled() && held_by.is_some() => State::Held,
+            _ if self.has_settled() && self.rejected.is_some() => State::FellBack,
+            _ if self.has_settled() => State::Current,
+            _ if !self.has_settled_once && self.list_versions().len() == 1 => State::Starting,
+            0 if !self.has_settled_once => State::Starting,
+            0 | 1 if self.rejected.is_none() => State::Changing,
+            0 | 1 => State::FallingBack,
+            _ => State::Failing,
+        };
+        // 0.5.0 learns of a failure only from a living instance.
+        let orphaned = held_by.clone().filter(|failure| view.peers.iter().all(|peer| peer.name != failure.instance));
+        let why = orphaned.map(|failure| format!("on {}, {}", failure.instance, failure.why));
+        let failure = why.or(self.rejected.clone().map(|(_, why)| why)).map(|why| (self.newest.change.revision, why));
+        let is_unhealthy = self.condition == Condition::Unhealthy;
+
+        Plan {
+            record: self.update_record(view, start),
+            start: start.cloned(),
+            // Ending a turn before the program works again would let the next instance fail in the same way.
+            wants_turn: self.is_healthy().then_some(wanted.is_some()),
+            status: Status { state, change: self.worked[0].change, is_unhealthy, failure },
+            held_by,
+        }
+    }
+
+    /// An undo or a fix need not wait for a failing check's time limit. But changes that keep coming must not keep a slow
+    /// program from starting, and a new instance that has chosen the last good version gives that its time.
+    fn may_interrupt(&self, view: &View, now: Duration) -> bool {
+        let least_time = RETRY_DELAY * (2_u32.saturating_pow(self.interruptions) - 1);
+        let is_joining = !self.has_settled_once && self.failures == 0 && view.record.is_good(self.running.change);
+        now.saturating_sub(self.since) >= least_time && !is_joining
+    }
+
+    fn choose_retry(&self, now: Duration) -> Option<&Version<V>> {
+        let versions = self.list_versions();
+        let at = versions.iter().position(|version| version.value == self.running.value).unwrap_or(0);
+        let next = versions[(at + 1) % versions.len()];
+        if self.condition == Condition::Overdue {
+            // With nothing else to try, a restart would not help a program that is merely slow.
+            return Some(next).filter(|next| next.value != self.running.value);
+        }
+        let pause = self.failures.checked_sub(2).map(|n| Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX).pause_after(n / 2));
+        (now.saturating_sub(self.since) >= pause.unwrap_or_default()).then_some(next)
+    }
+
+    fn update_record(&self, view: &View, start: Option<&Version<V>>) -> Record {
+        let is_trying = matches!(self.condition, Condition::Starting(_) | Condition::PassingSince(_));
+        let trying = start.map_or(self.candidate.filter(|_| is_trying), |next| self.find_candidate(next));
+        let mut next = view.clone();
+        let is_stale = |own: &Attempt| own.outcome == Outcome::Trying && Some(own.candidate) != trying;
+        next.record.attempts.retain(|attempt| attempt.process != self.process || !is_stale(attempt));
+        for (candidate, outcome) in self.unsaved.iter().cloned().chain(trying.map(|own| (own, Outcome::Trying))) {
+            next.record.add(Attempt { instance: self.name.clone(), process: self.process, candidate, outcome });
+        }
+
+        let own = self.candidate.unwrap_or_else(|| self.to_candidate(&self.running));
+        if self.is_healthy() && self.running == self.newest && next.has_reached_all(own.change) {
+            // While it is not registered, this instance may just not be allowed to see the others.
+            if next.find_peer(self.process).is_some() && next.find_failure(own).is_none() {
+                next.finish_rollout(own.change);
+            }
+        }
+        next.record
+    }
+}
