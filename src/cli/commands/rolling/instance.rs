@@ -31,7 +31,7 @@ pub(super) struct Instance<'a, V> {
     /// The fleet as it was last read, and when to read it again even if nothing happens here.
     view: RefCell<View>,
     next_fetch: Cell<Duration>,
-    news: Notify,
+    replan: Notify,
     wants_turn: watch::Sender<bool>,
     has_turn: watch::Sender<bool>,
     /// Whether the newest version was read during the present turn.
@@ -49,7 +49,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             planner: planner.into(),
             view: view.into(),
             next_fetch: Cell::default(),
-            news: Notify::new(),
+            replan: Notify::new(),
             wants_turn: watch::Sender::default(),
             has_turn: watch::Sender::default(),
             is_turn_ready: Cell::default(),
@@ -77,7 +77,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             never = Box::pin(registry.keep_registered()) => match never {},
             never = Box::pin(turn.hold_while_wanted(&self.wants_turn, &self.has_turn)) => match never {},
         };
-        self.planner.borrow_mut().record_stop();
+        self.planner.borrow_mut().on_stop();
         if self.planner.borrow().plan_departure(&self.view.borrow()) != self.view.borrow().record
             || *self.has_turn.borrow()
         {
@@ -91,7 +91,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         loop {
             match self.take_next_step(program).await {
                 Err(Setback::Failed { why, exit }) => {
-                    if !self.planner.borrow_mut().record_exit(&why, host_time()) {
+                    if !self.planner.borrow_mut().on_exit(&why, host_time()) {
                         return Err(Setback::Stopped(exit));
                     }
                     self.note_failure(&why);
@@ -109,17 +109,17 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             }
         };
         if let Some(version) = program.supervise(next).await? {
-            self.planner.borrow_mut().record_start(version.clone(), host_time());
+            self.planner.borrow_mut().on_start(version.clone(), host_time());
             self.fleet.registry.publish(self.plan().status);
             program.start(&version.value).await?;
-            self.planner.borrow_mut().record_started(host_time());
+            self.planner.borrow_mut().on_started(host_time());
         } else {
             let version = self.planner.borrow().running_version().clone();
             program.keep(&version)?;
             if self.plan().status.state != State::Starting {
                 self.fleet.note(&format!("{} is in effect", describe_revision(version.change.revision)));
             }
-            self.planner.borrow_mut().record_settled();
+            self.planner.borrow_mut().on_settled();
         }
         Ok(())
     }
@@ -143,7 +143,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             let is_in_turn = *has_turn.borrow_and_update();
             self.read(source).await;
             self.is_turn_ready.set(is_in_turn);
-            self.news.notify_one();
+            self.replan.notify_one();
             tokio::select! {
                 () = source.wait_for_change() => {}
                 _ = has_turn.changed() => self.is_turn_ready.set(false),
@@ -160,11 +160,11 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
                 None => Ok(()),
             };
             let (now, was_healthy) = (host_time(), self.planner.borrow().is_healthy());
-            let failure = self.planner.borrow_mut().record_check(result, now);
+            let failure = self.planner.borrow_mut().on_check(result, now);
             failure.inspect(|why| self.note_failure(why));
             // What to do with a program that does not work also depends on the time.
             if !was_healthy || !self.planner.borrow().is_healthy() {
-                self.news.notify_one();
+                self.replan.notify_one();
             }
             let pause = match self.planner.borrow().time_to_settle(now) {
                 Some(Duration::ZERO) => return,
@@ -176,31 +176,31 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
         }
     }
 
-    fn has_turn(&self) -> bool {
+    fn may_use_turn(&self) -> bool {
         *self.has_turn.borrow() && *self.wants_turn.borrow() && self.is_turn_ready.get()
     }
 
     fn plan(&self) -> Plan<V> {
-        self.planner.borrow().plan(&self.view.borrow(), self.has_turn(), host_time())
+        self.planner.borrow().plan(&self.view.borrow(), self.may_use_turn(), host_time())
     }
 
     /// Keeps the status and the record current, until the program is to get a version.
     async fn wait_for_start(&self) -> Version<V> {
-        let (mut answered, mut last) = (self.fleet.registry.answered.subscribe(), None);
+        let (mut answered, mut last_stored) = (self.fleet.registry.answered.subscribe(), None);
         loop {
             let Plan { status, start, .. } = self.plan();
-            let situation = Some((status, self.has_turn()));
-            if start.is_some() || situation != last || host_time() >= self.next_fetch.get() {
-                last = situation;
+            let has_turn = self.may_use_turn();
+            if start.is_some() || last_stored != Some((status, has_turn)) || host_time() >= self.next_fetch.get() {
                 if let Some(version) = self.plan_with_store().await {
                     return version;
                 }
+                last_stored = Some((self.plan().status, has_turn));
             }
             answered.mark_unchanged();
             tokio::select! {
-                () = self.news.notified() => {}
+                () = self.replan.notified() => {}
                 // The store may have been replaced, or have lost this instance's registration.
-                _ = answered.changed() => last = None,
+                _ = answered.changed() => last_stored = None,
                 () = sleep(self.next_fetch.get().saturating_sub(host_time())) => {}
             }
         }
@@ -218,7 +218,7 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             self.wants_turn.send_if_modified(|wants| std::mem::replace(wants, wanted) != wanted);
         }
 
-        let waits_for_others = start.is_none() && wants_turn == Some(true) && self.has_turn();
+        let waits_for_others = start.is_none() && wants_turn == Some(true) && self.may_use_turn();
         if !self.has_noted_wait.replace(waits_for_others) && waits_for_others {
             self.fleet.note("waiting with the change until more of the other instances are healthy");
         }
@@ -245,19 +245,25 @@ impl<'a, V: Clone + PartialEq> Instance<'a, V> {
             registry.publish(status.clone());
             registry.wait_until_published().await;
             self.planner.borrow_mut().name = registry.name().instance;
-            let (view, revision) =
-                self.ignore_refusal(fetch_view(client, &registry.name().service).await)?.unwrap_or_default();
-            let (is_registered, stored) = (view.find_peer(registry.process).is_some(), view.record.clone());
+            let fetched = self.ignore_refusal(fetch_view(client, &registry.name().service).await)?;
+            let has_rights = fetched.is_some() && !registry.is_refused.get();
+            let (view, revision) = fetched.unwrap_or_default();
+            if has_rights && view.find_peer(registry.process).is_none() {
+                registry.publish_again();
+                sleep(POLL_INTERVAL).await;
+                continue;
+            }
+            let stored = view.record.clone();
             self.view.replace(view);
 
             let plan = self.plan();
-            if is_registered && plan.record != stored {
+            if has_rights && plan.record != stored {
                 let is_stored = self.ignore_refusal(registry.store_record(&plan.record, revision).await)?;
                 if is_stored == Some(false) {
                     continue;
                 }
             }
-            self.planner.borrow_mut().record_saved(&plan.record);
+            self.planner.borrow_mut().on_saved(&plan.record);
             self.view.borrow_mut().record.clone_from(&plan.record);
             // The program, the keys or the turn may have changed meanwhile.
             let latest = self.plan();

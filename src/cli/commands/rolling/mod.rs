@@ -157,6 +157,7 @@ impl<'a> Fleet<'a> {
         source_hash: u32,
         newest: Option<Change>,
     ) -> Option<Version<V>> {
+        // Keys that make no version are newer than any that did.
         let (view, unusable) = (self.try_fetch_view().await, Change { revision: Some(i64::MAX), source: source_hash });
         let good = self.read_good_before(source, &view, newest.unwrap_or(unusable)).await?;
         newest.is_none_or(|newest| view.should_start_with(good.change, newest)).then_some(good)

@@ -103,7 +103,7 @@ impl Fleet {
     }
 
     fn depart(&mut self, mut host: Host) {
-        host.planner.record_stop();
+        host.planner.on_stop();
         self.store.record = host.planner.plan_departure(&self.store);
         self.forget(host.process);
         self.join();
@@ -129,18 +129,18 @@ impl Fleet {
         }
         let change = host.planner.running_version().change;
         if let Some(passes) = self.probe(&host) {
-            host.planner.record_check(if passes { Ok(()) } else { Err("it hangs".to_owned()) }, self.now);
+            host.planner.on_check(if passes { Ok(()) } else { Err("it hangs".to_owned()) }, self.now);
         } else {
             (host.program, host.pending) = (None, None);
             if host.planner.has_settled() && !self.store.record.is_good(change) && self.has_attempt(host.process) {
                 self.fatal.insert(change.revision);
             }
-            if !host.planner.record_exit("it crashed", self.now) {
+            if !host.planner.on_exit("it crashed", self.now) {
                 return self.depart(host);
             }
         }
         if host.planner.time_to_settle(self.now) == Some(Duration::ZERO) {
-            host.planner.record_settled();
+            host.planner.on_settled();
             (host.is_taken_down, host.pending) = (false, None);
         }
 
@@ -171,7 +171,7 @@ impl Fleet {
 
     fn carry_out(&mut self, host: &mut Host) {
         let Some((plan, _)) = host.pending.take().filter(|(_, read)| *read == self.store.record) else { return };
-        host.planner.record_saved(&plan.record);
+        host.planner.on_saved(&plan.record);
         self.store.record = plan.record;
         if let Some((revision, _)) = plan.status.failure.filter(|_| plan.status.state != State::Held) {
             let value = self.history[usize::try_from(revision.unwrap()).unwrap()];
@@ -202,7 +202,7 @@ impl Fleet {
             host.is_taken_down = true;
         }
         host.program = Some((version.value, self.now));
-        host.planner.record_start(version, self.now);
+        host.planner.on_start(version, self.now);
         self.publish(host);
     }
 
@@ -304,6 +304,19 @@ fn run_seed(seed: u64) -> usize {
         let has_way = fleet.works(fleet.newest().value) || fleet.works(fleet.find_good().unwrap().value);
         !has_way || fleet.do_all_run(|value| fleet.works(value))
     });
+
+    // The database is down for a long time. When it comes back, few instances may be on a change that has failed.
+    let newest = fleet.newest().value;
+    if fleet.behaviours[newest] == Behaviour::Hangs
+        && fleet.store.peers.iter().all(|peer| matches!(peer.status.state, State::Held | State::FellBack))
+    {
+        fleet.behaviours.fill(Behaviour::Hangs);
+        for _ in 0..60 {
+            fleet.tick();
+            let trying = fleet.hosts.iter().filter(|host| host.planner.running_version().value == newest).count();
+            assert!(trying as u64 <= fleet.rules.at_once, "seed {seed}: {trying} instances retry a bad change");
+        }
+    }
 
     // The database fails over, and the new one comes up only after the first attempts have failed.
     fleet.behaviours.fill(Behaviour::Hangs);

@@ -12,8 +12,10 @@ use tenure_dial::internal::Backoff;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
-/// Each round of versions gets twice the time of the last, up to this multiple, in case the program is merely slow.
+/// The time to become healthy doubles with every second failure, up to this multiple, in case the program is merely slow.
 const PATIENCE_FACTOR_MAX: u32 = 16;
+/// A version that has run for this long replaces the last good one here, even if its rollout never ends.
+const TRUSTED_AFTER: Duration = Duration::from_secs(3600);
 /// A program that had settled is unhealthy after this many failed checks in a row.
 const FAILED_CHECKS_MAX: u32 = 3;
 
@@ -64,6 +66,8 @@ pub(super) struct Planner<V> {
     /// The last version that worked, and while that is rolling out, the last good one.
     worked: Vec<Version<V>>,
     has_settled_once: bool,
+    /// Whether the last good version has stopped working here too, so that a failure says nothing about a change.
+    is_broken_anyway: bool,
     condition: Condition,
     /// When the program was last started, exited or became unhealthy.
     since: Duration,
@@ -96,6 +100,7 @@ impl<V: Clone + PartialEq> Planner<V> {
             running: newest.clone(),
             worked: vec![fallback.unwrap_or_else(|| newest.clone())],
             has_settled_once: false,
+            is_broken_anyway: false,
             condition: Condition::NotStarted,
             since: Duration::ZERO,
             failures: 0,
@@ -131,6 +136,7 @@ impl<V: Clone + PartialEq> Planner<V> {
         {
             known.change = newest.change;
         }
+        // The values are the same, so their check holds for the new revision.
         if let Some(candidate) = self.candidate.as_mut().filter(|own| own.change != self.running.change) {
             candidate.change = self.running.change;
             if self.is_healthy() {
@@ -161,20 +167,34 @@ impl<V: Clone + PartialEq> Planner<V> {
         }
     }
 
-    pub(super) fn record_start(&mut self, version: Version<V>, now: Duration) {
+    fn trust_if_long_running(&mut self, now: Duration) {
+        if self.is_healthy() && now.saturating_sub(self.since) > TRUSTED_AFTER {
+            self.worked.truncate(1);
+        }
+    }
+
+    pub(super) fn on_start(&mut self, version: Version<V>, now: Duration) {
+        self.trust_if_long_running(now);
+        self.is_broken_anyway |= self.condition == Condition::Unhealthy && self.candidate.is_none();
+        if let Condition::Starting(Some(why)) = &self.condition
+            && version.value == self.worked[0].value
+        {
+            self.add_outcome(Outcome::Failed(format!("it was undone while {why}")));
+        }
         self.interruptions += u32::from(matches!(self.condition, Condition::Starting(_)));
         (self.candidate, self.has_drifted) = (self.find_candidate(&version), false);
         (self.running, self.condition, self.since) = (version, Condition::Starting(None), now);
     }
 
     /// Starts the time for becoming healthy, once the former program has stopped or the reload has ended.
-    pub(super) fn record_started(&mut self, now: Duration) {
+    pub(super) fn on_started(&mut self, now: Duration) {
         self.since = now;
     }
 
     /// Returns why the version has failed, if this check decides that.
-    pub(super) fn record_check(&mut self, result: Result<(), String>, now: Duration) -> Option<String> {
+    pub(super) fn on_check(&mut self, result: Result<(), String>, now: Duration) -> Option<String> {
         use Condition::{Healthy, Overdue, PassingSince, Starting, Unhealthy};
+        self.trust_if_long_running(now);
         let factor = 2_u32.saturating_pow(self.failures.div_ceil(2)).min(PATIENCE_FACTOR_MAX);
         let is_late = now.saturating_sub(self.since) >= self.rules.healthy_within.saturating_mul(factor);
         match (&self.condition, result.map_err(|why| format!("the health check fails: {why}"))) {
@@ -212,18 +232,18 @@ impl<V: Clone + PartialEq> Planner<V> {
         Some(self.rules.settle.saturating_sub(now.saturating_sub(since)))
     }
 
-    pub(super) fn record_settled(&mut self) {
+    pub(super) fn on_settled(&mut self) {
         self.add_outcome(Outcome::Passed);
         self.rejected.take_if(|(rejected, _)| rejected.value == self.running.value);
         let good = self.worked.pop().filter(|good| good.value != self.running.value);
         self.worked = [self.running.clone()].into_iter().chain(good).collect();
-        (self.failures, self.interruptions, self.has_settled_once) = (0, 0, true);
+        (self.failures, self.interruptions, self.has_settled_once, self.is_broken_anyway) = (0, 0, true, false);
         self.condition = Condition::Healthy { failed_checks: 0 };
     }
 
     /// Records that the program has exited, or could not be started or reloaded. Returns whether the command goes on. It
     /// ends if the program had settled, or has never worked with any version.
-    pub(super) fn record_exit(&mut self, why: &str, now: Duration) -> bool {
+    pub(super) fn on_exit(&mut self, why: &str, now: Duration) -> bool {
         let had_settled = self.has_settled();
         self.fail(Condition::Exited, why);
         self.since = now;
@@ -232,6 +252,7 @@ impl<V: Clone + PartialEq> Planner<V> {
 
     fn fail(&mut self, condition: Condition, why: &str) {
         self.add_outcome(if self.has_settled() { Outcome::Died } else { Outcome::Failed }(why.to_owned()));
+        self.is_broken_anyway |= self.candidate.is_none() && !self.has_settled();
         if self.running == self.newest {
             self.rejected = Some((self.running.clone(), why.to_owned()));
         }
@@ -240,7 +261,7 @@ impl<V: Clone + PartialEq> Planner<V> {
 
     /// Records that the user has stopped the command. A liveness probe stops it in the same way, so that is clean only if
     /// the check was not failing.
-    pub(super) fn record_stop(&mut self) {
+    pub(super) fn on_stop(&mut self) {
         if let Condition::Starting(Some(why)) = &self.condition {
             self.add_outcome(Outcome::Failed(format!("it was stopped while {why}")));
         }
@@ -249,12 +270,14 @@ impl<V: Clone + PartialEq> Planner<V> {
     /// Returns the record that an instance leaves behind: its failures, and nothing that would count as vanished.
     pub(super) fn plan_departure(&self, view: &View) -> Record {
         let mut record = self.update_record(view, None);
-        record.attempts.retain(|attempt| attempt.process != self.process || attempt.has_failed());
+        record
+            .attempts
+            .retain(|attempt| attempt.process != self.process || attempt.has_failed() && !self.is_broken_anyway);
         record
     }
 
     /// Call it once a plan's record is stored.
-    pub(super) fn record_saved(&mut self, record: &Record) {
+    pub(super) fn on_saved(&mut self, record: &Record) {
         let is_stored = |(candidate, outcome): &(Candidate, Outcome)| {
             let mut own = record.attempts.iter().filter(|attempt| attempt.process == self.process);
             record.is_good(candidate.change) || own.any(|own| (&own.candidate, &own.outcome) == (candidate, outcome))
@@ -293,23 +316,21 @@ impl<V: Clone + PartialEq> Planner<V> {
             Condition::Unhealthy => wanted,
             Condition::Starting(Some(_)) => untried.filter(|_| self.may_interrupt(view, now)),
             Condition::Starting(None) | Condition::PassingSince(_) => None,
-            Condition::Overdue | Condition::Exited => untried.or_else(|| self.choose_retry(now)),
+            Condition::Overdue | Condition::Exited => untried.or_else(|| self.choose_retry(view, now)),
         };
 
-        let state = match self.failures {
-            _ if self.has_settled() && self.is_blocked => State::Blocked,
-            _ if self.has_settled() && wanted.is_some() => State::Waiting,
-            _ if self.has_settled() && held_by.is_some() => State::Held,
-            _ if self.has_settled() && self.rejected.is_some() => State::FellBack,
-            _ if self.has_settled() => State::Current,
-            _ if !self.has_settled_once && self.list_versions().len() == 1 => State::Starting,
-            0 if !self.has_settled_once => State::Starting,
-            0 | 1 if self.rejected.is_none() => State::Changing,
-            0 | 1 => State::FallingBack,
-            _ => State::Failing,
+        let state = match self.has_settled() {
+            false => self.describe_start(),
+            true if self.is_blocked => State::Blocked,
+            true if wanted.is_some() => State::Waiting,
+            true if held_by.is_some() => State::Held,
+            true if self.rejected.is_some() => State::FellBack,
+            true => State::Current,
         };
-        // 0.5.0 learns of a failure only from a living instance.
-        let orphaned = held_by.clone().filter(|failure| view.peers.iter().all(|peer| peer.name != failure.instance));
+        // 0.5.0 learns of a failure only from the registration of a living instance.
+        let has_old_release = view.peers.iter().any(|peer| peer.process.is_none());
+        let is_reported = view.peers.iter().any(|peer| peer.status.find_own_failure().is_some());
+        let orphaned = held_by.clone().filter(|_| has_old_release && !is_reported);
         let why = orphaned.map(|failure| format!("on {}, {}", failure.instance, failure.why));
         let failure = why.or(self.rejected.clone().map(|(_, why)| why)).map(|why| (self.newest.change.revision, why));
         let is_unhealthy = self.condition == Condition::Unhealthy;
@@ -324,6 +345,18 @@ impl<V: Clone + PartialEq> Planner<V> {
         }
     }
 
+    fn describe_start(&self) -> State {
+        if !self.has_settled_once && (self.failures == 0 || self.list_versions().len() == 1) {
+            State::Starting
+        } else if self.failures > 1 || self.condition == Condition::Overdue && self.rejected.is_none() {
+            State::Failing
+        } else if self.rejected.is_some() {
+            State::FallingBack
+        } else {
+            State::Changing
+        }
+    }
+
     /// An undo or a fix need not wait for a failing check's time limit. But changes that keep coming must not keep a slow
     /// program from starting, and a new instance that has chosen the last good version gives that its time.
     fn may_interrupt(&self, view: &View, now: Duration) -> bool {
@@ -332,10 +365,15 @@ impl<V: Clone + PartialEq> Planner<V> {
         now.saturating_sub(self.since) >= least_time && !is_joining
     }
 
-    fn choose_retry(&self, now: Duration) -> Option<&Version<V>> {
+    fn choose_retry(&self, view: &View, now: Duration) -> Option<&Version<V>> {
         let versions = self.list_versions();
         let at = versions.iter().position(|version| version.value == self.running.value).unwrap_or(0);
-        let next = versions[(at + 1) % versions.len()];
+        // If a database is down, all instances are unhealthy. Only a few may be on a bad change when it comes back.
+        let is_crowded = |version| {
+            self.find_candidate(version)
+                .is_some_and(|own| view.count_other_retries(own, self.process) >= self.rules.at_once)
+        };
+        let next = versions.iter().cycle().skip(at + 1).take(versions.len()).copied().find(|next| !is_crowded(next))?;
         if self.condition == Condition::Overdue {
             // With nothing else to try, a restart would not help a program that is merely slow.
             return Some(next).filter(|next| next.value != self.running.value);

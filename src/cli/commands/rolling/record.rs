@@ -104,6 +104,8 @@ impl Record {
         if self.find_good(change.source).is_none_or(|good| good.revision < change.revision) {
             self.good.retain(|good| good.source != change.source);
             self.good.push(change);
+            // These keys work, so an earlier template was at fault.
+            self.attempts.retain(|own| !own.has_failed() || own.candidate.change.revision != change.revision);
             self.good.drain(..self.good.len().saturating_sub(KEPT_MAX));
         }
         self.attempts.retain(|attempt| {
@@ -119,6 +121,7 @@ pub(super) struct Failure {
     pub(super) instance: String,
     pub(super) candidate: Candidate,
     pub(super) why: String,
+    pub(super) has_vanished: bool,
     /// Whether the instance has caught the fault in time. Such a fault may be the instance's own.
     was_caught: bool,
 }
@@ -156,14 +159,22 @@ impl View {
                 (_, None) => (VANISHED, false),
                 _ => return None,
             };
-            Some(Failure { instance: instance.clone(), candidate: *candidate, why: why.to_owned(), was_caught })
+            Some(Failure {
+                instance: instance.clone(),
+                candidate: *candidate,
+                why: why.to_owned(),
+                has_vanished: why == VANISHED,
+                was_caught,
+            })
         });
-        let of_earlier_release = self.peers.iter().filter(|peer| peer.process.is_none()).filter_map(|peer| {
-            let (revision, why) = peer.status.failure.clone()?;
+        // 0.5.0 keeps no record, and neither does an instance whose writes to it are refused.
+        let has_attempt = |peer: &Peer| self.record.attempts.iter().any(|own| Some(own.process) == peer.process);
+        let unrecorded = self.peers.iter().filter(move |peer| !has_attempt(peer)).filter_map(|peer| {
+            let (revision, why) = peer.status.find_own_failure()?;
             let candidate = Candidate { change: Change { revision, source: UNKNOWN_SOURCE }, is_source_proven: true };
-            Some(Failure { instance: peer.name.clone(), candidate, why, was_caught: true })
+            Some(Failure { instance: peer.name.clone(), candidate, why, has_vanished: false, was_caught: true })
         });
-        recorded.chain(of_earlier_release)
+        recorded.chain(unrecorded)
     }
 
     /// Returns why no further instance should take a change, if there is a reason.
@@ -190,6 +201,16 @@ impl View {
         };
         let others = self.peers.iter().filter(|peer| peer.process != Some(own));
         others.filter(|peer| !peer.status.is_serving() || is_trying(peer)).count() as u64
+    }
+
+    /// Counts the other instances that are trying a change which has failed, and has not worked anywhere since.
+    pub(super) fn count_other_retries(&self, candidate: Candidate, own: ProcessId) -> u64 {
+        let is_retry = |attempt: &&Attempt| {
+            let is_other = attempt.process != own && self.find_peer(attempt.process).is_some();
+            is_other && attempt.outcome == Outcome::Trying && attempt.candidate.is_like(candidate)
+        };
+        let is_bad = self.find_failure(candidate).is_some() && !self.is_proven(candidate);
+        if is_bad { self.record.attempts.iter().filter(is_retry).count() as u64 } else { 0 }
     }
 
     /// Whether every instance that is going to take a change has it. One may not have noticed the change yet.

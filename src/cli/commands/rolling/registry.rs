@@ -54,6 +54,7 @@ pub(super) struct Registry {
     label: &'static str,
     revoker: Revoker,
     lease: Cell<Option<String>>,
+    pub(super) is_refused: Cell<bool>,
     wanted: watch::Sender<Option<Status>>,
     /// The last status that the store has taken or refused. A role without the right to register still takes turns.
     pub(super) answered: watch::Sender<Option<Status>>,
@@ -67,9 +68,9 @@ fn format_instance_name(suffix: &str) -> String {
 impl Registry {
     pub(super) fn new(client: Client, service: String, ttl: Duration, label: &'static str) -> Self {
         let name = RefCell::new(InstanceName { service, instance: format_instance_name("") });
-        let (revoker, (lease, wanted, answered)) = (Revoker::start(&client), Default::default());
+        let (revoker, (lease, is_refused, wanted, answered)) = (Revoker::start(&client), Default::default());
         let process = (SystemEntropy.next_u64() >> ProcessId::BITS) as ProcessId;
-        Self { client, name, process, ttl, label, revoker, lease, wanted, answered }
+        Self { client, name, process, ttl, label, revoker, lease, is_refused, wanted, answered }
     }
 
     pub(super) fn name(&self) -> InstanceName {
@@ -78,6 +79,10 @@ impl Registry {
 
     pub(super) fn publish(&self, status: Status) {
         self.wanted.send_if_modified(|wanted| wanted.replace(status.clone()) != Some(status));
+    }
+
+    pub(super) fn publish_again(&self) {
+        self.wanted.send_modify(|_| {});
     }
 
     pub(super) async fn wait_until_published(&self) {
@@ -103,6 +108,7 @@ impl Registry {
             if let Some(error) = refusal.as_ref().filter(|_| !std::mem::replace(&mut is_reported, true)) {
                 print_note(&format!("{}: cannot register as {}: {error}", self.label, self.name()));
             }
+            self.is_refused.set(refusal.is_some());
             let status = refusal.and_then(|_| self.wanted.borrow().clone());
             self.answered.send_if_modified(|answered| std::mem::replace(answered, status.clone()) != status);
             self.deregister().await;
@@ -149,8 +155,15 @@ impl Registry {
                     }
                     is_name_ours = true;
                 }
+                // A full store keeps the former status, which is better than to vanish.
+                Err(error) if error.is_transient() && is_name_ours => {
+                    self.answered.send_replace(Some(status));
+                    tokio::time::timeout(self.ttl, wanted.changed()).await.ok();
+                }
                 stored => {
-                    is_name_ours = stored.map(|_| true)?;
+                    stored?;
+                    is_name_ours = true;
+                    self.is_refused.set(false);
                     self.answered.send_replace(Some(status));
                     wanted.changed().await.ok();
                 }

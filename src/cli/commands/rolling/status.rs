@@ -43,6 +43,12 @@ impl Status {
             && !matches!(self.state, State::Starting | State::Changing | State::FallingBack | State::Failing)
     }
 
+    /// Returns the revision that this instance itself has tried in vain, and why.
+    pub(super) fn find_own_failure(&self) -> Option<(Option<i64>, String)> {
+        self.failure.clone().filter(|_| !matches!(self.state, State::Held | State::Starting))
+    }
+
+    /// Whether it is healthy, and has its newest version, from `revision` or later. With `None`, any revision will do.
     pub(super) fn is_current_at(&self, revision: Option<i64>) -> bool {
         self.state == State::Current && !self.is_unhealthy && self.change.revision >= revision
     }

@@ -25,7 +25,7 @@ pub(crate) async fn discover(session: &mut Session, args: &Discover) -> Result<(
         return Box::pin(templates::render_services(session, template, &args.services, &args.delivery)).await;
     }
     if let Some(change) = &args.awaited_change {
-        Box::pin(wait_for_rollout(&session.client, &args.services, change, args.wait)).await?;
+        Box::pin(wait_for_rollout(session, &args.services, change, args.wait)).await?;
     }
     let services = ServiceQuery { client: &session.client, names: &args.services, on_notice: print_notice };
     if !args.watch {
