@@ -96,6 +96,7 @@ fn failure_outlasts_the_fleet_and_reaches_whoever_waits() {
         }
         start; $TENURE discover rolling.shop --rollout shop/ --wait 30s || exit 1
         $TENURE put other 1; $TENURE put other 2; $TENURE compact --keep-revisions 0
+        $TENURE discover rolling.shop --rollout shop/ --wait 30s || exit 1
         bad=$($TENURE put shop/db/pool 4O -o value)
         $TENURE discover rolling.shop --rollout $bad 2>said; [ $? = 10 ] || exit 2
         grep -q ":$pids: the command ended" said && grep -q "tenure undo $bad" said || exit 3

@@ -130,3 +130,38 @@ pub(in crate::commands) async fn find_last_change(
     }
     Ok(newest)
 }
+
+/// Remembers the last change to some keys, because they do not show a delete, and the history is compacted.
+#[derive(Debug, Default)]
+pub(in crate::commands) struct LastChange {
+    revision: Option<i64>,
+    last_write: Option<i64>,
+}
+
+impl LastChange {
+    /// Takes the keys' highest revision, what `find_last_change` has found, and the store's revision.
+    pub(in crate::commands) fn update(
+        &mut self,
+        last_write: Option<i64>,
+        in_history: Option<i64>,
+        store: Option<i64>,
+    ) -> Option<i64> {
+        // Keys get older through a delete, which the history then shows, or if the store is restored or replaced.
+        let remembered = self.revision.filter(|_| last_write >= self.last_write && store >= self.revision);
+        *self = Self { revision: remembered.max(last_write).max(in_history), last_write };
+        self.revision
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::LastChange;
+
+    #[test]
+    fn last_change_outlasts_a_compaction_but_not_a_restore() {
+        let mut last = LastChange::default();
+        assert_eq!(last.update(Some(5), Some(8), Some(9)), Some(8));
+        assert_eq!(last.update(Some(5), None, Some(20)), Some(8));
+        assert_eq!(last.update(Some(2), None, Some(21)), Some(2));
+    }
+}

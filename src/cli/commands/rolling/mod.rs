@@ -187,7 +187,7 @@ impl<'a> Fleet<'a> {
             Ok(Version { value, change }) if change.revision <= Some(good) => {
                 return Some(Version { value, change: Change { revision: Some(good), ..change } });
             }
-            Ok(_) => "it is compacted".to_owned(),
+            Ok(_) => "it is compacted, and only --cache can still have it".to_owned(),
             Err(error) => error.message(),
         };
         self.note(&format!("cannot read revision {good}, the last that worked: {problem}"));
@@ -200,5 +200,5 @@ impl<'a> Fleet<'a> {
 }
 
 fn describe_revision(revision: Option<i64>) -> String {
-    revision.map_or_else(|| "the earlier configuration".to_owned(), |revision| format!("revision {revision}"))
+    revision.map_or_else(|| "a configuration without a revision".to_owned(), |revision| format!("revision {revision}"))
 }

@@ -30,17 +30,29 @@ pub(in crate::commands) async fn wait_for_rollout(
         [service] if service.starts_with(super::SERVICE_PREFIX) => service,
         _ => return Err(CliError::Usage("--rollout needs one service: rolling.NAME for `--rolling NAME`".to_owned())),
     };
-    let revision = match change.parse() {
-        Ok(revision) => revision,
-        Err(_) => find_last_revision(session, change).await?,
-    };
-
     let mut progress = "no member has responded".to_owned();
-    let outcome = tokio::time::timeout(limit, follow(&session.client, service, revision, &mut progress)).await;
+    let wait = async {
+        let revision = loop {
+            match find_revision(session, change).await {
+                Err(CliError::Client(error)) if error.is_transient() => tokio::time::sleep(POLL_INTERVAL).await,
+                found => break found?,
+            }
+        };
+        follow(&session.client, service, revision, &mut progress).await
+    };
+    let outcome = tokio::time::timeout(limit, wait).await;
     outcome.unwrap_or_else(|_| {
-        let hint = format!("the rollout goes on: see `tenure discover {service}`. All instances must read a key that the revision changed");
-        Err(CliError::new(OUTCOME_UNKNOWN, format!("revision {revision} was not rolled out in time: {progress}")).with_hint(hint))
+        let hint = format!("see `tenure discover {service}`, and the logs of the instances that are behind");
+        Err(CliError::new(OUTCOME_UNKNOWN, format!("the rollout has not ended in time: {progress}")).with_hint(hint))
     })
+}
+
+async fn find_revision(session: &mut Session, change: &str) -> Result<i64, CliError> {
+    match change.parse() {
+        Ok(revision @ 1..) => Ok(revision),
+        Ok(_) => Err(CliError::Usage("--rollout: revisions begin at 1".to_owned())),
+        Err(_) => find_last_revision(session, change).await,
+    }
 }
 
 async fn find_last_revision(session: &mut Session, prefix: &str) -> Result<i64, CliError> {
@@ -73,11 +85,12 @@ async fn follow(client: &Client, service: &str, revision: i64, progress: &mut St
         let has_lasted = host_time().saturating_sub(last_without_doubt) > DOUBT_PATIENCE;
         match (&failure, blocked) {
             (Some(Failure { instance, candidate, why, has_vanished, .. }), _) if !has_vanished || has_lasted => {
-                return Err(build_failure(client, candidate.change.revision.unwrap_or(revision), instance, why));
+                return Err(build_failure(client, &view, candidate.change.revision.unwrap_or(revision), instance, why));
             }
             (_, Some(peer)) if has_lasted => {
                 return Err(build_failure(
                     client,
+                    &view,
                     revision,
                     &peer.name,
                     "it cannot use the keys, and its log says why",
@@ -88,10 +101,11 @@ async fn follow(client: &Client, service: &str, revision: i64, progress: &mut St
         }
 
         let all = format_count(view.peers.len() as u64, "instance", "instances");
-        report(
-            progress,
-            format!("revision {revision} is in effect on {} of {all}{}", done.len(), describe_states(&rest)),
-        );
+        let text = match view.peers.len() {
+            0 => format!("{service} has no instances: check the name and --ns"),
+            _ => format!("revision {revision} is in effect on {} of {all}{}", done.len(), describe_states(&rest)),
+        };
+        report(progress, text);
         if rest.is_empty() && !done.is_empty() && failure.is_none() {
             return Ok(());
         }
@@ -119,10 +133,20 @@ fn find_failure(view: &View, rest: &[&Peer], revision: i64) -> Option<Failure> {
     view.list_failures().filter(counts).min_by_key(|failure| failure.has_vanished)
 }
 
-fn build_failure(client: &Client, revision: i64, instance: &str, why: &str) -> CliError {
+fn build_failure(client: &Client, view: &View, revision: i64, instance: &str, why: &str) -> CliError {
     let namespace = client.namespace().map(|name| format!(" --ns {name}")).unwrap_or_default();
     let message = escape_bytes(format!("revision {revision} has failed on {instance}: {why}").as_bytes());
-    CliError::new(UNHEALTHY, message).with_hint(format!("to take it back, run `tenure{namespace} undo {revision}`"))
+    let oldest_in_use = view.peers.iter().filter_map(|peer| peer.status.change.revision).min();
+    let failed = view.list_failures().filter_map(|failure| failure.candidate.change.revision);
+    let advice = match failed.filter(|failed| Some(*failed) > oldest_in_use).min() {
+        None if oldest_in_use > Some(revision) => {
+            return CliError::new(UNHEALTHY, message + "; a later one is in effect");
+        }
+        Some(first) if first < revision => format!("The fault may be in revision {first}, which has failed too"),
+        _ => "If the change is not at fault, put one of its values again to retry it".to_owned(),
+    };
+    CliError::new(UNHEALTHY, message)
+        .with_hint(format!("to take it back, run `tenure{namespace} undo {revision}`. {advice}"))
 }
 
 fn describe_states(peers: &[&Peer]) -> String {
@@ -130,7 +154,7 @@ fn describe_states(peers: &[&Peer]) -> String {
     for Peer { status, .. } in peers {
         let word = match status.state {
             _ if status.is_unhealthy => "unhealthy".to_owned(),
-            State::Current => "unaware of it".to_owned(),
+            State::Current => "unaware of it or not reading its keys".to_owned(),
             state => json!(state).as_str().unwrap_or_default().to_owned(),
         };
         *counts.entry(word).or_default() += 1;

@@ -7,7 +7,7 @@ use super::jinja::{self, KeyData, Lookup, Rendering};
 use crate::args::Delivery;
 use crate::client::{Entry, Method, Request};
 use crate::commands::configuration::stored_schemas::fetch_prefix_schema;
-use crate::commands::keys::follow::{Followed, find_last_change, wait_for_changes_to_settle};
+use crate::commands::keys::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_settle};
 use crate::commands::keys::pages::Pager;
 use crate::commands::listing::format_count;
 use crate::commands::masking::{hide_values, mark_secrets};
@@ -42,6 +42,8 @@ struct Reading {
     secret_values: Vec<String>,
     /// Warnings, and why entries of a service are no instances. Each is printed when it is new.
     notes: BTreeSet<String>,
+    /// The highest revision among the keys.
+    last_write: Option<i64>,
     /// `None` if a read failed.
     revision: Option<i64>,
 }
@@ -51,15 +53,14 @@ pub(super) struct Renderer<'a> {
     template: &'a Template<'a>,
     args: &'a Delivery,
     reading: Reading,
-    /// The last revision that is known to have changed a key.
-    changed_at: Option<i64>,
+    last_change: LastChange,
     /// The hash of the template as it was last read.
     pub(super) source: u32,
 }
 
 impl<'a> Renderer<'a> {
     pub(super) fn new(session: &'a mut Session, template: &'a Template<'a>, args: &'a Delivery) -> Self {
-        Self { session, template, args, reading: Reading::default(), changed_at: None, source: 0 }
+        Self { session, template, args, reading: Reading::default(), last_change: LastChange::default(), source: 0 }
     }
 
     /// The template is read on every call, so it can be edited at any time.
@@ -129,9 +130,7 @@ impl<'a> Renderer<'a> {
         // From here on, a failure lasts until the keys change, so they must be watched.
         self.reading.revision = revision.or(Some(page.revision));
         self.reading.targets.insert((parameter, name));
-        // A revision that the store has not reached is from one that was replaced.
-        self.changed_at.take_if(|changed_at| *changed_at > page.revision);
-        self.changed_at = self.changed_at.max(page.items.iter().map(|entry| entry.mod_revision).max());
+        self.reading.last_write = self.reading.last_write.max(page.items.iter().map(|entry| entry.mod_revision).max());
         let secrets = page.items.iter().filter(|entry| page.secret_keys.contains(&entry.key_bytes()));
         self.reading.secret_values.extend(secrets.filter_map(|entry| entry.value.clone()));
         let value = match (&lookup, page.items.first()) {
@@ -205,11 +204,13 @@ impl<'a> Renderer<'a> {
 
     /// Returns the last change to what the last rendering has read.
     pub(super) async fn find_last_change(&mut self) -> Result<Change, CliError> {
+        let mut in_history = None;
         if let Some(revision) = self.reading.revision {
             let found = find_last_change(&self.session.client, &self.list_targets(), revision).await;
-            self.changed_at = self.changed_at.max(found.inspect_err(|_| self.reading.revision = None)?);
+            in_history = found.inspect_err(|_| self.reading.revision = None)?;
         }
-        Ok(Change { revision: self.changed_at, source: self.source })
+        let revision = self.last_change.update(self.reading.last_write, in_history, self.reading.revision);
+        Ok(Change { revision, source: self.source })
     }
 
     /// Returns the error if an outage ends the wait.

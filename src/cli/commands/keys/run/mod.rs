@@ -7,7 +7,7 @@ mod cache;
 mod environment;
 mod process;
 
-use super::follow::{Followed, find_last_change, wait_for_changes_to_settle};
+use super::follow::{Followed, LastChange, find_last_change, wait_for_changes_to_settle};
 use super::pages::Pager;
 use crate::args::RunArgs;
 use crate::client::{Method, Request};
@@ -23,7 +23,14 @@ pub(crate) async fn run(session: &mut Session, args: &RunArgs) -> Result<(), Cli
     session.reject_curl("run")?;
     let fleet = Fleet::new(&args.rollout, "run", &session.client)?;
     let cache = args.cache.as_deref().map(|path| Cache::new(path, session.client.namespace(), args));
-    let mut keys = Keys { session, args, cache: cache.as_ref(), revision: None, changed_at: None, reported: None };
+    let mut keys = Keys {
+        session,
+        args,
+        cache: cache.as_ref(),
+        revision: None,
+        last_change: LastChange::default(),
+        reported: None,
+    };
     let mut current = keys.read_or_load(fleet.as_ref()).await.map_err(|error| CliError::Failed {
         message: error.message(),
         hint: error.hint(),
@@ -53,8 +60,7 @@ struct Keys<'a> {
     cache: Option<&'a Cache<'a>>,
     /// The revision of the last read, even if its keys made no valid environment. `None` if the read failed.
     revision: Option<i64>,
-    /// The last revision that is known to have changed a key.
-    changed_at: Option<i64>,
+    last_change: LastChange,
     /// The problem of the last read, if it had one.
     reported: Option<String>,
 }
@@ -101,7 +107,7 @@ impl<'a> Keys<'a> {
 
     /// Reads all prefixes at one revision, by default the newest.
     async fn try_read(&mut self, mut revision: Option<i64>) -> Result<Version<Environment>, CliError> {
-        let mut environment = Environment::default();
+        let (mut environment, mut last_write, mut in_history) = (Environment::default(), None, None);
         self.revision = None;
         for prefix in &self.args.prefixes {
             let request = Request::new(Method::Get, "/v1/kv").with("prefix", &prefix.0);
@@ -109,9 +115,7 @@ impl<'a> Keys<'a> {
             let mut layer = environment.add_layer(&prefix.0, self.args.keep_case);
             while let Some(page) = pager.next_page(self.session).await? {
                 revision = revision.or(Some(page.revision));
-                // A revision that the store has not reached is from one that was replaced.
-                self.changed_at.take_if(|changed_at| *changed_at > page.revision);
-                self.changed_at = self.changed_at.max(page.items.iter().map(|entry| entry.mod_revision).max());
+                last_write = last_write.max(page.items.iter().map(|entry| entry.mod_revision).max());
                 let mut settings = page.items.iter().filter(|entry| !is_folder_marker(entry));
                 if let Err(error) = settings.try_for_each(|entry| layer.add(entry)) {
                     self.revision = revision;
@@ -121,17 +125,14 @@ impl<'a> Keys<'a> {
         }
         // The keys do not show a delete, and only a rollout needs to know of it.
         if let Some(revision) = revision.filter(|_| self.args.rollout.rolling.is_some()) {
-            self.changed_at =
-                self.changed_at.max(find_last_change(&self.session.client, &self.list_targets(), revision).await?);
+            in_history = find_last_change(&self.session.client, &self.list_targets(), revision).await?;
         }
         self.revision = revision;
         if self.args.fail_if_empty {
             environment.require_keys_in_every_prefix()?;
         }
-        Ok(Version {
-            value: environment,
-            change: Change { revision: self.changed_at, source: hash_prefixes(self.args) },
-        })
+        let revision = self.last_change.update(last_write, in_history, revision);
+        Ok(Version { value: environment, change: Change { revision, source: hash_prefixes(self.args) } })
     }
 
     /// Waits until the keys make a valid environment that differs from `current`. Without `--restart`, it never returns.
@@ -157,7 +158,7 @@ impl Source<Environment> for Keys<'_> {
 
     async fn read_at(&mut self, revision: i64) -> Result<Version<Environment>, CliError> {
         let (session, args) = (&mut *self.session, self.args);
-        Keys { session, args, cache: None, revision: None, changed_at: None, reported: None }
+        Keys { session, args, cache: None, revision: None, last_change: LastChange::default(), reported: None }
             .try_read(Some(revision))
             .await
     }
