@@ -99,7 +99,7 @@ fn failure_outlasts_the_fleet_and_reaches_whoever_waits() {
         $TENURE discover rolling.shop --rollout shop/ --wait 30s || exit 1
         bad=$($TENURE put shop/db/pool 4O -o value)
         $TENURE discover rolling.shop --rollout $bad 2>said; [ $? = 10 ] || exit 2
-        grep -q ":$pids: the command ended" said && grep -q "tenure undo $bad" said || exit 3
+        grep -q ":$pids: the command ended" said && grep -q " undo $bad" said || exit 3
         kill $pids; wait $pids; start
         fleet 'revision=2 state=held' 1
         [ "$(grep -c 4O started)" = 1 ] && [ -z "$($TENURE discover 2>&1 | grep @)" ] || exit 4

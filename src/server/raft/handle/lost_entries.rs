@@ -7,20 +7,21 @@
 //! Invariant: a rolled-back member takes no part in Raft, even after a restart. This module must not know how a member
 //! is replaced.
 
-use crate::model::Fault;
+use crate::model::{Fault, codec};
 use crate::raft::handle::repair::Repairs;
 use crate::raft::handle::replica::Replica;
-use crate::raft::protocol::types::{LogId, to_log_id};
+use crate::raft::protocol::types::{LogId, Member, MemberId, to_log_id};
 use crate::raft::state::health::{Event, Health};
 use crate::storage::Fatal;
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 const REMINDER_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Waits for the entries that damage has cost, if any. From then on it records beside the log whether there are other
-/// voters, which decides whether a start may give up damaged entries.
+/// Waits for the entries that damage has cost, if any. From then on it records the members beside the log, so that a
+/// start knows whether it may give up damaged entries, and whom to ask for a snapshot.
 pub(super) async fn run(repairs: Arc<Repairs>) {
     let Repairs { replica, roster, wal, .. } = &*repairs;
     if let Some(lost_up_to) = replica.health.get().lost_up_to() {
@@ -46,7 +47,18 @@ pub(super) async fn run(repairs: Arc<Repairs>) {
         Err(fault) => tracing::warn!(%fault, "failed to remove the damaged log, the next start will retry"),
     }
 
-    roster.follow(|_| async { wal.set_replicated(roster.voters().iter().any(|id| *id != replica.link.id)) }).await;
+    let record_members = |members: BTreeMap<MemberId, Member>| async move {
+        wal.set_replicated(roster.voters().iter().any(|id| *id != replica.link.id));
+        let (log, has_others) = (wal.clone(), members.len() > 1);
+        let save = move || match has_others || log.read_members().is_some() {
+            true => log.save_members(&codec::encode(&members)?.into()),
+            false => Ok(()),
+        };
+        if let Err(fault) = replica.snapshots.run_blocking(save).await {
+            tracing::warn!(%fault, "failed to record the members beside the log");
+        }
+    };
+    roster.follow(record_members).await;
 }
 
 /// Waits until the log has every entry that a quorum may rely on this member for.

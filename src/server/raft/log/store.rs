@@ -9,11 +9,12 @@ use crate::model::{Fault, LogPosition, codec};
 use crate::raft::log::flushed::FlushTracker;
 use crate::raft::log::vote::StoredVote;
 use crate::raft::protocol::entry::{self, Entry};
-use crate::raft::protocol::types::{LogId, Types, Vote, to_log_id, to_position};
+use crate::raft::protocol::types::{LogId, Member, MemberId, Types, Vote, to_log_id, to_position};
 use crate::storage::wal::{CompletionCallback, Recovered, Wal, WalEntry};
 use openraft::alias::EntryOf;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::future::Future;
 use std::io;
@@ -105,6 +106,11 @@ impl LogStore {
     /// Makes Raft wait for a leader before it applies the log, instead of applying the committed part at its start.
     pub(crate) fn forget_committed(&self) {
         self.state.lock().committed = None;
+    }
+
+    /// See `Wal::save_members`.
+    pub(crate) fn read_saved_members(&self) -> Option<BTreeMap<MemberId, Member>> {
+        codec::decode("members", &self.wal.read_members()?).ok()
     }
 
     pub(crate) fn flush_tracker(&self) -> &Arc<FlushTracker> {

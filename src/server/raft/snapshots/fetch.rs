@@ -23,7 +23,8 @@ const FETCH_PATIENCE: Duration = Duration::from_secs(60);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Returns the newest membership in the log, or else in the header of a snapshot.
+/// Returns the newest membership in the log, or else in the header of a snapshot. As a last resort, it takes the
+/// members that were saved beside the log, all as voters.
 fn find_membership(log: &LogStore, store: &SnapshotStore) -> Result<Option<Membership>, Fault> {
     let [mut next, end] = [log.purged_position(), log.last_position()].map(|at| at.map_or(0, |at| at.index + 1));
     let mut newest = None;
@@ -37,7 +38,9 @@ fn find_membership(log: &LogStore, store: &SnapshotStore) -> Result<Option<Membe
         next = entries.last().map_or(end, |last| last.index + 1);
     }
     let read_header = |id| wire::decode("membership", &store.read(id).ok()?.meta().membership).ok();
-    Ok(newest.or(store.list_ids()?.into_iter().find_map(read_header)))
+    Ok(newest
+        .or(store.list_ids()?.into_iter().find_map(read_header))
+        .or_else(|| log.read_saved_members().map(Membership::from)))
 }
 
 impl Snapshots {

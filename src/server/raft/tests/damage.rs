@@ -453,3 +453,17 @@ async fn member_without_a_good_snapshot_fetches_one_at_its_start_even_from_membe
     assert_eq!(node.consensus.repairs().report().repaired, 2, "both snapshots count");
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_whose_snapshots_are_gone_still_knows_whom_to_ask() {
+    let mut cluster = prepare_cluster().await;
+    cluster.stop_member(3).await;
+    let disk = cluster.disks[&3].clone();
+    for name in disk.list(Path::new(DIR)).unwrap() {
+        disk.remove(&Path::new(DIR).join(name)).unwrap();
+    }
+    cluster.start_member(3).await;
+    cluster.nodes[&3].consensus.read_barrier(LONG).await.unwrap();
+    cluster.nodes[&3].assert_values(0..41);
+    cluster.stop().await;
+}

@@ -181,7 +181,7 @@ fn loss_is_remembered_after_a_power_cut_at_any_step_and_after_more_damage() {
     {
         let disk = damaged.fork();
         let snapshots = open_snapshots(&disk);
-        disk.cut_power_after(steps);
+        disk.cut_power_after(disk.operation_count() + steps);
         drop(open_log(Arc::new(disk.clone()), build_options(DIR), &snapshots));
         disk.crash(Survivors::Seeded(seed));
         let log = start(&disk).unwrap();

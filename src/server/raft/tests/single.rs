@@ -88,6 +88,8 @@ async fn acknowledged_writes_survive_a_power_cut() {
     for seed in 0..6u64 {
         let disk = SimDisk::new();
         let node = Node::bootstrap(&disk).await;
+        // Otherwise the member's own first entries could use up the operations before the cut.
+        node.put("first", "v").await.unwrap();
         disk.cut_power_after(disk.operation_count() + 5 + seed * 7);
         let mut answered = Vec::new();
         for i in 0.. {

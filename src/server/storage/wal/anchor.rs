@@ -7,10 +7,10 @@
 //! older than one that was acknowledged. An intact log opens without it.
 
 use super::index::Position;
-use crate::model::{Fault, codec};
-use crate::storage::disk::{Disk, DiskFile, is_disk_full, read_fully};
-use bytes::{Buf, Bytes};
-use crc32c::crc32c;
+use super::small_file;
+use crate::model::Fault;
+use crate::storage::disk::{Disk, DiskFile, is_disk_full};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,10 +20,6 @@ use std::sync::Arc;
 /// files with this suffix when it starts, and the releases before it leave `OLD_SPARE_NAME`.
 pub(super) const FILE_NAME: &str = "ANCHOR.spare";
 const OLD_SPARE_NAME: &str = "next.spare";
-const NEW_FILE_NAME: &str = "ANCHOR.tmp";
-/// The file is padded to one sector, which a disk writes whole, and which needs no more space later.
-const SECTOR_BYTES: usize = 512;
-const READ_BYTES_MAX: usize = 4096;
 /// This much of the last entry is kept, so that the layer above can tell which one it was.
 const HEAD_BYTES: usize = 32;
 
@@ -60,33 +56,11 @@ impl Anchor {
     /// Reads the file past the page cache. Returns `None` if it is missing, damaged or out of date.
     pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Option<Self> {
         disk.open_read(&dir.join(OLD_SPARE_NAME)).err()?;
-        let (file, mut buffer) = (disk.open_read(&dir.join(FILE_NAME)).ok()?, [0; READ_BYTES_MAX]);
-        file.evict_from_cache(0, READ_BYTES_MAX as u64);
-        let filled = read_fully(&*file, &mut buffer, 0).ok()?;
-        let mut bytes = &buffer[..filled];
-        let (len, crc) = (bytes.try_get_u32_le().ok()?, bytes.try_get_u32_le().ok()?);
-        codec::decode("the log's anchor", bytes.get(..len as usize).filter(|body| crc32c(body) == crc)?).ok()
+        small_file::read(disk, &dir.join(FILE_NAME))
     }
 
-    fn write_to(&self, file: &dyn DiskFile) -> io::Result<()> {
-        let body = codec::encode(self).map_err(io::Error::other)?;
-        let len = super::state::len_to_u32(body.len());
-        let mut bytes = [&len.to_le_bytes()[..], &crc32c(&body).to_le_bytes(), &body].concat();
-        bytes.resize(bytes.len().max(SECTOR_BYTES), 0);
-        file.write_at(&bytes, 0)
-    }
-
-    /// Puts a new file in the place of the old one, atomically and durably.
     pub(super) fn replace_file(&self, disk: &dyn Disk, dir: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        let path = dir.join(NEW_FILE_NAME);
-        if disk.open_read(&path).is_ok() {
-            disk.remove(&path)?;
-        }
-        let file = disk.create(&path)?;
-        self.write_to(&*file)?;
-        file.sync_data()?;
-        disk.rename(&path, &dir.join(FILE_NAME))?;
-        disk.sync_dir(dir).map(|()| file)
+        small_file::replace(disk, dir, FILE_NAME, self)
     }
 }
 
@@ -129,7 +103,10 @@ impl AnchorFile {
     }
 
     pub(super) fn write(&self) -> Result<(), Fault> {
-        self.file.iter().try_for_each(|file| self.content.write_to(&**file)).map_err(|error| self.to_fault(&error))
+        self.file
+            .iter()
+            .try_for_each(|file| small_file::overwrite(&**file, &self.content))
+            .map_err(|error| self.to_fault(&error))
     }
 
     pub(super) fn write_and_sync(&self) -> Result<(), Fault> {

@@ -19,6 +19,7 @@ mod index;
 mod record;
 mod recover;
 mod segment;
+mod small_file;
 mod state;
 mod writer;
 
@@ -50,6 +51,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use writer::Writer;
+
+const MEMBERS_FILE: &str = "MEMBERS";
 
 /// One entry; its bytes are opaque to the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -253,6 +256,19 @@ impl Wal {
             state.set_replicated(is_replicated);
             Ok(())
         });
+    }
+
+    /// Stores who has the other copies, for when that is in no entry and no snapshot any more. The bytes are opaque.
+    pub(crate) fn save_members(&self, members: &Bytes) -> Result<(), Fault> {
+        if self.read_members().as_ref() != Some(members) {
+            small_file::replace(&*self.inner.disk, &self.inner.options.dir, MEMBERS_FILE, members)
+                .map_err(|error| Fault::io(format!("log: write {MEMBERS_FILE}"), &error))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn read_members(&self) -> Option<Bytes> {
+        small_file::read(&*self.inner.disk, &self.inner.options.dir.join(MEMBERS_FILE))
     }
 
     /// Returns whether so much is queued that `append` would wait.
