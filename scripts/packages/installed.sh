@@ -15,6 +15,12 @@ curl -sfX PUT localhost:2379/v1/kv/kept -d yes
 bash -n /usr/share/bash-completion/completions/tenure
 [ -e /usr/share/man/man1/tenure-serve.1.gz ]
 
+# A reload must work without procps, which the package does not depend on.
+rm -f /bin/kill /usr/bin/kill
+sed -i 's/^quota-bytes.*/quota-bytes = "777MiB"/' /etc/tenure/tenure.toml
+systemctl reload tenure
+timeout 10 sh -c 'until tenure config show --running | grep "quota-bytes.*777"; do sleep 0.2; done'
+
 before=$(systemctl show --property=MainPID tenure)
 dpkg --install --force-confold /try/new.deb
 systemctl is-active tenure
