@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Tests the command line and every streaming endpoint through real nginx and HAProxy, each with Debian's defaults and
-# with the configuration in docs/production.md. It takes over a minute, because streams must outlast the idle timeouts.
+# with the configuration in docs/production.md, with and without TLS. It takes over a minute, because streams must
+# outlast the idle timeouts.
 #
 # usage: TENURE_BIN=... scripts/with-node.sh scripts/proxies.sh
 set -euo pipefail
@@ -11,6 +12,9 @@ member=${TENURE_URL#http://}
 first_port=${PROXY_PORT:-30380}
 # Nothing listens here: it stands for a member that is down.
 down=127.0.0.1:$((first_port + 9))
+tls_member=127.0.0.1:$((first_port + 8))
+# Every server certificate is valid for 127.0.0.1, so the proxies with TLS need another address.
+tls_proxy=127.0.0.2
 idle_seconds=65
 work=$(mktemp -d)
 cd "$work"
@@ -21,11 +25,22 @@ stop_jobs() {
 }
 trap 'stop_jobs; rm -rf "$work"' EXIT
 
-# documented LANGUAGE PORT: prints the manual's proxy configuration, with this machine's addresses.
+# documented LANGUAGE ADDRESS MEMBER: prints the manual's proxy configuration, with this machine's addresses and files.
 documented() {
     sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/p" "$manual" |
-        sed -E "/^\`\`\`/d; s/10\.0\.0\.[123]:2379/$member/; s/(listen |bind ):?2379/\1127.0.0.1:$2/"
+        sed -E "/^\`\`\`/d; s/10\.0\.0\.[123]:2379/$3/; s/(listen |bind ):?2379/\1$2/; s|/etc/tenure|$work|" |
+        sed -E "s#(upstream |listen |://)tenure#&${2#*:}#"
 }
+
+# documented_without_tls LANGUAGE PORT: the same, changed as the manual says for members without TLS.
+documented_without_tls() {
+    documented "$1" "127.0.0.1:$2" "$member" | sed 's/ ssl;/;/; /ssl/d; s/https:/http:/'
+}
+
+for name in n1 proxy; do "$bin" cert issue --init --server "$name" --san "tenure.example,$tls_proxy" >/dev/null; done
+"$bin" serve --data-dir data --listen-client "$tls_member" --listen-peer 127.0.0.1:0 \
+    --tls-cert tls/n1.crt --tls-key tls/n1.key 2>member.log &
+curl -sf --retry 6 --retry-connrefused --cacert tls/ca.crt -o /dev/null "https://$tls_member/readyz"
 
 cat >nginx.conf <<END
 daemon off; master_process off; pid nginx.pid; events {}
@@ -33,7 +48,8 @@ http {
     access_log off;
     $(for kind in client_body proxy fastcgi uwsgi scgi; do echo "${kind}_temp_path $kind;"; done)
     server { listen 127.0.0.1:$first_port; location / { proxy_pass http://$member/; } }
-    $(documented nginx $((first_port + 1)))
+    $(documented_without_tls nginx $((first_port + 1)))
+    $(documented nginx "$tls_proxy:$((first_port + 6))" "$tls_member")
     server { listen 127.0.0.1:$((first_port + 4)); location / { proxy_pass http://$down/; } }
 }
 END
@@ -46,7 +62,8 @@ defaults
 listen plain
     bind 127.0.0.1:$((first_port + 2))
     server n1 $member
-$(documented haproxy $((first_port + 3)))
+$(documented_without_tls haproxy $((first_port + 3)))
+$(documented haproxy "$tls_proxy:$((first_port + 7))" "$tls_member")
 listen down
     bind 127.0.0.1:$((first_port + 5))
     server n1 $down check
@@ -142,7 +159,7 @@ try_proxy() {
     trap stop_jobs EXIT
     mkdir "$1" && cd "$1"
     direct namespace create "$1" >/dev/null
-    export TENURE_NAMESPACE=$1 TENURE_ENDPOINTS=127.0.0.1:$2
+    export TENURE_NAMESPACE=$1 TENURE_ENDPOINTS=$2
     curl -sf --retry 10 --retry-connrefused -o /dev/null "$TENURE_ENDPOINTS/readyz"
     try_names
     # A member runs only one restore at a time.
@@ -153,7 +170,12 @@ try_proxy() {
 
 runs=()
 for name in nginx-defaults nginx-manual haproxy-defaults haproxy-manual; do
-    try_proxy "$name" $((first_port + ${#runs[@]})) &
+    try_proxy "$name" "127.0.0.1:$((first_port + ${#runs[@]}))" &
+    runs+=($!)
+done
+for name in nginx-tls haproxy-tls; do
+    member=https://$tls_member TENURE_CA=$work/tls/ca.crt CURL_CA_BUNDLE=$work/tls/ca.crt \
+        try_proxy "$name" "https://$tls_proxy:$((first_port + 2 + ${#runs[@]}))" &
     runs+=($!)
 done
 for run in "${runs[@]}"; do wait "$run"; done

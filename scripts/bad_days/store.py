@@ -112,7 +112,8 @@ class Store(Cluster):
     async def start_proxy(self) -> None:
         recipe = read_recipe("production.md", "haproxy").replace("bind :2379", f"bind {self.proxy_port}")
         for name, port in self.public_ports.items():
-            recipe = re.sub(rf"server {name} \S+ (.*)", rf"server {name} {port} \1 check-ssl ca-file {self.ca}", recipe)
+            recipe = re.sub(rf"server {name} \S+ (.*)", rf"server {name} {port} \1", recipe)
+        recipe = recipe.replace("/etc/tenure/tls/ca.crt", str(self.ca))
         if set(re.findall(r"(\S*):\d+", recipe)) != {HOST}:
             raise ScenarioError(f"the manual's HAProxy configuration has an unknown address:\n{recipe}")
         (self.directory / "haproxy.cfg").write_text(recipe)
