@@ -2,9 +2,10 @@
 """Walks through the runbooks of on-call.md, restoring.md and upgrading.md, and turning on TLS and authentication.
 
 Each runbook gets three fresh members in network namespaces, with the settings of docs/production.md, and a writer
-whose acknowledged writes are checked at the end. Commands go to standard error, results to standard output.
-With --groups there are six members and two more Raft groups, and the writer also writes to a namespace in each.
-Needs root, `ip` and `unshare`. All namespaces and mounts are private, and end with the script.
+whose acknowledged writes are checked at the end. So are the encrypted backup, and the contents of the store's three
+namespaces (runbook_tenants.py). Commands go to standard error, results to standard output.
+With --groups there are six members, and each namespace is in its own Raft group.
+Needs root, `ip`, `unshare` and `age`. All network namespaces and mounts are private, and end with the script.
 """
 
 import argparse
@@ -12,6 +13,7 @@ import http.client
 import itertools
 import json
 import os
+import secrets
 import shlex
 import shutil
 import ssl
@@ -25,17 +27,17 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
+from runbook_tenants import Tenant
+
 GROUP_NAMESPACES = {"one": 1, "two": 2}
 GROUP_MEMBERS = {1: "n1,n2,n3", 2: "n4,n5,n6"}
+# A host that is not part of the cluster.
+SPARE_HOST = "10.0.0.8"
+FROM_BACKUP = "--from backups --backup-key-file backups.key"
 
 
 def run(command: str) -> None:
     subprocess.run(shlex.split(command), check=True)
-
-
-def select(namespace: str) -> str:
-    """Returns the option that selects a namespace. It is empty for `default`, because 0.2.0 has no --ns."""
-    return "" if namespace == "default" else f"--ns {namespace} "
 
 
 def wait_until(what: str, condition: Callable[[], bool]) -> None:
@@ -151,10 +153,11 @@ class Cluster:
         self.hosts = hosts
         self.has_groups = has_groups
         # The group that each namespace besides `default` must be in at the end.
-        self.placement = dict(GROUP_NAMESPACES) if has_groups else {}
+        self.placement = dict(GROUP_NAMESPACES) if has_groups else dict.fromkeys(GROUP_NAMESPACES, 0)
         self.binary = self.current = current
         self.former = former
         self.writer = Writer(hosts, ["default", *self.placement])
+        self.tenants = {namespace: Tenant(self, namespace) for namespace in self.writer.loads}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.settings = {
             "data-dir": "data",
@@ -162,8 +165,9 @@ class Cluster:
             "advertise-client": "https://HOST:2379",
             "listen-peer": "0.0.0.0:2380",
             "initial-cluster": ",".join(f"{name}=http://{host}:2380" for name, host in hosts.items()),
-            "backup-to": str(Path("backups").resolve()),
         }
+        self.create_cluster_secret("secret")
+        self.create_backup_location("backups")
         self.environment = {
             "HOME": str(Path.cwd()),
             "TENURE_ENDPOINTS": ",".join(f"{host}:2379" for host in self.hosts.values()),
@@ -171,15 +175,37 @@ class Cluster:
         for name in self.hosts:
             Path(name).mkdir()
 
-    def spawn(self, command: str) -> subprocess.Popen[str]:
+    def create_cluster_secret(self, file: str) -> None:
+        Path(file).touch(mode=0o600)
+        Path(file).write_text(secrets.token_hex(32))
+        self.settings["cluster-secret-file"] = str(Path(file).resolve())
+
+    def create_backup_location(self, directory: str) -> None:
+        location = Path(directory).resolve()
+        run(f"age-keygen -o {location}.key")
+        self.settings |= {"backup-to": str(location), "backup-key-file": f"{location}.key"}
+
+    def spawn(self, command: str, credentials: dict[str, str] | None = None) -> subprocess.Popen[str]:
+        """Starts a command as root, or with the variables in `credentials` in place of root's."""
         print(f"$ tenure {command}", file=sys.stderr)
         arguments = [str(self.binary), *shlex.split(command)]
+        environment = self.environment
+        if credentials is not None:
+            environment = {name: value for name, value in environment.items() if name != "TENURE_USER"} | credentials
+            # `auth enable` has saved root's login in the usual home directory.
+            environment["HOME"] = str(Path("other-home").resolve())
+        # `tenure lock` looks up its process group, and ours is outside the PID namespace.
         return subprocess.Popen(
-            arguments, env=self.environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True
+            arguments,
+            start_new_session=True,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            text=True,
         )
 
-    def tenure(self, command: str, code: int | None = 0) -> str:
-        process = self.spawn(command)
+    def tenure(self, command: str, code: int | None = 0, credentials: dict[str, str] | None = None) -> str:
+        process = self.spawn(command, credentials)
         output = process.communicate()[0]
         print(output, end="", file=sys.stderr)
         assert code in (None, process.returncode), f"exit code {process.returncode}"
@@ -244,10 +270,17 @@ class Cluster:
             self.await_ready(name)
             self.tenure(f"member promote {name}")
 
-    def create_groups(self) -> None:
+    def replace_member(self, name: str) -> None:
+        with self.spawn(f"member replace {name}") as replace:
+            assert replace.stdout
+            self.start(name, next(line for line in replace.stdout if line.startswith("  tenure serve")))
+            assert replace.wait() == 0
+
+    def create_namespaces(self) -> None:
         for namespace, group in self.placement.items():
-            self.tenure(f"group add --on {GROUP_MEMBERS[group]}")
-            self.tenure(f"ns create {namespace} --group {group}")
+            if group:
+                self.tenure(f"group add --on {GROUP_MEMBERS[group]}")
+            self.tenants[namespace].create_namespace(group)
 
     def issue_certificates(self, ca: str = "tls", lasts: str = "1y") -> None:
         for name, host in self.hosts.items():
@@ -268,33 +301,36 @@ class Cluster:
         self.writer.tls = context
 
     def enable_authentication(self) -> None:
-        for namespace in self.writer.loads:
-            self.tenure(f"{select(namespace)}role set app --read load/ --write load/")
-            self.tenure(f"{select(namespace)}user add app --no-password --role app")
+        for tenant in self.tenants.values():
+            tenant.populate()
         self.issue_tokens()
         self.writer.await_writes()
         self.tenure("auth enable --user root:s3cret")
         self.environment["TENURE_USER"] = "root:s3cret"
+        for tenant in self.tenants.values():
+            tenant.record_state()
 
     def issue_tokens(self, *namespaces: str) -> None:
         for namespace in namespaces or self.writer.loads:
-            token = self.tenure(f"{select(namespace)}token add app --as app").strip()
+            token = self.tenure(f"--ns {namespace} token add app --as app").strip()
+            self.tenants[namespace].token = token
             self.writer.loads[namespace].headers = {"Authorization": f"Bearer {token}"}
 
     def set_up(self) -> None:
         self.issue_certificates()
         self.use_tls()
         self.start_all()
-        self.create_groups()
+        self.create_namespaces()
         self.writer.start()
         self.enable_authentication()
         self.writer.await_writes()
 
     def mark_moment(self) -> datetime:
         """Returns a moment that has writes before and after it, and is in the backup."""
+        groups = {0, *self.placement.values()}
         wait_until(
             "the backup has an image of each group",
-            lambda: len({proof.parent for proof in Path("backups").rglob("*.proof")}) > len(self.placement),
+            lambda: len({proof.parent for proof in Path("backups").rglob("*.proof.age")}) >= len(groups),
         )
         time.sleep(1)
         moment = datetime.now(UTC).replace(microsecond=0)
@@ -308,19 +344,31 @@ class Cluster:
         members = self.tenure("member ls")
         assert members.count("voter") == members.count("https://10.") == members.count("http://10.") == len(self.hosts)
         assert "CRITICAL" not in self.tenure("doctor", code=None)
-        if not self.has_groups:
-            return self.verify_writes("default")
+        for tenant in self.tenants.values():
+            tenant.verify_state()
+            tenant.verify_program()
+        self.verify_backup()
         self.tenure("group ls")
         for namespace, group in self.placement.items():
             assert json.loads(self.tenure(f"ns show {namespace} -o json"))["group"] == group
         return "; ".join(f"{namespace}: {self.verify_writes(namespace)}" for namespace in self.writer.loads)
+
+    def verify_backup(self) -> None:
+        command = f"backup verify --backup-key-file {self.settings['backup-key-file']} -o json"
+        wait_until(
+            "the backup matches the cluster",
+            lambda: json.loads(self.tenure(command, code=None) or "{}").get("ok", False),
+        )
+        location = Path(self.settings["backup-to"])
+        assert any(location.rglob("*.snap.age")), "the backup has no encrypted image"
+        assert not [*location.rglob("*.snap"), *location.rglob("*.log")], "a part of the backup is not encrypted"
 
     def verify_writes(self, namespace: str) -> str:
         load = self.writer.loads[namespace]
         acknowledged = load.acknowledged
         since, until = load.rolled_back
         for host in self.hosts.values():
-            self.tenure(f"{select(namespace)}export load/ --file stored.ndjson --endpoints https://{host}:2379")
+            self.tenure(f"--ns {namespace} export load/ --file stored.ndjson --endpoints https://{host}:2379")
             entries = map(json.loads, Path("stored.ndjson").read_text().splitlines())
             stored = {entry.get("key"): entry.get("value") for entry in entries}
             missing = [key for key in acknowledged if stored.get(key) != key]
@@ -339,10 +387,7 @@ def lost_disk(cluster: Cluster) -> None:
         cluster.tenure("group leader 1 n3")
     cluster.destroy("n3")
     cluster.await_finding("group 1 on n3 is down" if cluster.has_groups else "n3 is unreachable")
-    with cluster.spawn("member replace n3") as replace:
-        assert replace.stdout
-        cluster.start("n3", next(line for line in replace.stdout if line.startswith("  tenure serve")))
-        assert replace.wait() == 0
+    cluster.replace_member("n3")
     if cluster.has_groups:
         # Only a voter that has caught up can lead.
         cluster.tenure("group leader 1 n3")
@@ -368,8 +413,9 @@ def lost_quorum(cluster: Cluster) -> None:
     cluster.await_ready("n1")
     if cluster.has_groups:
         cluster.tenure("recover --data-dir n4/old --group 2 --into two.snap")
-        cluster.tenure("ns create two")
+        cluster.tenants["two"].create_namespace()
         cluster.tenure("--ns two snapshot restore two.snap --confirm two")
+        cluster.tenants["two"].add_guest()
         cluster.issue_tokens("two")
         cluster.placement = dict.fromkeys(cluster.placement, 0)
     wait_until("n1 has its key", lambda: "now identify this member by its key" in Path("n1/log").read_text())
@@ -405,7 +451,7 @@ def lost_group_backup(cluster: Cluster) -> None:
     moment = cluster.mark_moment()
     lose_group(cluster)
     cluster.writer.allow_rollback(moment, "two")
-    cluster.tenure("restore --from backups --lost-group 2 --confirm tenure")
+    cluster.tenure(f"restore {FROM_BACKUP} --lost-group 2 --confirm tenure")
     rebuild_group(cluster)
 
 
@@ -480,14 +526,86 @@ def lost_root_password(cluster: Cluster) -> None:
     cluster.environment["TENURE_USER"] = "root:changed"
 
 
+def start_spare(cluster: Cluster, options: str) -> None:
+    """Starts a server on the spare host, with a new log."""
+    Path("spare").mkdir(exist_ok=True)
+    command = f"ip netns exec spare {cluster.binary} serve --listen-peer {SPARE_HOST}:2380 {options}"
+    with Path("spare/log").open("w") as log:
+        process = subprocess.Popen(shlex.split(command), env={"PATH": os.environ["PATH"]}, stdout=log, stderr=log)
+    cluster.processes["spare"] = process
+
+
+def expect_refusal(cluster: Cluster, options: str, reason: str) -> None:
+    start_spare(cluster, options)
+    wait_until(f"the spare host logs '{reason}'", lambda: reason in Path("spare/log").read_text())
+    cluster.stop("spare")
+    assert SPARE_HOST not in cluster.tenure("member ls")
+
+
+def stolen_disk(cluster: Cluster) -> None:
+    cluster.set_up()
+    cluster.stop("n3")
+    Path("n3/data").rename("stolen")
+    cluster.replace_member("n3")
+    # Until it is changed, the secret alone admits a member.
+    join = f"--join http://{cluster.hosts['n1']}:2380 --cluster-secret-file secret"
+    start_spare(cluster, f"--name stranger --data-dir stranger {join}")
+    wait_until("the stranger has joined", lambda: "stranger" in cluster.tenure("member ls"))
+    cluster.stop("spare")
+
+    cluster.create_cluster_secret("secret-new")
+    cluster.create_backup_location("backups-new")
+    cluster.restart_in_turn()
+    cluster.tenure("member remove stranger")
+
+    cluster.tenure("cert init --dir tls-new")
+    Path("both.crt").write_text(Path("tls/ca.crt").read_text() + Path("tls-new/ca.crt").read_text())
+    cluster.use_tls("both.crt")
+    cluster.issue_certificates("tls-new")
+    time.sleep(2)
+    cluster.use_tls("tls-new/ca.crt")
+    cluster.restart_in_turn()
+
+    cluster.tenure("user passwd root:changed")
+    cluster.tenure("user ls", code=6)
+    cluster.environment["TENURE_USER"] = "root:changed"
+    for tenant in cluster.tenants.values():
+        old_login, old_token = tenant.owner_login, tenant.token
+        tenant.password = "second"
+        tenant.administer(f"user passwd {tenant.owner_login}")
+        [listed] = json.loads(tenant.administer("token ls -o json"))["tokens"]
+        cluster.issue_tokens(tenant.name)
+        tenant.administer(f"token revoke {listed['id']}")
+        for credentials in ({"TENURE_USER": old_login}, {"TENURE_TOKEN": old_token}):
+            cluster.tenure(f"--ns {tenant.name} get pay/key", code=6, credentials=credentials)
+    cluster.verify_backup()
+    shutil.rmtree("backups")
+
+    expect_refusal(cluster, f"--name stranger --data-dir stranger-again {join}", "requires credentials")
+    expect_refusal(cluster, "--name n3 --data-dir stolen --cluster-secret-file secret", "removed")
+    assert "cluster-secret" not in cluster.tenure("doctor -o json", code=None)
+
+
+def damage(tenant: Tenant) -> None:
+    """Changes each kind of thing that a restore must bring back."""
+    tenant.administer("schema remove shop/")
+    tenant.administer("secret remove pay/")
+    tenant.administer("guard jobs/ --remove")
+    tenant.administer("del shop/host")
+    tenant.administer("role set app --read load/")
+    tenant.administer("user remove owner")
+
+
 def restore_running(cluster: Cluster) -> None:
     cluster.set_up()
     moment = cluster.mark_moment()
     cluster.writer.stop()
     cluster.writer.allow_rollback(moment)
+    for tenant in cluster.tenants.values():
+        damage(tenant)
     cluster.tenure("snapshot save before-restore.snap")
-    cluster.tenure("backup status --from backups")
-    cluster.tenure(f"restore --from backups --at {moment.isoformat()} --confirm tenure")
+    cluster.tenure(f"backup status {FROM_BACKUP}")
+    cluster.tenure(f"restore {FROM_BACKUP} --at {moment.isoformat()} --confirm tenure")
     cluster.issue_tokens()
     cluster.writer.start()
 
@@ -499,70 +617,103 @@ def restore_lost(cluster: Cluster) -> None:
     cluster.writer.allow_rollback(moment)
     members = cluster.settings["initial-cluster"]
     for name in cluster.hosts:
-        cluster.tenure(f"restore --from backups --name {name} --data-dir {name}/data --initial-cluster {members}")
+        cluster.tenure(f"restore {FROM_BACKUP} --name {name} --data-dir {name}/data --initial-cluster {members}")
     cluster.placement = dict.fromkeys(cluster.placement, 0)
     cluster.start_all()
 
 
 def restore_namespace(cluster: Cluster) -> None:
     cluster.set_up()
-    cluster.tenure("ns create team-b")
-    cluster.tenure("--ns team-b put color blue")
     moment = cluster.mark_moment()
-    cluster.tenure("ns delete team-b --confirm team-b")
-    cluster.tenure("ns create team-b")
-    cluster.tenure("--ns team-b snapshot save before-restore.snap")
-    cluster.tenure(f"--ns team-b restore --from backups --at {moment.isoformat()} --confirm team-b")
-    assert cluster.tenure("--ns team-b get color").strip() == "blue"
+    damaged, deleted = cluster.tenants["one"], cluster.tenants["two"]
+    damage(damaged)
+    cluster.tenure("ns remove two --confirm two")
+    deleted.create_namespace(cluster.placement["two"])
+    for tenant in (damaged, deleted):
+        tenant.administer(f"snapshot save before-restore-{tenant.name}.snap")
+        tenant.administer(f"restore {FROM_BACKUP} --at {moment.isoformat()} --confirm {tenant.name}")
+        cluster.writer.allow_rollback(moment, tenant.name)
+        cluster.issue_tokens(tenant.name)
+    deleted.add_guest()
 
 
 def restore_prefix(cluster: Cluster) -> None:
     cluster.set_up()
-    cluster.tenure("put app/color blue")
     moment = cluster.mark_moment().isoformat()
-    for command in (
-        f"revert app/ --to {moment} --yes",
-        f"restore --from backups --at {moment} --confirm tenure --prefix app/",
-    ):
-        cluster.tenure("put app/color red")
-        cluster.tenure("put app/later x")
-        cluster.tenure(command)
-        assert cluster.tenure("get app/color").strip() == "blue"
-        cluster.tenure("get app/later", code=3)
+    for namespace, confirmation in (("default", "tenure"), ("two", "two")):
+        tenant = cluster.tenants[namespace]
+        for command in (
+            f"revert --to {moment} --yes",
+            f"restore {FROM_BACKUP} --at {moment} --confirm {confirmation} --prefix",
+        ):
+            for key in ("shop/host", "shop/later", "pay/key", "jobs/last"):
+                tenant.administer(tenant.with_lock(f"put {key} wrong"))
+            tenant.administer(f"{command} shop/")
+            assert "hunter2" not in tenant.administer(f"{command} pay/")
+            tenant.administer(tenant.with_lock(f"{command} jobs/"))
+            tenant.verify_state()
+
+
+def change_after_upgrade(tenant: Tenant) -> None:
+    """Leaves keys that the old schema refuses and a schema that refuses the old keys, a new secret and a new guard."""
+    tenant.administer("put shop/url db://new")
+    tenant.set_schema("url")
+    tenant.administer("del shop/host")
+    tenant.administer("secret add bank/")
+    tenant.administer("put bank/key swordfish")
+    tenant.administer("guard bank/ --lock bank")
+    tenant.record_state()
 
 
 def way_back(cluster: Cluster) -> None:
     assert cluster.former, "this runbook needs --former"
     cluster.binary = cluster.former
     cluster.set_up()
-    cluster.tenure("put deleted x")
     cluster.tenure("snapshot save before.snap")
+    run("age --encrypt -i backups.key -o before.snap.age before.snap")
+    Path("before.snap").unlink()
     cluster.binary = cluster.current
     cluster.restart_in_turn()
-    cluster.tenure("del deleted")
+    for tenant in cluster.tenants.values():
+        change_after_upgrade(tenant)
+    # The snapshot lacks this namespace, and its exports of schemas, secrets and guards are empty.
+    cluster.tenure("ns add later")
+    cluster.tenure("--ns later put color blue")
+    namespaces = [*cluster.tenants, "later"]
     cluster.writer.await_writes()
     cluster.writer.stop()
-    cluster.tenure("export --file now.ndjson")
+    for namespace in namespaces:
+        cluster.tenure(f"--ns {namespace} export --file {namespace}.keys.ndjson")
+        for kind in ("guards", "schemas", "secrets"):
+            cluster.tenure(f"--ns {namespace} export _tenure/{kind}/ --file {namespace}.{kind}.ndjson")
     cluster.stop(*cluster.hosts)
     for name in cluster.hosts:
         Path(name, "data").rename(f"{name}/old")
     cluster.binary = cluster.former
     del cluster.settings["initial-cluster"]
     cluster.settings["advertise-peer"] = "http://HOST:2380"
+    run("age --decrypt -i backups.key -o before.snap before.snap.age")
     cluster.tenure("snapshot restore before.snap --name n1 --data-dir n1/data")
     cluster.start("n1")
     cluster.await_ready("n1")
-    cluster.tenure("del --all --yes")
-    cluster.tenure("import now.ndjson")
+    cluster.tenure("ns add later")
+    for namespace in namespaces:
+        for kind in ("guards", "schemas", "secrets"):
+            cluster.tenure(f"--ns {namespace} del --prefix _tenure/{kind}/ --yes")
+        cluster.tenure(f"--ns {namespace} del --all --yes")
+        for kind in ("secrets", "keys", "schemas", "guards"):
+            cluster.tenure(f"--ns {namespace} import {namespace}.{kind}.ndjson")
     cluster.add_others()
-    cluster.tenure("get deleted", code=3)
+    assert cluster.tenure("--ns later get color").strip() == "blue"
+    for tenant in cluster.tenants.values():
+        assert "swordfish" not in tenant.administer("history bank/key")
     cluster.writer.start()
 
 
 def turn_on_security(cluster: Cluster) -> None:
     cluster.settings["advertise-client"] = "http://HOST:2379"
     cluster.start_all()
-    cluster.create_groups()
+    cluster.create_namespaces()
     cluster.writer.start()
     cluster.writer.await_writes()
     cluster.issue_certificates()
@@ -589,6 +740,7 @@ RUNBOOKS = {
         expired_certificate,
         replaced_ca,
         lost_root_password,
+        stolen_disk,
         restore_running,
         restore_lost,
         restore_namespace,
@@ -635,7 +787,7 @@ def main() -> None:
         os.execvp("unshare", [*unshare, sys.executable, *sys.argv, "--isolated"])
     current, former = arguments.binary.resolve(), arguments.former and arguments.former.resolve()
     hosts = {f"n{number}": f"10.0.0.{number}" for number in range(1, 7 if arguments.groups else 4)}
-    create_network(hosts)
+    create_network(hosts | {"spare": SPARE_HOST})
     for runbook in runbooks:
         walk(runbook, hosts, current, former, arguments.groups)
 

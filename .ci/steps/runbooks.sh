@@ -6,6 +6,7 @@ prepare() {
     require_program python3 python3
     require_program ip iproute2
     require_program unshare util-linux
+    require_program age age
     # Without zstd, a packed binary is ignored and built again.
     install_program zstd zstd || true
     scripts/released-binaries.sh --last-optimised >"$RUN_DIR/former-release"
