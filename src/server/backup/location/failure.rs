@@ -36,6 +36,11 @@ pub(super) fn may_be_unsupported(error: &Error) -> bool {
         && matches!(parse_http_status(error), None | Some(400 | 405 | 501))
 }
 
+/// Whether the store has answered a request for a range with the whole object, as HTTP allows.
+pub(super) fn is_range_ignored(error: &Error) -> bool {
+    error.to_string().contains("non-partial response")
+}
+
 pub(super) fn is_denied(error: &Error) -> bool {
     parse_http_status(error) == Some(403)
 }

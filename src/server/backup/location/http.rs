@@ -1,6 +1,7 @@
 //! Connections to a bucket and to token services: time limits, trusted certificates, and errors that name host and
 //! cause.
 
+use crate::backup::names::ENCRYPTED_SUFFIX;
 use crate::net::root_cause;
 use crate::net::tls::ClientTls;
 use async_trait::async_trait;
@@ -124,9 +125,10 @@ impl HttpService for Connection {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let uri = request.uri().clone();
         let joins_parts = request.method() == "POST" && uri.query().is_some_and(|query| query.contains("uploadId"));
+        let is_image = uri.path().trim_end_matches(ENCRYPTED_SUFFIX).ends_with(".snap");
         let is_long = joins_parts
             || request.body().content_length() > LARGE_BODY_BYTES
-            || request.headers().contains_key("range");
+            || (request.method() == "GET" && is_image);
         let client = if is_long { &self.long_timeout_client } else { &self.short_timeout_client };
         client.execute(request).await.map_err(|error| {
             let host = host_and_port(&uri.to_string()).unwrap_or_default();

@@ -5,7 +5,7 @@
 //! markers it finds.
 
 use super::Place;
-use super::failure::{is_transient, may_be_unsupported};
+use super::failure::{is_range_ignored, is_transient, may_be_unsupported};
 use crate::backup::error::BackupError;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -137,7 +137,15 @@ impl Place {
             let range = part * PART_BYTES_MIN..length.min((part + 1) * PART_BYTES_MIN);
             retry(DOWNLOAD_TRIES, move || self.object_store().get_range(path, range.clone()), |_| ())
         });
-        let mut parts = stream::iter(parts).buffered(DOWNLOADS_AHEAD);
+        let mut parts = stream::iter(parts).buffered(DOWNLOADS_AHEAD).boxed();
+        let first = parts.next().await;
+        if matches!(&first, Some(Err(error)) if is_range_ignored(error)) {
+            drop(parts);
+            let whole = retry(DOWNLOAD_TRIES, || self.object_store().get(path), |_| ()).await;
+            parts = whole.map_err(|error| self.to_backup_error(name, &error))?.into_stream();
+        } else {
+            parts = stream::iter(first).chain(parts).boxed();
+        }
         let mut file = tokio::fs::File::create(file).await.map_err(local)?;
         while let Some(part) = parts.try_next().await.map_err(|error| self.to_backup_error(name, &error))? {
             file.write_all(&part).await.map_err(local)?;

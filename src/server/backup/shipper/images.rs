@@ -10,7 +10,7 @@ use crate::backup::segment::HistoryDigest;
 use crate::backup::verify::{self, Proof, StoredProof};
 use crate::env::yield_if_background;
 use crate::machine::Verified;
-use crate::model::{Failure, Fault, LogPosition};
+use crate::model::{Failure, Fault};
 use crate::raft::log_time;
 use crate::storage::snapshot::{RawSnapshot, SnapshotId};
 use bytes::Bytes;
@@ -112,12 +112,10 @@ impl GroupShipper {
             return true;
         }
 
-        let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
-        let every_ms = u64::try_from(self.retention.image_every.as_millis()).unwrap_or(u64::MAX);
         let log_bytes: u64 = catalog.contiguous_segments_after(newest.index).iter().map(|segment| segment.bytes).sum();
         // A restore replays all the log since the image. Without the size limit, a busy store would have up to
         // `image_every` of writes to replay. The minimum keeps a small store from uploading an image at every check.
-        now_ms.saturating_sub(newest.at_ms) >= every_ms || log_bytes >= newest.bytes.max(LOG_BYTES_MIN)
+        self.is_outdated(newest) || log_bytes >= newest.bytes.max(LOG_BYTES_MIN)
     }
 
     /// Returns whether the current key decrypts the newest image. If so, makes sure that the image has its copy of the
@@ -153,9 +151,33 @@ impl GroupShipper {
         seal.ensure_key_object(&self.place, &work.full_object_name(&image.key_object_name(), false)).await.map(drop)
     }
 
+    /// Fails if the last two images are unverified and the newer one still cannot be read back, because each retry would
+    /// add another. A single one may be a bad object. The regular images go on, since a restore may be able to read them.
+    async fn require_readable_images(
+        &self,
+        work: &TermState,
+        seal: &Seal,
+        catalog: &Catalog,
+    ) -> Result<(), BackupError> {
+        let [.., previous, newest] = &catalog.images[..] else { return Ok(()) };
+        if previous.is_proved || newest.is_proved || self.is_outdated(newest) {
+            return Ok(());
+        }
+        match Box::pin(self.verify_uploaded_image(work, seal, newest, None)).await {
+            Err(error @ (BackupError::Store { .. } | BackupError::Fault(Fault::Io { .. }))) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    fn is_outdated(&self, image: &Image) -> bool {
+        let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
+        Duration::from_millis(now_ms.saturating_sub(image.at_ms)) >= self.retention.image_every
+    }
+
     /// Takes a snapshot of the current state, uploads it and verifies it.
     async fn add_image(&self, work: &TermState, seal: &Seal, catalog: &Catalog) -> Result<(), BackupError> {
         let _lock = self.consensus.storage().backup_work().image_lock.lock().await;
+        self.require_readable_images(work, seal, catalog).await?;
         let at = self.consensus.storage().write_snapshot(WRITE_TIMEOUT).await;
         let at = at.map_err(|failure| BackupError::store("writing an image", failure))?;
         // A new image would let the retention delete the ones that still have the value.
@@ -183,7 +205,7 @@ impl GroupShipper {
         self.copy_key_object(work, seal, &image).await?;
 
         // The proof is written last, because it lets the retention delete older images in favor of this one.
-        let proof = self.verify_uploaded_image(work, seal, &image, at, expected).await?;
+        let proof = self.verify_uploaded_image(work, seal, &image, expected).await?;
         let history = last_write.map(|entry| HistoryDigest::from_entry(&entry).to_hex());
         let (keys, load_ms) = (proof.keys, proof.load_ms);
         let text = serde_json::to_vec(&StoredProof { proof, history, bytes: Some(image.bytes) });
@@ -236,7 +258,6 @@ impl GroupShipper {
         work: &TermState,
         seal: &Seal,
         image: &Image,
-        at: LogPosition,
         expected: Option<u128>,
     ) -> Result<Proof, BackupError> {
         let local = |error: io::Error| BackupError::store(&self.scratch.display().to_string(), error);
@@ -263,7 +284,8 @@ impl GroupShipper {
         self.remove_scratch_dir().await.map_err(local)?;
 
         let loaded = loaded.and_then(|(found, took)| {
-            let is_same = found.applied == Some(at) && expected.is_none_or(|expected| expected == found.state_hash);
+            let is_same = found.applied.is_some_and(|at| (at.index, at.term) == (image.index, image.term))
+                && expected.is_none_or(|expected| expected == found.state_hash);
             is_same
                 .then_some((found, took))
                 .ok_or_else(|| BackupError::damaged(&image.object_name(), "its state differs from this member's"))

@@ -1,6 +1,6 @@
 //! How the backup reacts when the object store refuses requests.
 
-use super::server::{CHECKSUM_HEADER, S3Request, build_error_response, with_delay};
+use super::server::{CHECKSUM_HEADER, S3Request, build_error_response, build_response, with_delay};
 use super::{BACKUP_DEADLINE, Fixture, LONG_TIMEOUT, assert_contains, read_backup_alarm, wait_for_alarm, write_key};
 use crate::support::rest_client::Api;
 use crate::support::{Node, eventually};
@@ -268,4 +268,30 @@ async fn path_is_stored_as_written_unless_an_earlier_release_encoded_it() {
     rig.run_restore().await.assert_exit_code(0);
     rig.write_and_verify_backup(&rig.start_node().await, BACKUP_DEADLINE).await;
     assert_all_below(&rig, "b%C3%BCro/%7Ea/");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn store_that_ignores_ranges_is_read_back() {
+    let rig = Fixture::new().await;
+    rig.server.set_rule(|call, objects| {
+        let object = objects.get(&call.key).filter(|_| call.has_header_or_param("range"))?;
+        Some(build_response(200, object.clone()))
+    });
+    rig.write_and_verify_backup(&rig.start_node().await, BACKUP_DEADLINE).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unreadable_images_do_not_pile_up() {
+    let rig = Fixture::new().await;
+    let reads_image = |call: &S3Request| call.method == "GET" && call.key.ends_with(".snap");
+    rig.server.set_rule(move |call, _| reads_image(call).then(|| build_error_response(403, "AccessDenied")));
+    let node = rig.start_node().await;
+    eventually("the third attempt has failed", LONG_TIMEOUT, async || {
+        write_key(&node).await;
+        rig.server.count_requests(reads_image) >= 3
+    })
+    .await;
+    assert_eq!(rig.server.find_keys(".snap").len(), 2);
+    rig.server.set_rule(|_, _| None);
+    rig.write_and_verify_backup(&node, LONG_TIMEOUT).await;
 }
