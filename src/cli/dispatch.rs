@@ -188,6 +188,7 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
                 &restore.file,
                 &restore.file.to_string_lossy(),
                 &restore.target,
+                global,
                 serde_json::Map::new(),
             )
             .await

@@ -70,13 +70,17 @@ pub(crate) struct RestoreTarget {
     /// Name of the member that will run on the restored --data-dir
     #[arg(long, default_value = "n1")]
     pub(crate) name: String,
-    /// Replace all data in the running cluster, or only in the namespace given with --ns. Give the cluster's name or id
-    /// to confirm
+    /// Replace all data in the running cluster, or only in the namespace given with --ns. To confirm, give the
+    /// cluster's name or id, or with --ns the namespace's name
     #[arg(long, value_name = "CLUSTER", conflicts_with_all = ["data_dir", "name"])]
     pub(crate) confirm: Option<String>,
-    /// Restore even if that turns authentication off in the running cluster, giving every client full access
-    #[arg(long, requires = "confirm")]
+    /// Restore even if that turns authentication off in the running cluster, giving every client full access. With
+    /// --data-dir, do not turn authentication on for a single namespace
+    #[arg(long)]
     pub(crate) without_auth: bool,
+    /// Read the backup and show which namespaces and tokens the restore would affect, but change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
     /// Also restore leases and their keys, each with its full TTL. Locks are always released
     #[arg(long)]
     pub(crate) keep_leases: bool,

@@ -227,7 +227,7 @@ const RULES: &[Rule] = &[
     rule(&["discover"], RENDER_OPTIONS, &[Without("--template")]),
     rule(&["discover", "render"], &["--debounce"], &[With("--once")]),
     rule(&["discover"], &["--pid-file"], &[Without("--signal")]),
-    rule(&["restore", "snapshot restore"], &["--without-auth", "--lost-group"], &[With("--data-dir")]),
+    rule(&["restore", "snapshot restore"], &["--lost-group"], &[With("--data-dir")]),
     rule(&["restore", "snapshot restore"], &["--skip-hash-check", "--initial-memory-map-size"], &[]),
     rule(&["restore"], &["--prefix", "--curl", "--verbose"], &[With("--data-dir")]),
     rule(&["restore"], &["--without-auth"], &[With("--prefix")]),

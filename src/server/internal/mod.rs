@@ -14,6 +14,7 @@ pub use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_ra
 pub use crate::node::config::settings::Settings;
 pub use crate::node::recovery::backup_diff::KeyDifferences;
 pub use crate::node::recovery::contents::{Comparison, NamespaceContents, RebuiltState, StoreContents};
+pub use crate::node::recovery::namespace_auth::NamespaceAuth;
 pub use crate::node::start::backup_tasks::{BackupTarget, start_backup_tasks};
 pub use crate::schema::literals::{read_ambiguous_number, to_json_literal};
 pub use crate::schema::scalars::{choose_type_mark, is_type_mark};
@@ -76,6 +77,37 @@ pub fn list_uncertain_writes(source: &Source) -> &[UncertainWrite] {
 #[must_use]
 pub fn list_cuts_at_damage(source: &Source) -> &[(Arc<str>, crate::model::Revision)] {
     &source.cut_at_damage
+}
+
+/// Checks that a restore may write to this data directory.
+///
+/// # Errors
+/// If it exists and is not empty.
+pub fn require_empty_dir(dir: &Path) -> Result<(), RestoreError> {
+    node::restore::require_empty_dir(dir)
+}
+
+/// Keeps a restore from turning authentication on for a single namespace.
+pub fn leave_auth_off(plan: &mut node::restore::Plan) {
+    plan.without_auth = true;
+}
+
+/// Returns `None` unless a restored state is a single namespace that had no authentication of its own.
+#[must_use]
+pub fn read_namespace_auth(source: &Source) -> Option<NamespaceAuth> {
+    source.namespace_auth
+}
+
+/// Returns the namespaces whose data a restored state has.
+#[must_use]
+pub fn list_restored_namespaces(source: &Source) -> &[String] {
+    &source.namespaces
+}
+
+/// Whether a schema marks any key as secret.
+#[must_use]
+pub fn has_secrets(schema: &Schema) -> bool {
+    schema.has_secrets()
 }
 
 /// Returns the namespaces of a restored state that have named tokens.

@@ -1,5 +1,6 @@
 //! The commands that take backups and get data back.
 
+mod effects;
 mod losses;
 mod moments;
 mod outcome;

@@ -5,7 +5,9 @@ use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
-use crate::internal::{format_autopilot_command, list_namespaces_with_tokens};
+use crate::internal::{
+    NamespaceAuth, format_autopilot_command, list_namespaces_with_tokens, list_restored_namespaces, read_namespace_auth,
+};
 use crate::node::restore::{LeftOut, Outcome, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
@@ -23,6 +25,7 @@ pub(super) fn print_restore_outcome(
     warn_about_missing_namespaces(missing);
     warn_about_lost_values(&outcome.source);
     warn_about_tokens(&outcome.source);
+    report_namespace_auth(&outcome.source);
     if let Some(command) = format_autopilot_command(&outcome.source) {
         print_warning(&format!(
             "autopilot is off in the new cluster, and has its default options. Once all members have joined, turn it \
@@ -40,9 +43,47 @@ pub(super) fn print_restore_outcome(
     }
     out.print_line(text)?;
     out.flush()?;
+    print_note(&format!("namespaces in the new cluster: {}", list_restored_namespaces(&outcome.source).join(", ")));
     note_time_and_omissions(&time, outcome.left_out);
     print_note(&format!("raised the revision to {} to avoid reusing revision numbers", outcome.revision));
     Ok(())
+}
+
+/// Prints what a restore into a fresh data directory would give.
+pub(super) fn print_directory_dry_run(outcome: &Outcome, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+    let Outcome { source, keys, left_out, .. } = outcome;
+    warn_about_missing_namespaces(&source.missing_namespaces);
+    warn_about_lost_values(source);
+    report_namespace_auth(source);
+    let (time, names) = (format_timestamp(source.moment.at_ms), list_restored_namespaces(source));
+    let has_tokens = |name: &str| list_namespaces_with_tokens(source).iter().any(|listed| **listed == *name);
+    if mode != Mode::Human {
+        let to_json = |name: &String| json!({ "name": name, "action": "create", "has_tokens": has_tokens(name) });
+        let all: Vec<_> = names.iter().map(to_json).collect();
+        out.print_json(
+            &json!({ "dry_run": true, "keys": keys, "backup_time": time, "left_out": left_out, "namespaces": all }),
+        )?;
+        return out.flush();
+    }
+    out.print_line(format!("would restore {} as of {}", format_key_count(*keys), describe_time(&time)))?;
+    for name in names {
+        let tokens = if has_tokens(name) { " with the backup's named tokens, even those revoked since" } else { "" };
+        out.print_line(format!("would create the namespace {name}{tokens}"))?;
+    }
+    out.flush()
+}
+
+fn report_namespace_auth(source: &Source) {
+    match read_namespace_auth(source) {
+        None => {}
+        Some(NamespaceAuth::TurnedOn) => print_note(
+            "authentication is on in the new cluster: log in as one of the namespace's own users, without --ns",
+        ),
+        Some(NamespaceAuth::LeftOff) => print_warning(
+            "authentication is off in the new cluster, so anyone who can reach it can read and change all its data. \
+             Start it on a loopback address, and run `tenure auth enable`",
+        ),
+    }
 }
 
 /// Returns a backup's time for people. A store that was never written has the time 0, which would read as 1970.

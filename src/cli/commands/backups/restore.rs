@@ -1,9 +1,9 @@
 //! `restore`: restores a moment from the backups that members write to `--backup-to`.
 
 use super::moments::{report_moments, require_moment, warn_if_after_end};
-use super::outcome::{describe_time, print_restore_outcome, restore_error_to_cli};
+use super::outcome::{describe_time, print_directory_dry_run, print_restore_outcome, restore_error_to_cli};
 use super::restore_keys::{self, RestoreCounts};
-use super::snapshot::{build_restore_plan, restore_running_cluster};
+use super::snapshot::{build_restore_plan, create_dry_run_dir, restore_running_cluster};
 use super::status::open_location;
 use crate::args::{Global, Restore, parse_cluster_id};
 use crate::client::{Method, Request};
@@ -103,7 +103,7 @@ async fn fetch_cluster_id(session: &mut Session) -> Result<u64, CliError> {
 /// The member checks `--confirm` only for a whole restore. It gets the keys of a prefix as ordinary writes.
 async fn require_confirmation(session: &mut Session, confirmed: &str) -> Result<(), CliError> {
     let namespace = session.client.namespace().filter(|name| *name != DEFAULT_NAME).map(str::to_owned);
-    if confirmed == CLUSTER_NAME || namespace.as_deref() == Some(confirmed) {
+    if confirmed == CLUSTER_NAME || session.client.namespace() == Some(confirmed) {
         return Ok(());
     }
     let id = fetch_cluster_id(session).await?;
@@ -128,9 +128,15 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
     let mode = global.output.unwrap_or_default().require_one_of(Mode::BASIC)?;
     let Some(dir) = &args.target.data_dir else { return Err(CliError::Usage("--data-dir is required".to_owned())) };
     let (plan, wanted) = (build_restore_plan(&args.target)?, choose_backup(args, global).await?);
+    let trial = create_dry_run_dir(&args.target)?;
+    let dir = trial.as_ref().map_or(dir.as_path(), TempDir::path);
     let restored = show_progress(&wanted, wanted.write_data_dir(dir, plan, &TaskSet::new())).await;
     let (outcome, summary) = restored.map_err(restore_error_to_cli)?;
     wanted.at_ms.inspect(|at_ms| warn_if_after_end(&summary, *at_ms));
+    if args.target.dry_run {
+        report_moments(&summary);
+        return print_directory_dry_run(&outcome, mode, out);
+    }
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, dir.to_string_lossy());
     let before = source.moment.revision;
     let text =
@@ -151,6 +157,8 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     let (scratch, tasks) = (TempDir::create("restore")?, TaskSet::new());
     let dir = scratch.path();
     let mut wanted = choose_backup(args, global).await?;
+    // The member takes any file that it gets for `default` as the whole cluster.
+    wanted.namespace.take_if(|name| name == DEFAULT_NAME);
     // A user of one namespace may not ask this.
     let backups = fetch_or_null(session, &Request::new(Method::Get, "/v1/backups")).await;
     let running = RunningCluster::from_status(session, &backups).await.ok();
@@ -171,11 +179,17 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     if let Some(prefix) = &args.prefix {
         let read = show_progress(&wanted, wanted.read_keys(&prefix.0, dir, &tasks)).await;
         let ((keys, at), summary) = read.map_err(restore_error_to_cli)?;
-        let moments = check(session, &summary, &prefix.0).await?;
+        let mut moments = check(session, &summary, &prefix.0).await?;
+        let (is_dry_run, namespace) = (args.target.dry_run, wanted.namespace.as_deref().unwrap_or(DEFAULT_NAME));
+        if mode == Mode::Human {
+            let prefix = escape_bytes(&prefix.0);
+            print_note(&format!("this affects only keys under '{prefix}' in the namespace {namespace}, and no tokens"));
+        }
+        moments.extend(is_dry_run.then(|| ("dry_run".to_owned(), Value::Bool(true))));
         let RestoreCounts { written, deleted, skipped_leased: left_alone } = if args.lost_values {
-            restore_keys::restore_lost_values(session, &prefix.0, keys).await?
+            restore_keys::restore_lost_values(session, &prefix.0, keys, is_dry_run).await?
         } else {
-            restore_keys::restore_prefix(session, &prefix.0, keys).await?
+            restore_keys::restore_prefix(session, &prefix.0, keys, is_dry_run).await?
         };
         let at = format_timestamp(at.at_ms);
         if mode != Mode::Human {
@@ -184,6 +198,9 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         }
         let (time, prefix) = (describe_time(&at), escape_bytes(&prefix.0));
         let [written, deleted] = [written, deleted].map(|count| format_key_count(count as u64));
+        if is_dry_run {
+            return session.out.print_line(format!("would write {written} as of {time}, and delete {deleted}"));
+        }
         if args.lost_values {
             return session.out.print_line(format!("restored the lost values under '{prefix}': wrote {written}"));
         }
@@ -200,5 +217,5 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     let moments = check(session, &summary, b"").await?;
     let time = format_timestamp(restored.moment.at_ms);
     print_note(&format!("loaded {} from the backup as of {}", format_key_count(restored.keys), describe_time(&time)));
-    restore_running_cluster(session, &file, &args.backups.from, &args.target, moments).await
+    restore_running_cluster(session, &file, &args.backups.from, &args.target, global, moments).await
 }

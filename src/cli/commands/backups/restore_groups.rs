@@ -28,7 +28,7 @@ fn get(path: &str) -> Request {
     Request::new(Method::Get, path)
 }
 
-fn index_groups_by_namespace(listed: &Value) -> BTreeMap<String, u64> {
+pub(super) fn index_groups_by_namespace(listed: &Value) -> BTreeMap<String, u64> {
     let placement = |namespace: &Value| Some((namespace["name"].as_str()?.to_owned(), namespace["group"].as_u64()?));
     array_items(&listed["namespaces"]).iter().filter_map(placement).collect()
 }
@@ -141,7 +141,7 @@ async fn restore_other_groups(
     backup.write_rest().map_err(restore_error_to_cli)
 }
 
-async fn is_confirmed(session: &Session, target: &RestoreTarget) -> bool {
+pub(super) async fn is_confirmed(session: &Session, target: &RestoreTarget) -> bool {
     let cluster = fetch_or_null(session, &get("/v1/cluster")).await;
     target.confirm.as_deref().is_some_and(|confirmed| cluster["name"] == confirmed || cluster["id"] == confirmed)
 }

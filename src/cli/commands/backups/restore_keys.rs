@@ -114,6 +114,7 @@ pub(super) async fn restore_prefix(
     session: &mut Session,
     prefix: &[u8],
     then: Vec<KeyValue>,
+    is_dry_run: bool,
 ) -> Result<RestoreCounts, CliError> {
     let (now, lost) = fetch_current_entries(session, prefix).await?;
     let then: BTreeMap<Vec<u8>, KeyValue> = then.into_iter().map(|entry| (entry.key.to_vec(), entry)).collect();
@@ -149,6 +150,9 @@ pub(super) async fn restore_prefix(
             }
             _ => {}
         }
+    }
+    if is_dry_run {
+        return Ok(done);
     }
     let batches = split_into_batches(&changes).len();
     if batches > 1 {
@@ -196,6 +200,7 @@ pub(super) async fn restore_lost_values(
     session: &mut Session,
     prefix: &[u8],
     then: Vec<KeyValue>,
+    is_dry_run: bool,
 ) -> Result<RestoreCounts, CliError> {
     let (now, mut lost) = fetch_current_entries(session, prefix).await?;
     let mut changes = Vec::new();
@@ -205,7 +210,9 @@ pub(super) async fn restore_lost_values(
             changes.push(plan_key_change(&after.key, before, Some(after)));
         }
     }
-    send_changes(session, &changes, Fence::from_environment().header_value()).await.map_err(explain_guard)?;
+    if !is_dry_run {
+        send_changes(session, &changes, Fence::from_environment().header_value()).await.map_err(explain_guard)?;
+    }
     if lost.is_empty() {
         return Ok(RestoreCounts { written: changes.len(), ..RestoreCounts::default() });
     }
@@ -214,7 +221,7 @@ pub(super) async fn restore_lost_values(
         message: format!(
             "cannot restore {}: the backup lacks that value, or the key has a lease. Values restored: {}",
             keys.join(", "),
-            changes.len()
+            if is_dry_run { 0 } else { changes.len() }
         ),
         hint: Some(
             "write each of those keys again, or delete it. `tenure history KEY` may have an older value".to_owned(),

@@ -1,9 +1,10 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
-use super::outcome::{note_time_and_omissions, print_restore_outcome, restore_error_to_cli};
+use super::effects::{announce_restore, print_dry_run, require_only_default};
+use super::outcome::{note_time_and_omissions, print_directory_dry_run, print_restore_outcome, restore_error_to_cli};
 use super::restore_groups::{restore_between_moves, restore_lost_group};
 use super::upload::build_restore_request;
-use crate::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
+use crate::args::{Global, RestoreTarget, SnapshotInspect, SnapshotSave};
 use crate::client::{Body, Method, Request};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
@@ -11,12 +12,14 @@ use crate::commands::transfer::export::AtomicFile;
 use crate::env::format_timestamp;
 use crate::exit::CliError;
 use crate::internal::{self, NamespaceContents};
+use crate::model::namespace::DEFAULT_NAME;
 use crate::node::config::parse;
 use crate::node::restore::{LeftOut, Outcome, Plan, restore_file};
 use crate::output::progress::Progress;
 use crate::output::units::format_size;
 use crate::output::{Mode, Printer};
 use crate::session::{Session, print_note};
+use crate::temp_dir::TempDir;
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 use std::path::Path;
@@ -199,9 +202,19 @@ pub(crate) async fn restore_running_cluster(
     file: &Path,
     shown: &str,
     target: &RestoreTarget,
+    global: &Global,
     fields: Map<String, Value>,
 ) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
+    if global.namespace.as_deref() == Some(DEFAULT_NAME) && !session.is_curl_mode() {
+        Box::pin(require_only_default(session, file, target)).await?;
+    }
+    if target.dry_run {
+        return Box::pin(print_dry_run(session, file, target, fields)).await;
+    }
+    if mode == Mode::Human && !session.is_curl_mode() {
+        Box::pin(announce_restore(session, target)).await;
+    }
     if let Some(group) = target.lost_group {
         return restore_lost_group(session, file, group, target).await;
     }
@@ -243,7 +256,12 @@ pub(crate) fn restore_to_data_dir(
     out: &mut Printer,
 ) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
-    let outcome = restore_file(file, data_dir, &build_restore_plan(target)?).map_err(restore_error_to_cli)?;
+    let (plan, trial) = (build_restore_plan(target)?, create_dry_run_dir(target)?);
+    let outcome =
+        restore_file(file, trial.as_ref().map_or(data_dir, TempDir::path), &plan).map_err(restore_error_to_cli)?;
+    if target.dry_run {
+        return print_directory_dry_run(&outcome, mode, out);
+    }
     let (Outcome { source, revision, keys, .. }, dir) = (&outcome, data_dir.to_string_lossy());
     let before = source.moment.revision;
     let text = format!(
@@ -252,6 +270,13 @@ pub(crate) fn restore_to_data_dir(
     );
     let fields = json!({ "data_dir": dir, "keys": keys, "bytes": source.file_bytes, "revision": revision, "snapshot_revision": before });
     print_restore_outcome(&outcome, text, fields, mode, out)
+}
+
+/// Returns the directory that a dry run restores into in place of `--data-dir`.
+pub(super) fn create_dry_run_dir(target: &RestoreTarget) -> Result<Option<TempDir>, CliError> {
+    let Some(dir) = target.data_dir.as_ref().filter(|_| target.dry_run) else { return Ok(None) };
+    internal::require_empty_dir(dir).map_err(restore_error_to_cli)?;
+    TempDir::create("restore").map(Some)
 }
 
 /// Builds the plan for a fresh data directory, and checks that its flags are consistent.
@@ -278,6 +303,9 @@ pub(super) fn build_restore_plan(target: &RestoreTarget) -> Result<Plan, CliErro
     plan.initial_cluster_token = flags.initial_cluster_token.clone().unwrap_or_default();
     plan.keep_leases = target.keep_leases || flags.initial_cluster.is_some();
     plan.bump_revision = flags.bump_revision.unwrap_or_default();
+    if target.without_auth {
+        internal::leave_auth_off(&mut plan);
+    }
     Ok(plan)
 }
 

@@ -10,7 +10,7 @@ use crate::machine::state::root::{Limits, Root};
 use crate::machine::writer::{Machine, Options};
 use crate::model::group::moves::MoveId;
 use crate::model::log::{Batch, LeasePolicy, Outcome, Reply, RestoreKind};
-use crate::model::namespace::DEFAULT_ID;
+use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::{Fault, LogPosition, NamespaceId, Rejection, limits};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -247,12 +247,26 @@ impl Machines {
     /// Like `require_namespace`, for a backup that the restored cluster made itself. Its `default` never stands in for
     /// another namespace, whereas another cluster's only store can be restored under any name.
     pub(crate) fn require_own_namespace(&self, name: &str) -> Result<(), Rejection> {
-        // Only `default` records the membership, so the backup of a single namespace has none.
-        let is_whole_cluster = self.membership().is_some_and(|(_, members)| !members.is_empty());
-        if is_whole_cluster && self.cluster.namespaces.find_id(name).is_none() {
+        if !self.is_single_namespace() && self.cluster.namespaces.find_id(name).is_none() {
             return Err(missing_namespace_error(name));
         }
         self.require_namespace(name)
+    }
+
+    /// Only `default` records the membership, so the backup of another namespace has none.
+    pub(crate) fn is_single_namespace(&self) -> bool {
+        self.membership().is_none_or(|(_, members)| members.is_empty())
+    }
+
+    /// Turns authentication on in a store that is not running, if an account can manage it. Returns whether it is on.
+    pub(crate) fn try_enable_auth(&mut self) -> bool {
+        self.update_store(DEFAULT_ID, |store| {
+            let Root { auth, sum, .. } = &mut store.root;
+            auth.enable_if_manageable(sum);
+            store.publish();
+        });
+        self.publish_cluster_state();
+        self.cluster.auth.is_enabled()
     }
 
     fn find_store(&self, name: &str) -> Result<NamespaceId, Rejection> {
@@ -269,7 +283,13 @@ impl Machines {
     ///
     /// # Errors
     /// As `require_namespace`.
-    pub fn extract_namespace(self, name: &str) -> Result<Self, Rejection> {
+    pub fn extract_namespace(mut self, name: &str) -> Result<Self, Rejection> {
+        if name == DEFAULT_NAME && !self.is_single_group() {
+            return self
+                .remove_store(DEFAULT_ID)
+                .map(Self::from_store_alone)
+                .ok_or_else(|| missing_namespace_error(name));
+        }
         self.into_store(name).map(Self::from_store_alone)
     }
 

@@ -85,6 +85,10 @@ impl Readers {
         self.list_repairs().into_iter().flat_map(list).collect()
     }
 
+    pub(crate) fn list_names(&self) -> Vec<String> {
+        self.all().iter().map(|(id, _)| self.find_name(*id).to_string()).collect()
+    }
+
     /// Returns the names of the namespaces that have named tokens.
     pub(crate) fn list_namespaces_with_tokens(&self) -> Vec<Arc<str>> {
         let all = self.all();

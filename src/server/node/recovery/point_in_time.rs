@@ -2,6 +2,7 @@
 //! what that gave.
 
 use super::backups::{Restored, write_snapshot_file};
+use super::namespace_auth::protect_namespace;
 use super::restore::{Outcome, Plan, RestoreError, Source, TargetDir};
 use crate::backup::rebuild::RestoreRequest;
 use crate::backup::rebuild::summary::RestoreSummary;
@@ -32,9 +33,10 @@ impl RestoreRequest {
         tasks: &TaskSet,
     ) -> Result<(Outcome, RestoreSummary), RestoreError> {
         let target = TargetDir::create(dir)?;
-        let (Rebuilt { machines, cluster, moment }, summary) = self.rebuild(&target.scratch_dir(), tasks).await?;
+        let (Rebuilt { mut machines, cluster, moment }, summary) = self.rebuild(&target.scratch_dir(), tasks).await?;
         let written = tasks.run_blocking(move || {
-            let source = Source { moment, ..Source::new(cluster, &machines) };
+            let namespace_auth = protect_namespace(&mut machines, plan.without_auth);
+            let source = Source { moment, namespace_auth, ..Source::new(cluster, &machines) };
             target.mark_restored(&machines, &source, &plan)?;
             Ok((target.write_state(machines, source, &plan)?, summary))
         });

@@ -7,6 +7,7 @@
 //! Invariants: a restore that fails leaves nothing behind; the identity is written last, so `serve` refuses a directory
 //! whose restore was killed.
 
+use super::namespace_auth::{NamespaceAuth, protect_namespace};
 use super::restore_marker::{Mark, Origin};
 use crate::backup::RestorePoint;
 use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
@@ -58,6 +59,8 @@ pub struct Plan {
     pub keep_leases: bool,
     /// Added to the revision instead of `REVISION_BUMP`, if it is larger.
     pub bump_revision: Revision,
+    /// Do not turn authentication on for a single namespace.
+    pub(crate) without_auth: bool,
 }
 
 impl Plan {
@@ -102,6 +105,9 @@ pub struct Source {
     pub(crate) uncertain_writes: Vec<UncertainWrite>,
     /// The namespaces whose log `recover` could not read to its end, and the revision that each has reached.
     pub(crate) cut_at_damage: Vec<(Arc<str>, Revision)>,
+    pub(crate) namespaces: Vec<String>,
+    /// `None` unless this is a single namespace that had no authentication of its own.
+    pub(crate) namespace_auth: Option<NamespaceAuth>,
     pub(crate) namespaces_with_tokens: Vec<Arc<str>>,
     /// A new cluster does not take these over, because they may not suit its members.
     pub(crate) autopilot: AutopilotSettings,
@@ -123,6 +129,8 @@ impl Source {
             lost_keys,
             uncertain_writes: Vec::new(),
             cut_at_damage: Vec::new(),
+            namespaces: state.readers().list_names(),
+            namespace_auth: None,
             namespaces_with_tokens: state.readers().list_namespaces_with_tokens(),
             autopilot: view.group_table().autopilot.as_ref().map(|table| table.settings).unwrap_or_default(),
         }
@@ -221,11 +229,13 @@ pub fn restore_offline(file: &Path, data_dir: &Path, options: &RestoreOptions) -
 pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
     let target = TargetDir::create(data_dir)?;
     let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
-    let state = load_snapshot_file(file, open_scratch_engine(&target.scratch_dir())?)?;
+    let mut state = load_snapshot_file(file, open_scratch_engine(&target.scratch_dir())?)?;
     if state.is_single_group() {
         return Err(RestoreError::BadSnapshot(machine::SINGLE_GROUP.to_owned()));
     }
-    let source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
+    let namespace_auth = protect_namespace(&mut state, plan.without_auth);
+    let source =
+        Source { file_bytes: summary.file_bytes, namespace_auth, ..Source::new(summary.meta.cluster_id, &state) };
     target.mark_restored(&state, &source, plan)?;
     target.write_state(state, source, plan)
 }
@@ -339,7 +349,7 @@ impl Drop for TargetDir {
 }
 
 /// Fails unless the directory is missing or empty, so that no data is overwritten.
-fn require_empty_dir(data_dir: &Path) -> Result<(), RestoreError> {
+pub(crate) fn require_empty_dir(data_dir: &Path) -> Result<(), RestoreError> {
     let failed = |error: std::io::Error| RestoreError::Io(format!("{}: {error}", data_dir.display()));
     let entries = match std::fs::read_dir(data_dir) {
         Ok(entries) => entries,

@@ -366,6 +366,28 @@ impl AuthState {
         Ok(())
     }
 
+    /// Turns authentication on if a user with the role root has a password or a named token. Apply never calls this.
+    pub(in crate::machine) fn enable_if_manageable(&mut self, sum: &mut HashSum) {
+        let has_password = |user: &User| user.password.as_ref().is_some_and(|hash| !hash.as_str().is_empty());
+        let is_manageable = self.users.values().any(|user| user.is_root() && has_password(user))
+            || self.named_tokens().any(|(_, token)| self.user(&token.user).is_some_and(User::is_root));
+        if !is_manageable {
+            return;
+        }
+        if self.user(ROOT).is_none() {
+            // Authentication requires this user. No password matches an empty hash, until `auth reset-root` sets one.
+            self.bump_revision(sum);
+            let password = Some(PasswordHash::new(String::new()));
+            self.put_user(
+                ROOT.into(),
+                User { password, roles: vec![ROOT.into()], since: self.revision, created: 0 },
+                sum,
+            );
+        }
+        // This fails if the user root lacks the role root, which a restore must not grant.
+        self.enable(sum).ok();
+    }
+
     fn disable(&mut self, sum: &mut HashSum) {
         if self.enabled {
             self.set_enabled_and_revision(false, self.revision + 1, sum);

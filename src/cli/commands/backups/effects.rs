@@ -1,0 +1,197 @@
+//! Says which namespaces and tokens a restore into the running cluster affects, and makes its dry run.
+//!
+//! Invariants: nothing here changes the cluster. The announcement neither loads the backup nor fails, so it cannot keep a
+//! damaged cluster from being restored.
+
+use super::outcome::{restore_error_to_cli, warn_about_missing_namespaces};
+use super::restore_groups::{index_groups_by_namespace, is_confirmed};
+use crate::args::RestoreTarget;
+use crate::client::{Method, Request};
+use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::listing::format_cell;
+use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
+use crate::internal::{CLUSTER_NAME, NamespaceContents, inspect_snapshot};
+use crate::model::namespace::DEFAULT_NAME;
+use crate::output::Mode;
+use crate::session::{Session, print_note};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long listing the namespaces, or all their tokens, may delay a restore.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(PartialEq, Eq)]
+enum Scope {
+    Cluster,
+    Namespace(String),
+    LostNamespace(String),
+    LostGroup(u64),
+}
+
+/// What a restore does to one namespace.
+#[derive(Serialize)]
+struct Effect {
+    name: String,
+    action: &'static str,
+    /// The names of the tokens. `None` if they could not be listed.
+    revoked_tokens: Option<Vec<String>>,
+}
+
+impl Effect {
+    fn describe(&self) -> String {
+        let tokens = match self.revoked_tokens.as_deref() {
+            None => " and revoke all its tokens".to_owned(),
+            Some([]) => String::new(),
+            Some(names) => format!(" and revoke its tokens: {}", names.join(", ")),
+        };
+        format!("{} the namespace {}{tokens}", self.action, self.name)
+    }
+}
+
+impl Scope {
+    fn new(session: &Session, target: &RestoreTarget) -> Self {
+        match (target.lost_group, &target.lost_namespace, session.client.namespace()) {
+            (Some(group), ..) => Self::LostGroup(group),
+            (_, Some(name), _) => Self::LostNamespace(name.clone()),
+            (.., None | Some(DEFAULT_NAME)) => Self::Cluster,
+            (.., Some(name)) => Self::Namespace(name.to_owned()),
+        }
+    }
+
+    async fn fetch_namespaces(&self, session: &Session) -> Result<Vec<String>, CliError> {
+        if let Self::Namespace(name) | Self::LostNamespace(name) = self {
+            return Ok(vec![name.clone()]);
+        }
+        let listed = session.client.send(&Request::new(Method::Get, "/v1/namespaces")).await?;
+        let mut groups = index_groups_by_namespace(&listed.json()?);
+        groups.insert(DEFAULT_NAME.to_owned(), 0);
+        groups.retain(|_, group| [Self::Cluster, Self::LostGroup(*group)].contains(self));
+        Ok(groups.into_keys().collect())
+    }
+
+    async fn plan_replacements(&self, session: &Session, names: Vec<String>) -> Vec<Effect> {
+        let mut effects: Vec<_> =
+            names.into_iter().map(|name| Effect { name, action: "replace", revoked_tokens: None }).collect();
+        // A lost group cannot answer.
+        if matches!(self, Self::Cluster | Self::Namespace(_)) {
+            let add_tokens = async {
+                for effect in &mut effects {
+                    let request = Request::new(Method::Get, "/v1/tokens").with_namespace(&effect.name);
+                    let listed = fetch_or_null(session, &request).await;
+                    effect.revoked_tokens = listed["tokens"]
+                        .as_array()
+                        .map(|tokens| tokens.iter().map(|token| format_cell(&token["name"])).collect());
+                }
+            };
+            timeout(LISTING_TIMEOUT, add_tokens).await.ok();
+        }
+        effects
+    }
+
+    async fn require_confirmation(&self, session: &Session, target: &RestoreTarget) -> Result<(), CliError> {
+        let (is_right, name) = match self {
+            Self::Namespace(name) => (target.confirm.as_ref() == Some(name), name.as_str()),
+            _ => (target.confirm.as_deref() == Some(CLUSTER_NAME) || is_confirmed(session, target).await, CLUSTER_NAME),
+        };
+        if is_right {
+            Ok(())
+        } else {
+            Err(CliError::new(CONDITION_FAILED, format!("this restore needs --confirm {name}")))
+        }
+    }
+}
+
+fn read_namespaces(file: &Path) -> Result<Vec<NamespaceContents>, CliError> {
+    Ok(inspect_snapshot(file).map_err(restore_error_to_cli)?.1)
+}
+
+/// Refuses `--ns default` if the restore would affect other namespaces too.
+pub(super) async fn require_only_default(
+    session: &Session,
+    file: &Path,
+    target: &RestoreTarget,
+) -> Result<(), CliError> {
+    let scope = Scope::new(session, target);
+    if scope != Scope::Cluster
+        || (scope.fetch_namespaces(session).await?.len() == 1 && read_namespaces(file)?.len() == 1)
+    {
+        return Ok(());
+    }
+    let message = "nothing was restored: the namespace default holds the cluster's users and its list of namespaces, so \
+                   it cannot be replaced on its own";
+    let hint = "to restore only its keys, use `restore --prefix ''`. To restore every namespace, leave out --ns and \
+                TENURE_NAMESPACE";
+    Err(CliError::new(CONDITION_FAILED, message.to_owned()).with_hint(hint.to_owned()))
+}
+
+pub(super) async fn announce_restore(session: &Session, target: &RestoreTarget) {
+    let scope = Scope::new(session, target);
+    if scope.require_confirmation(session, target).await.is_err() {
+        return;
+    }
+    if scope == Scope::Cluster {
+        print_note(
+            "this restores the whole cluster: it ends all logins, and deletes any namespace that the backup lacks",
+        );
+    }
+    let Ok(Ok(names)) = timeout(LISTING_TIMEOUT, scope.fetch_namespaces(session)).await else { return };
+    for effect in scope.plan_replacements(session, names).await {
+        print_note(&format!("about to {}", effect.describe()));
+    }
+}
+
+/// `fields` are added to the JSON output.
+pub(super) async fn print_dry_run(
+    session: &mut Session,
+    file: &Path,
+    target: &RestoreTarget,
+    mut fields: Map<String, Value>,
+) -> Result<(), CliError> {
+    session.reject_curl("a dry run of a restore")?;
+    let scope = Scope::new(session, target);
+    let auth: Value = session.send(&Request::new(Method::Get, "/v1/auth")).await?.json()?;
+    scope.require_confirmation(session, target).await?;
+    let (names, backup) = (scope.fetch_namespaces(session).await?, read_namespaces(file)?);
+    if names.is_empty() {
+        return Err(CliError::new(NOT_FOUND, "that group has no namespaces".to_owned()));
+    }
+    let mut effects = scope.plan_replacements(session, names).await;
+    let find_store = |name: &str| backup.iter().find(|saved| saved.name == name).and_then(|saved| saved.store);
+    if scope == Scope::Cluster {
+        let default = find_store(DEFAULT_NAME).ok_or_else(|| CliError::other("the backup has only one group"))?;
+        if auth["enabled"] == true && !default.is_auth_enabled && !target.without_auth {
+            return Err(CliError::other("this restore would turn authentication off, so it needs --without-auth"));
+        }
+        match_with_backup(&mut effects, &backup);
+    } else if let Some(lacking) = effects.iter().find(|effect| find_store(&effect.name).is_none()) {
+        // The snapshot of a single namespace calls it `default`.
+        if backup.len() > 1 || find_store(DEFAULT_NAME).is_none() || target.lost_group.is_some() {
+            return Err(CliError::other(format!("the backup lacks the namespace {}", lacking.name)));
+        }
+    }
+    if session.mode != Mode::Human {
+        fields.extend([("dry_run".to_owned(), true.into()), ("namespaces".to_owned(), json!(effects))]);
+        return session.out.print_json(&Value::Object(fields));
+    }
+    effects.iter().try_for_each(|effect| session.out.print_line(format!("would {}", effect.describe())))
+}
+
+/// Works out which namespaces a restore of the whole cluster deletes, creates or cannot restore.
+fn match_with_backup(effects: &mut Vec<Effect>, backup: &[NamespaceContents]) {
+    for effect in effects.iter_mut().filter(|effect| backup.iter().all(|saved| saved.name != effect.name)) {
+        effect.action = "delete";
+    }
+    let mut missing = Vec::new();
+    for NamespaceContents { name, store, .. } in backup {
+        if store.is_none() {
+            missing.push(name.clone());
+        } else if effects.iter().all(|effect| effect.name != *name) {
+            effects.push(Effect { name: name.clone(), action: "create", revoked_tokens: Some(Vec::new()) });
+        }
+    }
+    effects.retain(|effect| !missing.contains(&effect.name));
+    warn_about_missing_namespaces(&missing);
+}
