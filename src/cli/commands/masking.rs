@@ -119,6 +119,27 @@ pub(super) fn hide_copied_values(error: Error) -> Error {
     error.problem().and_then(hide).map_or(error, |problem| Error::Refused(problem.into()))
 }
 
+/// Takes the value out of a counter's refusal, unless the member says that the key is not secret.
+pub(super) async fn hide_secret_counter(session: &Session, key: &[u8], error: CliError) -> CliError {
+    let refusal = match &error {
+        CliError::Client(refusal) if refusal.has_code("out-of-range") => refusal,
+        _ => return error,
+    };
+    let is_public = match session.client.send(&Request::new(Method::Get, "/v1/schemas").with("key", key)).await {
+        Ok(answer) => answer.json::<Value>().is_ok_and(|found| found["secret"] == false),
+        // A member before release 0.4.0 has no secrets.
+        Err(failed) => failed.has_code("no-such-route"),
+    };
+    let hide = |problem: &Problem| {
+        let mut document: Value = serde_json::from_str(&problem.document).ok()?;
+        document.as_object_mut()?.remove("current");
+        document["secret"] = true.into();
+        Some(Problem { document: document.to_string(), ..serde_json::from_value(document).ok()? })
+    };
+    let hidden = refusal.problem().filter(|_| !is_public).and_then(hide);
+    hidden.map_or(error, |problem| Error::Refused(problem.into()).into())
+}
+
 /// Warns about the first copy of a secret that is not secret itself.
 pub(super) async fn warn_about_unmarked_copy(session: &mut Session, copies: impl Iterator<Item = Vec<u8>>) {
     for key in copies.take(COPIES_CHECKED_MAX) {

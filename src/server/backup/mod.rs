@@ -29,7 +29,7 @@ pub use crate::compat::backup::{AlarmCallback, RebuildRequest, Shipper, rebuild}
 pub use crate::compat::renamed::backup::*;
 pub use catalog::{Catalog, Image, Segment, list_cluster_ids};
 pub use encryption::Seal;
-pub(crate) use encryption::{check_key_file, read_key_id};
+pub(crate) use encryption::{check_key_file, find_key_problem, read_key_id};
 pub use error::BackupError;
 pub use inspect::{ImageDetails, inspect_group_images, inspect_images};
 pub use key_action::{KeyAction, KeyContent};

@@ -4,6 +4,7 @@ pub(crate) mod api;
 mod buckets;
 mod continuous;
 mod lost_values;
+mod operations;
 mod restore_and_recover;
 mod restore_cluster;
 mod settings;

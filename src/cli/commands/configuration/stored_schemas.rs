@@ -6,8 +6,9 @@ use crate::commands::keys::pages::Pager;
 use crate::commands::listing::array_items;
 use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::formats::prefix_schema::PrefixSchema;
-use crate::internal::{SCHEMA_PREFIX, Schema};
+use crate::internal::{SCHEMA_PREFIX, SECRET_PREFIX, Schema, has_secrets};
 use crate::model::namespace::DEFAULT_NAME;
+use crate::node::doctor::facts::ClusterFacts;
 use crate::node::doctor::{Finding, Level};
 use crate::output::escape_bytes;
 use crate::session::Session;
@@ -50,9 +51,10 @@ fn is_unknown_route(error: &CliError) -> bool {
     matches!(error, CliError::Client(error) if error.has_code("no-such-route"))
 }
 
-/// Reports the trees that no longer match their schema, and the keys that were stored in a schema's place before release
-/// 0.4.0, as far as the user may read them.
-pub(crate) async fn report_schema_problems(session: &mut Session, findings: &mut Vec<Finding>) {
+/// Reports the trees that no longer match their schema, the keys that were stored in a schema's place before release
+/// 0.4.0, and secrets in unencrypted backups, as far as the user may read them.
+pub(crate) async fn report_rule_problems(session: &mut Session, examined: &ClusterFacts, findings: &mut Vec<Finding>) {
+    let mut unencrypted = describe_unencrypted_backups(examined);
     let listing = allow_stale(Request::new(Method::Get, "/v1/namespaces"), true);
     let list: Value = session.client.send(&listing).await.and_then(|answer| answer.json()).unwrap_or_default();
     let names = array_items(&list["namespaces"]).iter().filter_map(|namespace| namespace["name"].as_str());
@@ -61,6 +63,12 @@ pub(crate) async fn report_schema_problems(session: &mut Session, findings: &mut
         let Ok(page) = Pager::new(request.with_namespace(name)).read_all(session).await else { continue };
         if !page.items.is_empty() {
             findings.extend(find_invalid_trees(session, name).await);
+        }
+        let mut schemas = page.items.iter().filter_map(|entry| Schema::compile(&entry.value_bytes()).ok());
+        if unencrypted.is_some()
+            && (schemas.any(|schema| has_secrets(&schema)) || has_secret_patterns(session, name).await)
+        {
+            findings.extend(unencrypted.take());
         }
         for entry in page.items {
             let (key, Err(why)) = (entry.key_bytes(), Schema::compile(&entry.value_bytes())) else { continue };
@@ -78,6 +86,28 @@ pub(crate) async fn report_schema_problems(session: &mut Session, findings: &mut
             });
         }
     }
+}
+
+/// Returns the finding that applies if there are secrets.
+fn describe_unencrypted_backups(examined: &ClusterFacts) -> Option<Finding> {
+    let plain = examined
+        .member_reports()
+        .filter(|(_, own)| !own.setting("backup-to").is_empty() && own.setting("backup-key-file").is_empty());
+    let members: Vec<String> = plain.map(|(name, _)| name.to_owned()).collect();
+    (!members.is_empty()).then(|| Finding {
+        level: Level::Note,
+        check: "backup-unencrypted",
+        members,
+        problem: "some keys are secret, but the backups are not encrypted".to_owned(),
+        advice: "anyone who can read the backups can read the secrets. See \"Encrypt\" in docs/backups.md".to_owned(),
+        command: String::new(),
+    })
+}
+
+async fn has_secret_patterns(session: &Session, namespace: &str) -> bool {
+    let request = Request::new(Method::Get, "/v1/kv").with("prefix", SECRET_PREFIX).with("limit", "1");
+    let answer = session.client.send(&allow_stale(request.with_namespace(namespace), true)).await;
+    answer.and_then(|answer| answer.json::<Value>()).is_ok_and(|page| !array_items(&page["items"]).is_empty())
 }
 
 async fn find_invalid_trees(session: &Session, namespace: &str) -> Vec<Finding> {

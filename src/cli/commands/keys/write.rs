@@ -5,7 +5,7 @@ use crate::client::{self, Answer, Body, Method, Request, TextOrBase64, format_ap
 use crate::commands::access::rights::can_read_key;
 use crate::commands::folder_hints::note_folder_hint;
 use crate::commands::listing::format_count;
-use crate::commands::masking::mask_secrets;
+use crate::commands::masking::{hide_secret_counter, mask_secrets};
 use crate::commands::{KeyOrPrefix, select_key_or_prefix};
 use crate::exit::{self, CliError};
 use crate::output::{Mode, escape_bytes};
@@ -228,7 +228,11 @@ pub(crate) async fn incr(session: &mut Session, args: &Incr) -> Result<(), CliEr
     }
     let request =
         args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
-    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    let answer = match session.send_or_print_curl(&request).await {
+        Ok(Some(answer)) => answer,
+        Ok(None) => return Ok(()),
+        Err(error) => return Err(hide_secret_counter(session, &args.key.0, error).await),
+    };
     if args.trial.dry_run {
         return print_dry_run(session, mode, &answer);
     }

@@ -51,15 +51,20 @@ impl fmt::Debug for Seal {
     }
 }
 
+/// Says why a file cannot be the key of new backups.
+pub(crate) fn find_key_problem(file: &Path) -> Option<BackupError> {
+    match key_file::read(file) {
+        Ok(Key::Passphrase { foreign_file_kind: Some(kind), .. }) => Some(key_file::unusable_key_error(file, kind)),
+        // Accept a missing or empty file, because a secret may be mounted or filled in after startup.
+        Err(error) if crate::env::read_small_file(file).is_ok_and(|bytes| !bytes.is_empty()) => Some(error),
+        _ => None,
+    }
+}
+
 /// Rejects a file that is not a usable key, if the place is known to have no backups yet. Otherwise the leader raises
 /// an alarm later.
 pub(crate) async fn check_key_file(file: &Path, place: &Place) -> Result<(), BackupError> {
-    let refusal = match key_file::read(file) {
-        Ok(Key::Passphrase { foreign_file_kind: Some(kind), .. }) => key_file::unusable_key_error(file, kind),
-        // Accept a missing or empty file, because a secret may be mounted or filled in after startup.
-        Err(error) if crate::env::read_small_file(file).is_ok_and(|bytes| !bytes.is_empty()) => error,
-        _ => return Ok(()),
-    };
+    let Some(refusal) = find_key_problem(file) else { return Ok(()) };
     match tokio::time::timeout(CHECK_TIMEOUT, catalog::list_cluster_ids(place)).await {
         Ok(Ok(clusters)) if clusters.is_empty() => Err(refusal),
         _ => Ok(()),

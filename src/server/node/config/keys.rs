@@ -269,7 +269,13 @@ pub const KEYS: &[KeyDef] = &[
         "Type of token that etcd clients receive when they log in: `simple` (a random string), or a JWT with etcd's \
          options, such as jwt,sign-method=RS256,priv-key=FILE",
     ),
-    key("auth-token-ttl", "DURATION", "5m", "How long a login token stays valid after its last use"),
+    key(
+        "auth-token-ttl",
+        "DURATION",
+        "5m",
+        "How long a token from a login through etcd's API stays valid after its last use. It does not apply to \
+         `tenure login`, the console or named tokens",
+    ),
     key("password-min-length", "COUNT", "0", "Minimum number of characters in a new password"),
     key(
         "password-retry-delay",

@@ -186,6 +186,11 @@ pub(super) fn log_format(text: &str) -> Result<LogFormat, String> {
 }
 
 pub(super) fn log_level(text: &str) -> Result<String, String> {
+    let lower_level = |directive: &str| match directive.split_once('=') {
+        None => directive.to_ascii_lowercase(),
+        Some((target, level)) => format!("{target}={}", level.to_ascii_lowercase()),
+    };
+    let text = text.split(',').map(lower_level).collect::<Vec<_>>().join(",");
     let known = |level: &str| matches!(level, "off" | "error" | "warn" | "info" | "debug" | "trace");
     let fine = text.split(',').all(|directive| match directive.split_once('=') {
         None => known(directive),
@@ -195,11 +200,7 @@ pub(super) fn log_level(text: &str) -> Result<String, String> {
                 && known(level)
         }
     });
-    if fine {
-        Ok(text.to_owned())
-    } else {
-        Err("expected error, warn, info, debug or trace, or target=level".to_owned())
-    }
+    if fine { Ok(text) } else { Err("expected error, warn, info, debug or trace, or target=level".to_owned()) }
 }
 
 pub(super) fn cors_origins(text: &str) -> Result<Vec<String>, String> {

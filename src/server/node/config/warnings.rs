@@ -3,6 +3,7 @@
 //! These are only warnings, because a settings file may be checked on another host than the one that runs it.
 
 use super::{KEYS, Settings};
+use crate::backup::find_key_problem;
 use std::path::Path;
 
 /// The domains of object stores' endpoints, which people paste in place of a bucket's name.
@@ -42,6 +43,8 @@ impl Settings {
             Some(backup) => {
                 let doubt = describe_doubtful_location(&backup.to, &self.data_dir);
                 doubts.extend(doubt.map(|why| format!("backup-to: {why}")));
+                let problem = find_key_problem(Path::new(self.setting_text("backup-key-file")));
+                doubts.extend(problem.map(|why| format!("backup-key-file: {why}")));
             }
             None if self.setting_text("backup-key-file").is_empty() => {}
             None => doubts.push("backup-key-file has no effect without backup-to".to_owned()),

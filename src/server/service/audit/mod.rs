@@ -189,6 +189,16 @@ impl Audit {
         trail.finish(Ending::Done, "");
     }
 
+    /// Logs that this member has admitted another, which gets a copy of the data.
+    pub(crate) fn log_member_join(&self, name: &str, description: &str) {
+        let Some(log) = &self.log else { return };
+        let request = Request { api: "member", operation: "member_join", administers: true, ..Request::default() };
+        let trail = Trail::new(Some(Arc::clone(log)), Vec::new(), &request);
+        trail.add_member_target(name);
+        trail.record_message(description);
+        trail.finish(Ending::Done, "");
+    }
+
     /// Logs a step that autopilot has taken.
     pub(in crate::service) fn log_autopilot_step(&self, description: &str) {
         let Some(log) = &self.log else { return };

@@ -247,9 +247,10 @@ impl Trail {
         notes.account_changes.extend(changes);
     }
 
-    /// Notes that a proposal whose reply cannot show it has changed nothing.
+    /// Notes that a proposal whose reply cannot show it has changed nothing. An earlier one may have changed accounts.
     pub(in crate::service) fn record_no_change(&self) {
-        self.notes.lock().has_changed = Some(false);
+        let mut notes = self.notes.lock();
+        notes.has_changed = Some(!notes.account_changes.is_empty());
     }
 
     pub(in crate::service) fn record_read(&self, range: &KeyRange) {

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 /// The timeout for the membership change itself, once the learner has caught up.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a recovered member may take to record its peer URL and its key. It is below a client's default timeout.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Membership<'_> {
     /// Describes the cluster and its members. Works even if no other member answers.
@@ -39,6 +41,24 @@ impl Membership<'_> {
         let member = self.service.roster().describe_all().await.into_iter().find(|member| member.id == id);
         let member = member.ok_or_else(|| Rejection::MemberNotFound(id_or_name.to_owned()))?;
         Ok(Answer::new(self.core.header(), member))
+    }
+
+    /// Waits until the membership has the peer URL and the key that a join command needs. The only member of a restored
+    /// or recovered cluster records them just after it starts.
+    pub(crate) async fn wait_until_joinable(self) -> Result<(), Failure> {
+        let list = || self.core.cluster().roster().list();
+        let is_incomplete = |member: &Member| member.peer_url.is_empty() || member.incarnation.key_hash().is_none();
+        let announced = async {
+            while list().len() == 1 && list().values().all(is_incomplete) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        // Without the key, the command only lacks its token.
+        drop(tokio::time::timeout(ANNOUNCE_TIMEOUT, announced).await);
+        if list().values().all(|member| member.peer_url.is_empty()) {
+            return Err(Failure::not_proposed(Why::NotReady));
+        }
+        Ok(())
     }
 
     /// Adds a learner that will join.

@@ -8,7 +8,7 @@ pub(super) mod members;
 
 use crate::args::Doctor;
 use crate::client::without_namespace;
-use crate::commands::configuration::stored_schemas::report_schema_problems;
+use crate::commands::configuration::stored_schemas::report_rule_problems;
 use crate::exit::{self, CliError};
 use crate::node::doctor::facts::ClusterFacts;
 use crate::node::doctor::{Finding, Level, build_json_report, run_checks};
@@ -32,7 +32,9 @@ pub(crate) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliE
     let mut findings = run_checks(&examined);
     // This adds nothing critical, and must not hold up the report of an outage.
     if examined.leader().is_some() {
-        tokio::time::timeout(SCHEMAS_TIMEOUT, Box::pin(report_schema_problems(session, &mut findings))).await.ok();
+        tokio::time::timeout(SCHEMAS_TIMEOUT, Box::pin(report_rule_problems(session, &examined, &mut findings)))
+            .await
+            .ok();
         findings.sort_by_key(|finding| finding.level);
     }
     match mode {

@@ -88,6 +88,7 @@ pub(crate) async fn add_member(call: &mut Call) -> Outcome {
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let new = parse_new_member(call, &mut scalars, None)?;
     scalars.reject_unknown_fields()?;
+    call.service.membership().wait_until_joinable().await?;
     let answer = call.service.membership().add(&context, new).await?;
     let join = format_join_command(call, &answer.body, false);
     let location = format!("/v1/cluster/members/{:016x}", answer.body.id);

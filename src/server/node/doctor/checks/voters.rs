@@ -14,6 +14,12 @@ use std::net::IpAddr;
 pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding> {
     let voters: Vec<&MemberFacts> = examined.voters().collect();
     let mut findings = Vec::new();
+    let is_caught_up_learner = |member: &&MemberFacts| {
+        member.info.role == "learner"
+            && member.report.is_some()
+            && member.info.lag_entries.is_some_and(|lag| lag <= LAG_ENTRIES_MAX)
+    };
+    let spares: Vec<_> = examined.members.iter().filter(is_caught_up_learner).collect();
     match voters.len() {
         0 => {}
         // The later members may be in the entries that it has lost.
@@ -26,6 +32,14 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
             let advice = "add two members so that the cluster survives the loss of one. For each new member, run:";
             let command = "tenure member add NAME http://HOST:2380";
             findings.push(Finding::new(Level::Note, "single", problem).with_advice(advice).with_command(command));
+        }
+        2 if is_autopilot(examined, "on") && !spares.is_empty() => {
+            let spare = &spares[0].info.name;
+            let problem = format!("the cluster has two voters and tolerates no failure, although {spare} is healthy");
+            let advice =
+                format!("autopilot gives no vote to a drained member. If {spare} is drained, add a member, or run:");
+            let command = format!("tenure member drain {} --cancel", quote(spare.as_bytes()));
+            findings.push(Finding::new(Level::Soon, "even-voters", problem).with_advice(advice).with_command(command));
         }
         count if count % 2 == 0 => {
             let (tolerated, fewer) = (format_count((count - 1) / 2, "failure"), format_count(count - 1, "voter"));
@@ -48,12 +62,10 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
         findings.extend(check_voters_sharing_host(&voters, &format!(" in group {}", group.id)));
     }
     let is_ready = |member: &&MemberFacts| {
-        member.info.role == "learner"
+        is_caught_up_learner(member)
             && name_groups_on(examined, &member.info.name).is_none()
             && !is_autopilot(examined, "on")
             && !examined.has_unknown_groups()
-            && member.report.is_some()
-            && member.info.lag_entries.is_some_and(|lag| lag <= LAG_ENTRIES_MAX)
     };
     for learner in member_names(examined.members.iter().filter(is_ready)) {
         let problem = format!("{learner} has caught up with the leader but is still a learner, so it does not vote");

@@ -533,6 +533,10 @@ impl JoinHandler {
 
         // A known member is retrying or has new URLs. The membership identifies it, so it needs no token.
         let is_known = members.values().any(|known| known.incarnation.is_same_directory(member.incarnation));
+        // The audit log belongs to the service.
+        if !is_known && self.0.service.get().is_none() {
+            return Err(format!("{} is still starting", self.0.card.name));
+        }
         let place = if is_known { None } else { self.authorize_join(token, visitor, consensus, &members).await? };
         // This may be a member that has lost its disk. Adding it would fail, because its name is taken.
         if !is_known && place.is_none() {
@@ -552,7 +556,18 @@ impl JoinHandler {
             ),
             other => other.to_string(),
         };
-        self.build_welcome(joined.map_err(refused)?, key).await
+        let id = joined.map_err(refused)?;
+        // A retry is logged too, because the attempt that added the member may have timed out.
+        if !is_known || !card.begun {
+            self.audit_join(&card.name, &card.peer_url);
+        }
+        self.build_welcome(id, key).await
+    }
+
+    fn audit_join(&self, name: &str, peer_url: &str) {
+        if let Some(service) = self.0.service.get() {
+            service.audit().log_member_join(name, &format!("joined with the peer URL {peer_url}"));
+        }
     }
 
     /// Only the cluster secret or a certificate lets a member take the place of another.
@@ -560,7 +575,13 @@ impl JoinHandler {
         let is_proven = visitor.key.is_some() && (visitor.has_proven_secret || self.0.credentials.uses_peer_ca);
         match self.0.service.get() {
             _ if !is_proven || card.begun => Readmission::NotApplicable,
-            Some(service) => service.autopilot().readmit(card.node_id, card.to_member(visitor.key)).await,
+            Some(service) => {
+                let readmission = service.autopilot().readmit(card.node_id, card.to_member(visitor.key)).await;
+                if matches!(readmission, Readmission::Accepted(_)) {
+                    self.audit_join(&card.name, &card.peer_url);
+                }
+                readmission
+            }
             None => Readmission::NotYet(format!("{} is still starting", self.0.card.name)),
         }
     }

@@ -157,8 +157,9 @@ impl JoinHandler {
                     // and without the flag the join would leave it one.
                     member.incarnation = member.incarnation.with_auto_promote();
                 }
-                let added = consensus.membership().add_joining(node_id, member, JOIN_TIMEOUT).await;
+                let added = consensus.membership().add_joining(node_id, member.clone(), JOIN_TIMEOUT).await;
                 node_id = added.map_err(|failure| failure.to_string())?;
+                self.audit_join(&member.name, &member.peer_url);
             }
         }
 
