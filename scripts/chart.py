@@ -585,11 +585,8 @@ def check_secure_cluster(cluster: Kubernetes) -> None:
             "keySecretName": "backup-key",
             "credentialsSecretName": "bucket",
         },
-        extraVolumes=[
-            {"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}},
-            {"name": "scratch", "emptyDir": {}},
-        ],
-        extraVolumeMounts=[{"name": "backups", "mountPath": "/backups"}, {"name": "scratch", "mountPath": "/tmp"}],
+        extraVolumes=[{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
+        extraVolumeMounts=[{"name": "backups", "mountPath": "/backups"}],
     )
     status = user.put(cluster.members[f"{NAME}-0"].addresses[0], "/v1/kv/open", {})
     require(status == 401, f"a write without credentials got the status {status}")

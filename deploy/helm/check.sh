@@ -67,6 +67,16 @@ render_pod_template() {
     fail 'scaling from 7 to 5 does not drain the last two members'
 ! grep -q '^kind: Job' "$made/default.yaml" || fail 'the default values render a Job'
 
+# expect_lines COUNT TEXT VALUES: with these values, that many lines of the output must have the text.
+expect_lines() {
+    helm template tenure tenure --set "$3" >"$made/counted.yaml"
+    [ "$(grep -cF "$2" "$made/counted.yaml")" = "$1" ] || fail "with $3, the chart must give '$2' $1 times"
+}
+expect_lines 1 'storageClassName: ""' persistence.storageClass=-
+expect_lines 1 'storageClassName: fast' persistence.storageClass=fast
+expect_lines 0 'name: TMPDIR' 'extraVolumeMounts[0].name=scratch,extraVolumeMounts[0].mountPath=/tmp/'
+expect_lines 1 'name: TMPDIR' 'extraEnv[0].name=TMPDIR,extraEnv[0].value=/scratch'
+
 helm template tenure tenure "${monitoring[@]}" --show-only templates/monitoring.yaml >"$made/monitoring.yaml"
 [ "$(grep -c -e '- alert: ' "$made/monitoring.yaml")" = "$(grep -c -e '- alert: ' ../prometheus/alerts.yaml)" ] ||
     fail 'the PrometheusRule does not have the rules of deploy/prometheus/alerts.yaml'

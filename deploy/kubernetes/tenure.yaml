@@ -142,6 +142,9 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: TENURE_DATA_DIR
               value: /var/lib/tenure/data
+            # `restore` and `backup verify` write temporary files. An emptyDir would make `kubectl drain` refuse the pod.
+            - name: TMPDIR
+              value: /var/lib/tenure
             - name: TENURE_LISTEN_CLIENT
               value: "[::]:2379"
             - name: TENURE_LISTEN_PEER

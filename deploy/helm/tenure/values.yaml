@@ -27,7 +27,8 @@ autopilot:
 
 # The data volume of each member. You cannot change these two values after the installation.
 persistence:
-  # Leave this empty to use the default storage class of the Kubernetes cluster.
+  # Leave this empty to use the default storage class of the Kubernetes cluster. "-" means no class, for volumes that
+  # you create yourself.
   storageClass: ""
   size: 10Gi
 

@@ -3,6 +3,13 @@
 {{- $clusterSecret := include "tenure.clusterSecret" . }}
 {{- $host := .Values.listenHost | default "[::]" }}
 {{- $backup := .Values.backup | default dict }}
+{{- $hasOwnTmp := false }}
+{{- range .Values.extraVolumeMounts }}
+{{- $hasOwnTmp = or $hasOwnTmp (eq (clean .mountPath) "/tmp") }}
+{{- end }}
+{{- range .Values.extraEnv }}
+{{- $hasOwnTmp = or $hasOwnTmp (eq .name "TMPDIR") }}
+{{- end }}
 {{- /*
 Members without a cluster secret cannot admit a new pod that has one. They would never get it either, because a rolling
 update waits for the new pods first.
@@ -105,6 +112,11 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: TENURE_DATA_DIR
               value: /var/lib/tenure/data
+            {{- if not $hasOwnTmp }}
+            # `restore` and `backup verify` write temporary files. An emptyDir would make `kubectl drain` refuse the pod.
+            - name: TMPDIR
+              value: /var/lib/tenure
+            {{- end }}
             - name: TENURE_LISTEN_CLIENT
               value: "{{ $host }}:2379"
             - name: TENURE_LISTEN_PEER
@@ -224,7 +236,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ . }}
+        storageClassName: {{ ternary (quote "") . (eq . "-") }}
         {{- end }}
         resources:
           requests: { storage: {{ .Values.persistence.size }} }
