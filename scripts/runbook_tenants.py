@@ -113,4 +113,4 @@ class Tenant:
         self.run_as_program(self.with_lock("put jobs/last fenced"))
         self.run_as_program("put jobs/last unfenced", code=4)
         self.cli.tenure(f"--ns {self.name} user ls", credentials={"TENURE_USER": self.owner_login})
-        self.cli.tenure(f"--ns {self.name} get shop/host", code=6, credentials={})
+        self.cli.tenure(f"--ns {self.name} user ls", code=6, credentials={})
