@@ -286,8 +286,8 @@ async fn watches_that_are_up_to_date_notice_a_live_restore() {
     let cluster = Cluster::start(1, &[]).await;
     let address = cluster.client_address(0);
     run_cli(&cluster, 0, "ns add team --host team.example").assert_exit_code(0);
-    for (namespace, confirmed) in [("default", "tenure"), ("team", "team")] {
-        let run = |line: &str| drop(run_cli(&cluster, 0, &format!("--ns {namespace} {line}")).assert_exit_code(0));
+    for (namespace, option, confirmed) in [("default", "", "tenure"), ("team", "--ns team ", "team")] {
+        let run = |line: &str| drop(run_cli(&cluster, 0, &format!("{option}{line}")).assert_exit_code(0));
         let file = path_beside_data_dir(&cluster, namespace);
         let etcd = EtcdClient::connect_with_host(&address, &format!("{namespace}.example")).await;
         etcd.put("a", "good").await;
