@@ -650,10 +650,7 @@ def restore_prefix(cluster: Cluster) -> None:
                 tenant.administer(tenant.with_lock(f"put {key} wrong"))
             tenant.administer(f"{command} shop/")
             assert "hunter2" not in tenant.administer(f"{command} pay/")
-            # `restore --prefix` sends no fencing token, so it cannot write under a guard.
-            tenant.administer("guard jobs/ --remove")
-            tenant.administer(f"{command} jobs/")
-            tenant.administer("guard jobs/ --lock jobs")
+            tenant.administer(tenant.with_lock(f"{command} jobs/"))
             tenant.verify_state()
 
 

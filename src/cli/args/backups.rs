@@ -71,7 +71,7 @@ pub(crate) struct RestoreTarget {
     #[arg(long, default_value = "n1")]
     pub(crate) name: String,
     /// Replace all data in the running cluster, or only in the namespace given with --ns. To confirm, give the
-    /// cluster's name or id, or with --ns the namespace's name
+    /// cluster's name or id, or the name of that namespace unless it is `default`
     #[arg(long, value_name = "CLUSTER", conflicts_with_all = ["data_dir", "name"])]
     pub(crate) confirm: Option<String>,
     /// Restore even if that turns authentication off in the running cluster, giving every client full access. With

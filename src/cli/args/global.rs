@@ -101,6 +101,8 @@ pub(crate) struct Global {
     /// Whether the context was named on the command line, and not by TENURE_CONTEXT.
     #[arg(skip)]
     pub(crate) is_context_typed: bool,
+    #[arg(skip)]
+    pub(crate) is_namespace_typed: bool,
 }
 
 impl Global {

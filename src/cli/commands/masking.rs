@@ -125,18 +125,18 @@ pub(super) async fn hide_secret_counter(session: &Session, key: &[u8], error: Cl
         CliError::Client(refusal) if refusal.has_code("out-of-range") => refusal,
         _ => return error,
     };
-    let is_public = match session.client.send(&Request::new(Method::Get, "/v1/schemas").with("key", key)).await {
-        Ok(answer) => answer.json::<Value>().is_ok_and(|found| found["secret"] == false),
+    let is_secret = match session.client.send(&Request::new(Method::Get, "/v1/schemas").with("key", key)).await {
+        Ok(answer) => answer.json::<Value>().ok().and_then(|found| found["secret"].as_bool()),
         // A member before release 0.4.0 has no secrets.
-        Err(failed) => failed.has_code("no-such-route"),
+        Err(failed) => failed.has_code("no-such-route").then_some(false),
     };
     let hide = |problem: &Problem| {
         let mut document: Value = serde_json::from_str(&problem.document).ok()?;
         document.as_object_mut()?.remove("current");
-        document["secret"] = true.into();
+        document["secret"] = is_secret.into();
         Some(Problem { document: document.to_string(), ..serde_json::from_value(document).ok()? })
     };
-    let hidden = refusal.problem().filter(|_| !is_public).and_then(hide);
+    let hidden = refusal.problem().filter(|_| is_secret != Some(false)).and_then(hide);
     hidden.map_or(error, |problem| Error::Refused(problem.into()).into())
 }
 

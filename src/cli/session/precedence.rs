@@ -14,6 +14,7 @@ use clap::parser::ValueSource;
 /// A context with endpoints names a cluster. The environment's namespace and credentials were meant for another one, so
 /// they are dropped even if the context has none. A context without endpoints overrides only what it sets.
 pub(crate) fn override_environment(global: &mut Global, matches: &ArgMatches) {
+    global.is_namespace_typed = matches.value_source("namespace") == Some(ValueSource::CommandLine);
     global.is_context_typed = matches.value_source("context") == Some(ValueSource::CommandLine);
     let Some(name) = global.context.clone().filter(|_| global.is_context_typed) else { return };
     // A command that needs the context reports this error when it opens its session.

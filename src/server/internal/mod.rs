@@ -87,9 +87,9 @@ pub fn require_empty_dir(dir: &Path) -> Result<(), RestoreError> {
     node::restore::require_empty_dir(dir)
 }
 
-/// Keeps a restore from turning authentication on for a single namespace.
-pub fn leave_auth_off(plan: &mut node::restore::Plan) {
-    plan.without_auth = true;
+/// Lets a restore turn authentication on for a single namespace.
+pub fn allow_enabling_auth(plan: &mut node::restore::Plan) {
+    plan.may_enable_auth = true;
 }
 
 /// Returns `None` unless a restored state is a single namespace that had no authentication of its own.

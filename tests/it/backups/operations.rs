@@ -30,6 +30,9 @@ async fn restored_namespace_stays_protected_if_an_account_can_manage_it() {
     let (node, (_guard, dir)) = (Node::start().await, create_dir());
     run(&node, "ns add prod");
     run(&node, "--ns prod put k v");
+    // The new cluster refuses this token, so it cannot manage it.
+    run(&node, "--ns prod token add ci --role root");
+    std::fs::write(format!("{dir}/password"), "new").unwrap();
     for (admin, flags, state) in
         [("", "", "off"), ("ann", "", "on"), ("root", "", "on"), ("", " --without-auth", "off")]
     {
@@ -44,6 +47,11 @@ async fn restored_namespace_stays_protected_if_an_account_can_manage_it() {
         assert_eq!(try_run(&restored, "get k").code == 0, state == "off");
         if !admin.is_empty() {
             run(&restored, &format!("--user {admin}:pw user ls"));
+            run(
+                &restored,
+                &format!("auth reset-root --data-dir {} --password-file {dir}/password", data.path().display()),
+            );
+            run(&restored, "--user root:new user ls");
         }
     }
 }
@@ -100,7 +108,7 @@ async fn restores_name_what_they_affect_and_dry_runs_change_nothing() {
     assert_eq!(run(&node, "get k").stdout.trim(), "new");
     assert!(!Path::new(&dir).join("d").exists());
     let said = run(&node, &format!("snapshot restore {dir}/s --confirm tenure")).stderr;
-    assert!(said.contains("about to replace the namespace prod and revoke its tokens: ci"), "{said}");
+    assert!(said.contains("about to replace or delete the namespace prod and revoke its tokens: ci"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -152,6 +160,9 @@ fn config_check_agrees_with_serve_on_log_levels_and_backup_keys() {
         run_tenure("", &["config", "check", &file]).assert_exit_code(0);
         run_tenure("", &["config", "check", &file, "--strict"]).assert_exit_code(code);
     }
+    std::fs::write(&key, "ssh-ed25519 AAAAC3").unwrap();
+    std::fs::create_dir_all(format!("{dir}/b/cluster")).unwrap();
+    run_tenure("", &["config", "check", &file, "--strict"]).assert_exit_code(0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -168,4 +179,22 @@ async fn join_command_is_complete_just_after_recover() {
     let peer = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let said = run(&node, &format!("member add n2 http://{}", peer.local_addr().unwrap())).stdout;
     assert!(!said.contains("--join ''") && said.contains("--join-token"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prefix_is_restored_from_the_namespace_of_the_token() {
+    let (_guard, dir) = create_dir();
+    let node = Node::start_with(&TempDataDir::new(), &["--backup-to", &dir]).await;
+    for line in ["ns add prod", "put k foreign", "--ns prod put k own"] {
+        run(&node, line);
+    }
+    let time = Api::new(&node.url()).mark_log_time().await;
+    run(&node, "--ns prod put k wrong");
+    run(&node, "--ns prod guard k --lock jobs");
+    wait_until_backed_up(&dir, &Api::new(&node.url()).mark_log_time().await).await;
+    let token = run(&node, "--ns prod token add ci --role root").stdout.trim().to_owned();
+    let restore = format!("--token {token} restore --from {dir} --at {time} --confirm prod --prefix k");
+    assert!(try_run(&node, &restore).stderr.contains("hold it while you restore"));
+    run(&node, &format!("--token {token} lock jobs -- {} {restore}", env!("CARGO_BIN_EXE_tenure")));
+    assert_eq!(run(&node, "--ns prod get k").stdout.trim(), "own");
 }

@@ -7,6 +7,7 @@ use super::outcome::{restore_error_to_cli, warn_about_missing_namespaces};
 use super::restore_groups::{index_groups_by_namespace, is_confirmed};
 use crate::args::RestoreTarget;
 use crate::client::{Method, Request};
+use crate::commands::access::auth::WHOAMI;
 use crate::commands::access::tokens::fetch_or_null;
 use crate::commands::listing::format_cell;
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
@@ -51,13 +52,24 @@ impl Effect {
     }
 }
 
+/// Returns the namespace that the session's requests go to. A token, a port or a host name can choose it too.
+pub(super) async fn fetch_target_namespace(session: &Session) -> String {
+    if let Some(name) = session.client.namespace() {
+        return name.to_owned();
+    }
+    let caller = fetch_or_null(session, &Request::new(Method::Get, WHOAMI)).await;
+    caller["namespace"].as_str().unwrap_or(DEFAULT_NAME).to_owned()
+}
+
 impl Scope {
-    fn new(session: &Session, target: &RestoreTarget) -> Self {
-        match (target.lost_group, &target.lost_namespace, session.client.namespace()) {
-            (Some(group), ..) => Self::LostGroup(group),
-            (_, Some(name), _) => Self::LostNamespace(name.clone()),
-            (.., None | Some(DEFAULT_NAME)) => Self::Cluster,
-            (.., Some(name)) => Self::Namespace(name.to_owned()),
+    async fn fetch(session: &Session, target: &RestoreTarget) -> Self {
+        match (target.lost_group, &target.lost_namespace) {
+            (Some(group), _) => Self::LostGroup(group),
+            (_, Some(name)) => Self::LostNamespace(name.clone()),
+            _ => match fetch_target_namespace(session).await {
+                name if name == DEFAULT_NAME => Self::Cluster,
+                name => Self::Namespace(name),
+            },
         }
     }
 
@@ -68,7 +80,9 @@ impl Scope {
         let listed = session.client.send(&Request::new(Method::Get, "/v1/namespaces")).await?;
         let mut groups = index_groups_by_namespace(&listed.json()?);
         groups.insert(DEFAULT_NAME.to_owned(), 0);
-        groups.retain(|_, group| [Self::Cluster, Self::LostGroup(*group)].contains(self));
+        if let Self::LostGroup(lost) = self {
+            groups.retain(|_, group| group == lost);
+        }
         Ok(groups.into_keys().collect())
     }
 
@@ -97,10 +111,15 @@ impl Scope {
             _ => (target.confirm.as_deref() == Some(CLUSTER_NAME) || is_confirmed(session, target).await, CLUSTER_NAME),
         };
         if is_right {
-            Ok(())
-        } else {
-            Err(CliError::new(CONDITION_FAILED, format!("this restore needs --confirm {name}")))
+            return Ok(());
         }
+        let message = match self {
+            Self::Cluster => {
+                format!("restoring the whole cluster needs --confirm {name}. For one namespace, add --ns NAME")
+            }
+            _ => format!("this restore needs --confirm {name}"),
+        };
+        Err(CliError::new(CONDITION_FAILED, message))
     }
 }
 
@@ -114,7 +133,7 @@ pub(super) async fn require_only_default(
     file: &Path,
     target: &RestoreTarget,
 ) -> Result<(), CliError> {
-    let scope = Scope::new(session, target);
+    let scope = Scope::fetch(session, target).await;
     if scope != Scope::Cluster
         || (scope.fetch_namespaces(session).await?.len() == 1 && read_namespaces(file)?.len() == 1)
     {
@@ -122,23 +141,26 @@ pub(super) async fn require_only_default(
     }
     let message = "nothing was restored: the namespace default holds the cluster's users and its list of namespaces, so \
                    it cannot be replaced on its own";
-    let hint = "to restore only its keys, use `restore --prefix ''`. To restore every namespace, leave out --ns and \
-                TENURE_NAMESPACE";
+    let hint = "to restore only its keys, use `restore --prefix ''`. To restore every namespace, leave out --ns";
     Err(CliError::new(CONDITION_FAILED, message.to_owned()).with_hint(hint.to_owned()))
 }
 
 pub(super) async fn announce_restore(session: &Session, target: &RestoreTarget) {
-    let scope = Scope::new(session, target);
+    let scope = Scope::fetch(session, target).await;
     if scope.require_confirmation(session, target).await.is_err() {
         return;
     }
     if scope == Scope::Cluster {
         print_note(
-            "this restores the whole cluster: it ends all logins, and deletes any namespace that the backup lacks",
+            "this restores the whole cluster: it ends all logins, creates any namespace that only the backup has, and \
+             deletes any that the backup lacks",
         );
     }
     let Ok(Ok(names)) = timeout(LISTING_TIMEOUT, scope.fetch_namespaces(session)).await else { return };
-    for effect in scope.plan_replacements(session, names).await {
+    for mut effect in scope.plan_replacements(session, names).await {
+        if scope == Scope::Cluster && effect.name != DEFAULT_NAME {
+            effect.action = "replace or delete";
+        }
         print_note(&format!("about to {}", effect.describe()));
     }
 }
@@ -151,7 +173,7 @@ pub(super) async fn print_dry_run(
     mut fields: Map<String, Value>,
 ) -> Result<(), CliError> {
     session.reject_curl("a dry run of a restore")?;
-    let scope = Scope::new(session, target);
+    let scope = Scope::fetch(session, target).await;
     let auth: Value = session.send(&Request::new(Method::Get, "/v1/auth")).await?.json()?;
     scope.require_confirmation(session, target).await?;
     let (names, backup) = (scope.fetch_namespaces(session).await?, read_namespaces(file)?);
@@ -163,7 +185,10 @@ pub(super) async fn print_dry_run(
     if scope == Scope::Cluster {
         let default = find_store(DEFAULT_NAME).ok_or_else(|| CliError::other("the backup has only one group"))?;
         if auth["enabled"] == true && !default.is_auth_enabled && !target.without_auth {
-            return Err(CliError::other("this restore would turn authentication off, so it needs --without-auth"));
+            return Err(CliError::other(
+                "this restore of the whole cluster would turn authentication off, so it needs --without-auth. If the \
+                 file holds a single namespace, add --ns NAME instead",
+            ));
         }
         match_with_backup(&mut effects, &backup);
     } else if let Some(lacking) = effects.iter().find(|effect| find_store(&effect.name).is_none()) {

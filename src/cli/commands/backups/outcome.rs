@@ -77,7 +77,8 @@ fn report_namespace_auth(source: &Source) {
     match read_namespace_auth(source) {
         None => {}
         Some(NamespaceAuth::TurnedOn) => print_note(
-            "authentication is on in the new cluster: log in as one of the namespace's own users, without --ns",
+            "authentication is on in the new cluster: log in with the password of one of the namespace's own users, \
+             without --ns, and create new tokens",
         ),
         Some(NamespaceAuth::LeftOff) => print_warning(
             "authentication is off in the new cluster, so anyone who can reach it can read and change all its data. \

@@ -1,5 +1,6 @@
 //! `restore`: restores a moment from the backups that members write to `--backup-to`.
 
+use super::effects::fetch_target_namespace;
 use super::moments::{report_moments, require_moment, warn_if_after_end};
 use super::outcome::{describe_time, print_directory_dry_run, print_restore_outcome, restore_error_to_cli};
 use super::restore_keys::{self, RestoreCounts};
@@ -101,19 +102,19 @@ async fn fetch_cluster_id(session: &mut Session) -> Result<u64, CliError> {
 }
 
 /// The member checks `--confirm` only for a whole restore. It gets the keys of a prefix as ordinary writes.
-async fn require_confirmation(session: &mut Session, confirmed: &str) -> Result<(), CliError> {
-    let namespace = session.client.namespace().filter(|name| *name != DEFAULT_NAME).map(str::to_owned);
-    if confirmed == CLUSTER_NAME || session.client.namespace() == Some(confirmed) {
+async fn require_prefix_confirmation(session: &mut Session, namespace: &str, confirmed: &str) -> Result<(), CliError> {
+    if confirmed == CLUSTER_NAME || confirmed == namespace {
         return Ok(());
     }
     let id = fetch_cluster_id(session).await?;
     if parse_cluster_id(confirmed) == Ok(id) {
         return Ok(());
     }
-    let place = namespace.as_ref().map(|name| format!("the namespace {name} of ")).unwrap_or_default();
+    let namespace = Some(namespace).filter(|name| *name != DEFAULT_NAME);
+    let place = namespace.map(|name| format!("the namespace {name} of ")).unwrap_or_default();
     Err(CliError::Failed {
         message: format!("nothing was restored: this is {place}cluster {CLUSTER_NAME} ({id:016x}), not {confirmed}"),
-        hint: Some(format!("to proceed, use --confirm {}", namespace.as_deref().unwrap_or(CLUSTER_NAME))),
+        hint: Some(format!("to proceed, use --confirm {}", namespace.unwrap_or(CLUSTER_NAME))),
         code: CONDITION_FAILED,
     })
 }
@@ -151,12 +152,14 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
 pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, global: &Global) -> Result<(), CliError> {
     session.reject_curl("restoring into a running cluster")?;
     let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let namespace = fetch_target_namespace(session).await;
     if args.prefix.is_some() {
-        require_confirmation(session, args.target.confirm.as_deref().unwrap_or_default()).await?;
+        require_prefix_confirmation(session, &namespace, args.target.confirm.as_deref().unwrap_or_default()).await?;
     }
     let (scratch, tasks) = (TempDir::create("restore")?, TaskSet::new());
     let dir = scratch.path();
     let mut wanted = choose_backup(args, global).await?;
+    wanted.namespace.get_or_insert_with(|| namespace.clone());
     // The member takes any file that it gets for `default` as the whole cluster.
     wanted.namespace.take_if(|name| name == DEFAULT_NAME);
     // A user of one namespace may not ask this.
@@ -180,10 +183,12 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
         let read = show_progress(&wanted, wanted.read_keys(&prefix.0, dir, &tasks)).await;
         let ((keys, at), summary) = read.map_err(restore_error_to_cli)?;
         let mut moments = check(session, &summary, &prefix.0).await?;
-        let (is_dry_run, namespace) = (args.target.dry_run, wanted.namespace.as_deref().unwrap_or(DEFAULT_NAME));
+        let is_dry_run = args.target.dry_run;
         if mode == Mode::Human {
             let prefix = escape_bytes(&prefix.0);
-            print_note(&format!("this affects only keys under '{prefix}' in the namespace {namespace}, and no tokens"));
+            print_note(&format!(
+                "this affects only keys under '{prefix}' in the namespace {namespace}, and no tokens, guards or secret marks"
+            ));
         }
         moments.extend(is_dry_run.then(|| ("dry_run".to_owned(), Value::Bool(true))));
         let RestoreCounts { written, deleted, skipped_leased: left_alone } = if args.lost_values {

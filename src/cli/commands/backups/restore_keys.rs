@@ -4,7 +4,7 @@
 //! which succeeds only if its keys have not changed in the meantime. Keys attached to leases are left alone, both in the
 //! cluster and in the backup, because a backup must not grant ownership.
 
-use crate::client::{Entry, Error, Lines, Method, Request, bytes_to_json_field};
+use crate::client::{Answer, Entry, Error, Lines, Method, Request, bytes_to_json_field};
 use crate::commands::keys::copy::{build_item, with_bytes};
 use crate::exit::{CONDITION_FAILED, CliError};
 use crate::internal::APPLY_BODY_BYTES_MAX;
@@ -161,7 +161,7 @@ pub(super) async fn restore_prefix(
         }
         print_note(&format!("warning: this restore does not fit into one apply, so it is made in {batches} steps"));
     }
-    send_changes(session, &changes, None).await.map(|()| done)
+    send_changes(session, &changes).await.map(|()| done)
 }
 
 /// Makes the prefix equal to `items` at one revision. Returns false if transactions may succeed where this cannot.
@@ -174,9 +174,9 @@ async fn try_apply(session: &mut Session, prefix: &[u8], items: Vec<Value>) -> R
     // Transactions also take long and hidden keys, work with older members, and need fewer rights.
     let is_limit =
         |error: &Error| error.problem().is_some_and(|problem| matches!(problem.status, 400 | 403 | 404 | 413 | 414));
-    match session.client.send(&Request::new(Method::Post, "/v1/apply").with_json_body(&body)).await {
-        Err(error) if is_limit(&error) => Ok(false),
-        answer => Ok(answer.map(|_| true)?),
+    match send_write(session, Request::new(Method::Post, "/v1/apply").with_json_body(&body)).await {
+        Err(CliError::Client(error)) if is_limit(&error) => Ok(false),
+        answer => answer.map(|_| true),
     }
 }
 
@@ -211,7 +211,7 @@ pub(super) async fn restore_lost_values(
         }
     }
     if !is_dry_run {
-        send_changes(session, &changes, Fence::from_environment().header_value()).await.map_err(explain_guard)?;
+        send_changes(session, &changes).await?;
     }
     if lost.is_empty() {
         return Ok(RestoreCounts { written: changes.len(), ..RestoreCounts::default() });
@@ -230,21 +230,27 @@ pub(super) async fn restore_lost_values(
     })
 }
 
-fn explain_guard(error: CliError) -> CliError {
-    if !matches!(&error, CliError::Client(error) if error.has_code("fence-required")) {
-        return error;
+/// Sends `TENURE_FENCE` only if a guard asks for it, because it may name a lock of another namespace or cluster.
+async fn send_write(session: &Session, request: Request) -> Result<Answer, CliError> {
+    let needs_fence = |error: &Error| error.has_code("fence-required");
+    let mut answer = session.client.send(&request).await;
+    if answer.as_ref().is_err_and(needs_fence) {
+        answer = session.client.send(&Fence::from_environment().add_to_request(request)).await;
     }
     let hint = "hold it while you restore, as in `tenure lock NAME -- tenure restore …`, or set TENURE_FENCE to its \
                 holder's NAME=TOKEN. Use `sem:NAME` for a semaphore and `election:NAME` for an election";
-    error.with_hint(hint.to_owned())
+    match answer {
+        Err(error) if needs_fence(&error) => Err(CliError::from(error).with_hint(hint.to_owned())),
+        answer => Ok(answer?),
+    }
 }
 
-async fn send_changes(session: &mut Session, changes: &[Change], fence: Option<&str>) -> Result<(), CliError> {
+async fn send_changes(session: &mut Session, changes: &[Change]) -> Result<(), CliError> {
     for part in split_into_batches(changes) {
         let (compares, ops): (Vec<&Value>, Vec<&Value>) =
             part.iter().map(|change| (&change.compare, &change.op)).unzip();
         let request = Request::new(Method::Post, "/v1/txn").with_json_body(&json!({ "if": compares, "then": ops }));
-        let answer: Value = session.send(&request.with_fence(fence)).await?.json()?;
+        let answer: Value = send_write(session, request).await?.json()?;
         if answer["succeeded"] != true {
             return Err(CliError::Failed {
                 message: "a key was changed during the restore".to_owned(),

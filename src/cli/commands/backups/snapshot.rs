@@ -206,7 +206,8 @@ pub(crate) async fn restore_running_cluster(
     fields: Map<String, Value>,
 ) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    if global.namespace.as_deref() == Some(DEFAULT_NAME) && !session.is_curl_mode() {
+    // TENURE_NAMESPACE=default may only be there to override a context, as it is under `tenure lock`.
+    if global.is_namespace_typed && global.namespace.as_deref() == Some(DEFAULT_NAME) && !session.is_curl_mode() {
         Box::pin(require_only_default(session, file, target)).await?;
     }
     if target.dry_run {
@@ -303,8 +304,8 @@ pub(super) fn build_restore_plan(target: &RestoreTarget) -> Result<Plan, CliErro
     plan.initial_cluster_token = flags.initial_cluster_token.clone().unwrap_or_default();
     plan.keep_leases = target.keep_leases || flags.initial_cluster.is_some();
     plan.bump_revision = flags.bump_revision.unwrap_or_default();
-    if target.without_auth {
-        internal::leave_auth_off(&mut plan);
+    if !target.without_auth {
+        internal::allow_enabling_auth(&mut plan);
     }
     Ok(plan)
 }

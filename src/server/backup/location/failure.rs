@@ -38,6 +38,7 @@ pub(super) fn may_be_unsupported(error: &Error) -> bool {
 
 /// Whether the store has answered a request for a range with the whole object, as HTTP allows.
 pub(super) fn is_range_ignored(error: &Error) -> bool {
+    // `object_store` has no public variant for this error, only its text.
     error.to_string().contains("non-partial response")
 }
 

@@ -199,6 +199,7 @@ async fn try_to_rebuild(
         namespaces,
         missing,
         damage: rebuilder.damage.into_inner(),
+        is_cluster_auth_enabled: state.machines.reader().view().auth_status().0,
     };
     Ok((Rebuilt { machines: state.machines, cluster: timeline.cluster, moment: state.moment }, summary))
 }

@@ -51,6 +51,7 @@ pub struct RestoreSummary {
     pub missing: Vec<String>,
     /// What is wrong with each image that an older one had to stand in for.
     pub damage: Vec<String>,
+    pub(crate) is_cluster_auth_enabled: bool,
 }
 
 /// Returns the namespaces that the state has, and the names of those that it lacks.

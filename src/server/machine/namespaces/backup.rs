@@ -247,14 +247,14 @@ impl Machines {
     /// Like `require_namespace`, for a backup that the restored cluster made itself. Its `default` never stands in for
     /// another namespace, whereas another cluster's only store can be restored under any name.
     pub(crate) fn require_own_namespace(&self, name: &str) -> Result<(), Rejection> {
-        if !self.is_single_namespace() && self.cluster.namespaces.find_id(name).is_none() {
+        if !self.is_extracted_namespace() && self.cluster.namespaces.find_id(name).is_none() {
             return Err(missing_namespace_error(name));
         }
         self.require_namespace(name)
     }
 
     /// Only `default` records the membership, so the backup of another namespace has none.
-    pub(crate) fn is_single_namespace(&self) -> bool {
+    pub(crate) fn is_extracted_namespace(&self) -> bool {
         self.membership().is_none_or(|(_, members)| members.is_empty())
     }
 

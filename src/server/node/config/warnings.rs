@@ -44,6 +44,8 @@ impl Settings {
                 let doubt = describe_doubtful_location(&backup.to, &self.data_dir);
                 doubts.extend(doubt.map(|why| format!("backup-to: {why}")));
                 let problem = find_key_problem(Path::new(self.setting_text("backup-key-file")));
+                // `serve` accepts such a file once there are backups, which may be encrypted with it.
+                let problem = problem.filter(|_| !may_have_backups(&backup.to, &self.data_dir));
                 doubts.extend(problem.map(|why| format!("backup-key-file: {why}")));
             }
             None if self.setting_text("backup-key-file").is_empty() => {}
@@ -51,6 +53,13 @@ impl Settings {
         }
         doubts
     }
+}
+
+/// This makes no request, so it assumes that a bucket has backups once the member has data.
+fn may_have_backups(location: &str, data_dir: &Path) -> bool {
+    let location = location.trim_start_matches("file://");
+    let dir = if location.contains("://") { data_dir } else { Path::new(location) };
+    dir.read_dir().is_ok_and(|mut entries| entries.next().is_some())
 }
 
 /// Says why a backup location is probably not what was meant. It never quotes a URL, which may hold a password.

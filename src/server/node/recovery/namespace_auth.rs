@@ -1,7 +1,6 @@
 //! Protects a namespace that becomes a cluster of its own, where its former cluster's authentication no longer applies.
-//!
-//! A namespace's snapshot does not say whether that cluster had authentication on, so this assumes that it had.
 
+use super::restore::Source;
 use crate::machine::Machines;
 
 /// What a restore has done about a namespace that had no authentication of its own.
@@ -11,9 +10,12 @@ pub enum NamespaceAuth {
     LeftOff,
 }
 
-pub(super) fn protect_namespace(state: &mut Machines, without_auth: bool) -> Option<NamespaceAuth> {
-    if !state.is_single_namespace() || state.reader().view().auth_status().0 {
-        return None;
+pub(super) fn protect_namespace(state: &mut Machines, source: &mut Source, may_enable_auth: bool) {
+    if !state.is_extracted_namespace() || state.reader().view().auth_status().0 {
+        return;
     }
-    Some(if !without_auth && state.try_enable_auth() { NamespaceAuth::TurnedOn } else { NamespaceAuth::LeftOff })
+    // Its tokens contain its former name, so the new cluster refuses them.
+    source.namespaces_with_tokens.clear();
+    let is_enabled = may_enable_auth && state.try_enable_auth();
+    source.namespace_auth = Some(if is_enabled { NamespaceAuth::TurnedOn } else { NamespaceAuth::LeftOff });
 }

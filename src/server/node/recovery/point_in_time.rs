@@ -35,8 +35,8 @@ impl RestoreRequest {
         let target = TargetDir::create(dir)?;
         let (Rebuilt { mut machines, cluster, moment }, summary) = self.rebuild(&target.scratch_dir(), tasks).await?;
         let written = tasks.run_blocking(move || {
-            let namespace_auth = protect_namespace(&mut machines, plan.without_auth);
-            let source = Source { moment, namespace_auth, ..Source::new(cluster, &machines) };
+            let mut source = Source { moment, ..Source::new(cluster, &machines) };
+            protect_namespace(&mut machines, &mut source, plan.may_enable_auth && summary.is_cluster_auth_enabled);
             target.mark_restored(&machines, &source, &plan)?;
             Ok((target.write_state(machines, source, &plan)?, summary))
         });

@@ -59,8 +59,8 @@ pub struct Plan {
     pub keep_leases: bool,
     /// Added to the revision instead of `REVISION_BUMP`, if it is larger.
     pub bump_revision: Revision,
-    /// Do not turn authentication on for a single namespace.
-    pub(crate) without_auth: bool,
+    /// Whether to turn authentication on for a single namespace.
+    pub(crate) may_enable_auth: bool,
 }
 
 impl Plan {
@@ -233,9 +233,9 @@ pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome
     if state.is_single_group() {
         return Err(RestoreError::BadSnapshot(machine::SINGLE_GROUP.to_owned()));
     }
-    let namespace_auth = protect_namespace(&mut state, plan.without_auth);
-    let source =
-        Source { file_bytes: summary.file_bytes, namespace_auth, ..Source::new(summary.meta.cluster_id, &state) };
+    let mut source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
+    // A namespace's snapshot does not say whether its cluster had authentication on, so assume that it had.
+    protect_namespace(&mut state, &mut source, plan.may_enable_auth);
     target.mark_restored(&state, &source, plan)?;
     target.write_state(state, source, plan)
 }

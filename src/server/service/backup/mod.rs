@@ -320,7 +320,8 @@ impl<'a> Backups<'a> {
             return Ok(());
         }
         let problem = "authentication is enabled in this cluster but disabled in the backup, so after the restore \
-                       anyone who can reach the cluster has full access: set this option to proceed";
+                       anyone who can reach the cluster has full access: set this option to proceed. If the file \
+                       holds a single namespace, restore into that namespace instead (--ns NAME)";
         Err(Rejection::Invalid { field: "without_auth".to_owned(), problem: problem.to_owned() }.into())
     }
 

@@ -76,7 +76,9 @@ pub(super) fn parse_fixed_header(what: &str, fixed: &[u8]) -> Result<(Format, us
     let (format, rest) = rest.split_first_chunk::<4>().ok_or_else(|| corrupt("it is too short"))?;
     let (length, _) = rest.split_first_chunk::<4>().ok_or_else(|| corrupt("it is too short"))?;
     if magic == b"age-encr" {
-        return Err(corrupt("it is encrypted: use `tenure restore --from` with --backup-key-file"));
+        return Err(corrupt(
+            "it is encrypted: use `tenure restore --from` with --backup-key-file for a backup, or `age -d` for a snapshot",
+        ));
     }
     // etcd's snapshot is a bbolt database, which begins with the header of its meta page 0.
     if *magic == [0; 8] && *format == [4, 0, 0, 0] {

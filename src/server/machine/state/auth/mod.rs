@@ -366,18 +366,16 @@ impl AuthState {
         Ok(())
     }
 
-    /// Turns authentication on if a user with the role root has a password or a named token. Apply never calls this.
+    /// Turns authentication on if a user with the role root has a password. Apply never calls this.
     pub(in crate::machine) fn enable_if_manageable(&mut self, sum: &mut HashSum) {
         let has_password = |user: &User| user.password.as_ref().is_some_and(|hash| !hash.as_str().is_empty());
-        let is_manageable = self.users.values().any(|user| user.is_root() && has_password(user))
-            || self.named_tokens().any(|(_, token)| self.user(&token.user).is_some_and(User::is_root));
-        if !is_manageable {
+        if !self.users.values().any(|user| user.is_root() && has_password(user)) {
             return;
         }
         if self.user(ROOT).is_none() {
-            // Authentication requires this user. No password matches an empty hash, until `auth reset-root` sets one.
+            // Authentication requires this user. No password matches this hash, until `auth reset-root` sets one.
             self.bump_revision(sum);
-            let password = Some(PasswordHash::new(String::new()));
+            let password = Some(PasswordHash::new("!".to_owned()));
             self.put_user(
                 ROOT.into(),
                 User { password, roles: vec![ROOT.into()], since: self.revision, created: 0 },

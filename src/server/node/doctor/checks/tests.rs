@@ -614,12 +614,12 @@ fn a_wildcard_client_url_gets_the_peer_host() {
 }
 
 #[test]
-fn two_voters_beside_a_healthy_drained_member_are_a_warning() {
+fn two_voters_beside_a_healthy_drained_member_are_reported() {
     let mut examined = healthy_cluster(3);
     report_mut(&mut examined, 1).status.autopilot = Some("on".to_owned());
     examined.members[2].info.role = "learner".to_owned();
     let finding = run_checks(&examined).remove(0);
-    assert_eq!((finding.level, &*finding.command), (Level::Soon, "tenure member drain n3 --cancel"));
+    assert_eq!((finding.level, &*finding.command), (Level::Note, "tenure member drain n3 --cancel"));
 }
 
 #[test]

@@ -39,7 +39,8 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
             let advice =
                 format!("autopilot gives no vote to a drained member. If {spare} is drained, add a member, or run:");
             let command = format!("tenure member drain {} --cancel", quote(spare.as_bytes()));
-            findings.push(Finding::new(Level::Soon, "even-voters", problem).with_advice(advice).with_command(command));
+            // A warning would change the exit code during every planned drain.
+            findings.push(Finding::new(Level::Note, "even-voters", problem).with_advice(advice).with_command(command));
         }
         count if count % 2 == 0 => {
             let (tolerated, fewer) = (format_count((count - 1) / 2, "failure"), format_count(count - 1, "voter"));
