@@ -237,3 +237,20 @@ fn vote_survives_a_power_cut_that_also_destroys_its_record() {
     segments.for_each(|(path, before)| disk.create_synced_file(&path, &before));
     assert_eq!(start(&disk).unwrap().vote_term(), LAST_TERM + 1);
 }
+
+#[test]
+fn short_file_does_not_pass_for_a_torn_write_when_a_power_cut_leaves_the_anchor_behind() {
+    let (disk, wal) = write_log(true);
+    let anchor = Path::new(DIR).join("ANCHOR.spare");
+    let old_anchor = disk.contents(&anchor).unwrap();
+    append(&wal, LAST_TERM, 25..28);
+    disk.open(&anchor).unwrap().write_at(&old_anchor, 0).unwrap();
+    let (path, bytes) = read_files(&disk).into_iter().rfind(|(path, _)| path.extension().unwrap() == "wal").unwrap();
+    for len in 0..bytes.len() as u64 {
+        let disk = disk.fork();
+        disk.open(&path).unwrap().set_len(len).unwrap();
+        let log = start(&disk).unwrap();
+        let known_end = log.lost_at_startup().or(log.last_position().map(to_log_id));
+        assert!(known_end >= Some(to_log_id(LogPosition { term: LAST_TERM, node: 1, index: 27 })), "cut at {len}");
+    }
+}

@@ -83,12 +83,11 @@ impl Remains {
             let is_end_intact = if number == remains.last_segment {
                 let lacks_entries = Position::new(number, end + ENTRY_BYTES_MIN) <= remains.durable_end();
                 let is_whole = read_header(&**file).is_some_and(|header| bytes.len() >= header.allocated as usize);
-                let is_unexplained =
-                    remains.anchor.is_none() && anchor::is_expected(&names) && find_nonzero_end(&bytes, end) > end;
-                !lacks_entries
-                    && !is_unexplained
-                    && unreadable_end <= end
-                    && (is_whole || bytes.len() >= end + ENTRY_BYTES_MIN)
+                let is_torn = find_nonzero_end(&bytes, end) > end;
+                let is_unexplained = is_torn && remains.anchor.is_none() && anchor::is_expected(&names);
+                // In a file that was cut short, half a record may be followed by more. Only zeros show the end.
+                let shows_end = is_whole || !is_torn && bytes.len() >= end + ENTRY_BYTES_MIN;
+                !lacks_entries && !is_unexplained && unreadable_end <= end && shows_end
             } else if let Some(next) = segments.get(&(number + 1)).and_then(|next| read_header(&**next)) {
                 let offset = saturating_offset(end);
                 if offset > next.previous_end || offset == next.previous_end && last_crc != next.previous_crc {
