@@ -114,6 +114,8 @@ fn kubernetes_manifest_has_valid_settings_probes_and_services() {
     assert_eq!(container["envFrom"][0]["configMapRef"]["name"], members["metadata"]["name"]);
     let variables = members["data"].as_object().unwrap().iter();
     environment.extend(variables.map(|(name, value)| (name.clone(), value.as_str().unwrap().to_owned())));
+    let (_, temp_dir) = environment.remove(environment.iter().position(|(name, _)| name == "TMPDIR").unwrap());
+    assert!(container["volumeMounts"].as_array().unwrap().iter().any(|mount| mount["mountPath"] == temp_dir));
     resolve_env_settings(&environment);
     let value = |wanted: &str| environment.iter().find(|(name, _)| name == wanted).unwrap().1.as_str();
     let members: Vec<&str> = value("TENURE_JOIN").split(',').collect();

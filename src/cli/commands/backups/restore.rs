@@ -152,12 +152,12 @@ pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &m
 pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, global: &Global) -> Result<(), CliError> {
     session.reject_curl("restoring into a running cluster")?;
     let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let (scratch, tasks) = (TempDir::create("restore")?, TaskSet::new());
+    let dir = scratch.path();
     let namespace = fetch_target_namespace(session).await;
     if args.prefix.is_some() {
         require_prefix_confirmation(session, &namespace, args.target.confirm.as_deref().unwrap_or_default()).await?;
     }
-    let (scratch, tasks) = (TempDir::create("restore")?, TaskSet::new());
-    let dir = scratch.path();
     let mut wanted = choose_backup(args, global).await?;
     wanted.namespace.get_or_insert_with(|| namespace.clone());
     // The member takes any file that it gets for `default` as the whole cluster.

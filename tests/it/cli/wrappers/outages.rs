@@ -70,7 +70,8 @@ async fn leases_outlast_their_proxy_but_not_their_process() {
     let list = async || bench.get_json("/v1/kv?prefix=services/").await;
     eventually("all are registered", TIMEOUT, async || {
         let items = list().await["items"].take();
-        items[3].is_object() && items.to_string().contains("current")
+        // The fifth key is the record of the rollout, which has no lease.
+        items[4].is_object() && items.to_string().contains("current")
     })
     .await;
     let before = list().await["revision"].as_i64().unwrap();
@@ -78,7 +79,8 @@ async fn leases_outlast_their_proxy_but_not_their_process() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(list().await["revision"], before, "a key was deleted or written again");
     drop(holders);
-    eventually("all are removed", TIMEOUT, async || list().await["items"][0].is_null()).await;
+    eventually("all are removed", TIMEOUT, async || list().await["items"][1].is_null()).await;
+    assert_eq!(list().await["items"][0]["key"], "services/rolling.app/@rollout");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -618,7 +618,7 @@ fn two_voters_beside_a_healthy_drained_member_are_reported() {
     let mut examined = healthy_cluster(3);
     report_mut(&mut examined, 1).status.autopilot = Some("on".to_owned());
     examined.members[2].info.role = "learner".to_owned();
-    let finding = run_checks(&examined).remove(0);
+    let finding = run_checks(&examined).into_iter().find(|finding| finding.check == "even-voters").unwrap();
     assert_eq!((finding.level, &*finding.command), (Level::Note, "tenure member drain n3 --cancel"));
 }
 
