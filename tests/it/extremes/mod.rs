@@ -35,7 +35,7 @@ impl Quantity {
             "DURATION" | "EVERY" | "TTL" | "MIN..MAX" | "auto|AGE|COUNT|off" => Ok(Some(Self::Duration)),
             "TIME" | "REVISION|TIME" => Ok(Some(Self::Time)),
             "BY" | "BYTES" | "COUNT" | "ENTRIES" | "GROUP" | "INITIAL" | "MAX" | "MIN" | "N" | "NUMBER" | "OPS"
-            | "PERCENT" | "REVISION" | "SEED" | "SIZE" => Ok(Some(Self::Number)),
+            | "PERCENT" | "REVISION" | "REVISION|PREFIX" | "SEED" | "SIZE" => Ok(Some(Self::Number)),
             _ if name.ends_with(",…") || TEXT_NAMES.split(' ').any(|text| text == name) => Ok(None),
             // A choice of words, such as `true|false`.
             _ if name.contains('|') && !name.contains(char::is_uppercase) => Ok(None),
