@@ -100,7 +100,7 @@ impl Record {
 
     /// Ends the rollout of a change. The failures of other changes stay, for whoever asks what became of those.
     fn mark_good(&mut self, change: Change) {
-        // A new instance knows an older revision than the others if the last change was a delete that is compacted.
+        // Never lower the good revision. A new instance reports an older one if compaction hides the latest delete.
         if self.find_good(change.source).is_none_or(|good| good.revision < change.revision) {
             self.good.retain(|good| good.source != change.source);
             self.good.push(change);

@@ -131,7 +131,7 @@ fn choose_entries(
     } else if run.start <= next_after(purged) {
         (purged, id_at(run.end - 1)?)
     } else {
-        // A purge must name its entry, and the one before the run cannot be read.
+        // The log records the id of the last purged entry. The entry before the run is unreadable, so use an id we know.
         (id_at(run.start)?.min(base), id_at(run.end - 1)?)
     };
     let encode = |id: LogId| codec::encode(&to_position(&id)).map(|position| (id.index, Bytes::from(position)));

@@ -53,7 +53,7 @@ impl Membership<'_> {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        // Without the key, the command only lacks its token.
+        // If this member has not announced its key in time, the join command is printed without `--join-token`.
         drop(tokio::time::timeout(ANNOUNCE_TIMEOUT, announced).await);
         if list().values().all(|member| member.peer_url.is_empty()) {
             return Err(Failure::not_proposed(Why::NotReady));
