@@ -68,11 +68,14 @@ pub struct Membership {
     leadership: Arc<Leadership>,
     /// Held while this member makes a change.
     change_lock: tokio::sync::Mutex<()>,
+    /// Also held while a member that has just started updates its own URLs or key. An operator cannot know when that
+    /// happens, so other changes wait for it instead of being refused.
+    update_lock: tokio::sync::Mutex<()>,
 }
 
 impl Membership {
     pub(super) fn new(replica: Arc<Replica>, roster: Arc<Roster>, leadership: Arc<Leadership>) -> Self {
-        Self { replica, roster, leadership, change_lock: tokio::sync::Mutex::new(()) }
+        Self { replica, roster, leadership, change_lock: Default::default(), update_lock: Default::default() }
     }
 
     /// Makes `members`, which include this one, the voters of a new cluster. Only the founder calls it, once, while its
@@ -166,9 +169,18 @@ impl Membership {
             _ => {}
         }
 
+        // Half of the time is left for the change itself, or for the refusal to reach the caller.
+        let updating = tokio::time::timeout(timeout / 2, self.update_lock.lock()).await;
         let Ok(_one_at_a_time) = self.change_lock.try_lock() else {
             return Err(Rejection::ChangeInProgress.into());
         };
+        let is_own_update = match change {
+            Change::TakeIn { id, .. } => self.roster.get(id).is_some(),
+            _ => matches!(change, Change::Rekey { .. }),
+        };
+        if !is_own_update {
+            drop(updating);
+        }
         match change {
             Change::Add { id, member } => self.add_learner(id, member).await,
             Change::TakeIn { id, member } => self.admit_joining_member(id, member).await,
