@@ -53,24 +53,28 @@ impl Effect {
 }
 
 /// Returns the namespace that the session's requests go to. A token, a port or a host name can choose it too.
-pub(super) async fn fetch_target_namespace(session: &Session) -> String {
+pub(super) async fn fetch_target_namespace(session: &Session) -> Result<String, CliError> {
     if let Some(name) = session.client.namespace() {
-        return name.to_owned();
+        return Ok(name.to_owned());
     }
-    let caller = fetch_or_null(session, &Request::new(Method::Get, WHOAMI)).await;
-    caller["namespace"].as_str().unwrap_or(DEFAULT_NAME).to_owned()
+    let caller: Value = match session.client.send(&Request::new(Method::Get, WHOAMI)).await {
+        // A member of 0.1.0 has neither this route nor namespaces.
+        Err(error) if error.has_code("no-such-route") => Value::Null,
+        answer => answer?.json()?,
+    };
+    Ok(caller["namespace"].as_str().unwrap_or(DEFAULT_NAME).to_owned())
 }
 
 impl Scope {
-    async fn fetch(session: &Session, target: &RestoreTarget) -> Self {
-        match (target.lost_group, &target.lost_namespace) {
+    async fn fetch(session: &Session, target: &RestoreTarget) -> Result<Self, CliError> {
+        Ok(match (target.lost_group, &target.lost_namespace) {
             (Some(group), _) => Self::LostGroup(group),
             (_, Some(name)) => Self::LostNamespace(name.clone()),
-            _ => match fetch_target_namespace(session).await {
+            _ => match fetch_target_namespace(session).await? {
                 name if name == DEFAULT_NAME => Self::Cluster,
                 name => Self::Namespace(name),
             },
-        }
+        })
     }
 
     async fn fetch_namespaces(&self, session: &Session) -> Result<Vec<String>, CliError> {
@@ -133,7 +137,7 @@ pub(super) async fn require_only_default(
     file: &Path,
     target: &RestoreTarget,
 ) -> Result<(), CliError> {
-    let scope = Scope::fetch(session, target).await;
+    let scope = Scope::fetch(session, target).await?;
     if scope != Scope::Cluster
         || (scope.fetch_namespaces(session).await?.len() == 1 && read_namespaces(file)?.len() == 1)
     {
@@ -146,7 +150,7 @@ pub(super) async fn require_only_default(
 }
 
 pub(super) async fn announce_restore(session: &Session, target: &RestoreTarget) {
-    let scope = Scope::fetch(session, target).await;
+    let Ok(scope) = Scope::fetch(session, target).await else { return };
     if scope.require_confirmation(session, target).await.is_err() {
         return;
     }
@@ -173,7 +177,7 @@ pub(super) async fn print_dry_run(
     mut fields: Map<String, Value>,
 ) -> Result<(), CliError> {
     session.reject_curl("a dry run of a restore")?;
-    let scope = Scope::fetch(session, target).await;
+    let scope = Scope::fetch(session, target).await?;
     let auth: Value = session.send(&Request::new(Method::Get, "/v1/auth")).await?.json()?;
     scope.require_confirmation(session, target).await?;
     let (names, backup) = (scope.fetch_namespaces(session).await?, read_namespaces(file)?);

@@ -154,7 +154,11 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let (scratch, tasks) = (TempDir::create("restore")?, TaskSet::new());
     let dir = scratch.path();
-    let namespace = fetch_target_namespace(session).await;
+    let namespace = match fetch_target_namespace(session).await {
+        // A damaged cluster may not be able to say. Unlike for a prefix, the member itself checks what is replaced.
+        Err(_) if args.prefix.is_none() => DEFAULT_NAME.to_owned(),
+        fetched => fetched?,
+    };
     if args.prefix.is_some() {
         require_prefix_confirmation(session, &namespace, args.target.confirm.as_deref().unwrap_or_default()).await?;
     }
