@@ -41,6 +41,17 @@ fn pass_time(world: &mut World, duration_us: u64) {
     world.run_until("time passes", u64::MAX / 2, |world| world.now_us() >= until_us);
 }
 
+/// At a low feature level, a damaged segment stays until clients have written enough for a purge. Real members raise the
+/// level by themselves. Here only a new namespace does, and the faults may have kept the clients from creating one.
+fn raise_feature_level(world: &mut World) {
+    let (mut client, (done, mut is_done)) = (world.new_client("upgrade"), tokio::sync::oneshot::channel());
+    world.spawn_client(Box::pin(async move {
+        client.create_namespace().await;
+        done.send(()).ok();
+    }));
+    world.run_until("the feature level is raised", SETUP_TIMEOUT_US, |_| is_done.try_recv().is_ok());
+}
+
 impl Damager {
     fn is_victim_healed(&self, world: &World) -> bool {
         self.victim.is_none_or(|id| world.has_recovered(id) && is_log_intact(&world.disk_of(id)))
@@ -144,13 +155,16 @@ pub(crate) fn run_seed(seed: u64) -> Report {
         damager.step(&mut world);
         world.tick();
     }
+    world.heal();
+    raise_feature_level(&mut world);
     world.heal_and_wait_for_convergence();
     let find_damaged =
         |world: &World| world.members_known_to_leader().into_iter().find(|id| !is_log_intact(&world.disk_of(*id)));
     for waited_s in 0.. {
         match find_damaged(&world).filter(|_| !world.has_violations()) {
             Some(id) if waited_s > REPAIR_TIMEOUT_S => {
-                world.record_violation(format!("repair: log {id} is still damaged"))
+                let (files, members) = (world.disk_of(id).list(Path::new(DIR)), world.describe_members());
+                world.record_violation(format!("repair: log {id} is still damaged: {files:?}; {members}"));
             }
             Some(_) => world.run_idle(1_000_000),
             None => break,

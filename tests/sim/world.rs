@@ -409,7 +409,7 @@ impl World {
         self.run_until("time passes", u64::MAX / 2, |world| world.now_us() >= until_us);
     }
 
-    fn describe_members(&self) -> String {
+    pub(crate) fn describe_members(&self) -> String {
         let each = self.hosts.values().filter(|host| !host.is_removed).map(|host| {
             let state = host.process.as_ref().map(Process::describe);
             format!("member {}: {state:?}", host.id)
