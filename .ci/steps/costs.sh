@@ -14,5 +14,7 @@ prepare() {
 }
 
 check() {
-    scripts/count-costs.py --ratio-max 1.03 "$(cat "$RUN_DIR/last-release")" "$TARGET/release/tenure"
+    local binaries=("$(cat "$RUN_DIR/last-release")" "$TARGET/release/tenure")
+    scripts/count-costs.py --ratio-max 1.03 "${binaries[@]}"
+    scripts/count-costs.py --ratio-max 1.03 --members 3 --quick --only 'put|get' "${binaries[@]}"
 }

@@ -1,0 +1,53 @@
+//! Runs many instances for `scripts/bench-fleet.py`, which describes the protocol. Each has a client of its own.
+#![allow(clippy::disallowed_methods, reason = "a program that uses the client, and has no `env`")]
+
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
+use tenure_client::Tenure;
+
+const SERVICE_SIZE: usize = 20;
+
+/// For each value of the configuration, the Unix times in microseconds at which instances got it.
+static ARRIVALS: Mutex<BTreeMap<u64, Vec<u128>>> = Mutex::new(BTreeMap::new());
+
+#[derive(serde::Deserialize)]
+struct Settings {
+    version: u64,
+}
+
+async fn start_instance(tenure: Tenure, number: usize) -> tenure_client::Result<()> {
+    let service = format!("s{}", number / SERVICE_SIZE);
+    let registration = tenure.register(format!("{service}/{number}"), "10.0.0.1:80").await?;
+    let instances = tenure.services(&service).await?;
+    let mut settings = tenure.config::<Settings>("app/").await?;
+    tokio::spawn(async move {
+        let _kept = (registration, instances);
+        while settings.changed().await.is_ok() {
+            let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
+            ARRIVALS.lock().entry(settings.borrow_and_update().version).or_default().push(now);
+        }
+    });
+    Ok(())
+}
+
+#[tokio::main(worker_threads = 1)]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let args: Vec<String> = std::env::args().collect();
+    let mut endpoints: Vec<&str> = args[1].split(',').collect();
+    for number in args[2].parse()?..args[3].parse()? {
+        // All orders occur, so that a dead member's clients spread over both others.
+        endpoints.swap(1, 2 * (number % 2));
+        let mut builder = Tenure::builder(&endpoints.join(","));
+        if let [ca, user, password] = &args[4..] {
+            builder = builder.ca(ca).user(user, password);
+        }
+        start_instance(builder.build()?, number).await?;
+    }
+    println!("ready");
+    for version in std::io::stdin().lines() {
+        let times = ARRIVALS.lock().get(&version?.parse()?).cloned();
+        println!("{:?}", times.unwrap_or_default());
+    }
+    Ok(())
+}
