@@ -10,7 +10,7 @@ use super::authority::Authorized;
 use crate::machine::error::MachineError;
 use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
 use crate::machine::state::index::{Direction, KeyRecord, Place};
-use crate::model::{Changed, ChangesOp, ChangesPage, HistoryItem, Revision, limits};
+use crate::model::{Changed, ChangesOp, ChangesPage, HistoryItem, Revision, Stamp, limits};
 use crate::storage::record;
 use std::collections::BTreeMap;
 
@@ -21,7 +21,14 @@ const SCAN_GROWTH_FACTOR: i64 = 16;
 /// Reading one stored record costs about as much as visiting this many keys in the index.
 const KEYS_PER_RECORD: usize = 16;
 
-type FoundChanges<'a> = BTreeMap<record::Place, (&'a KeyRecord, Place)>;
+type FoundChanges<'a> = BTreeMap<record::Place, FoundChange<'a>>;
+
+struct FoundChange<'a> {
+    key: &'a KeyRecord,
+    place: Place,
+    /// What the page needs of the stored record, if the search has already read it.
+    stored: Option<(record::RecordKind, Stamp)>,
+}
 
 impl ReadSource<'_> {
     pub(crate) fn list_changes(&self, op: Authorized<&ChangesOp>) -> Result<ChangesPage, MachineError> {
@@ -45,13 +52,16 @@ impl ReadSource<'_> {
         };
         let (mut page, mut bytes) = (ChangesPage { compacted_revision: compacted, ..ChangesPage::default() }, 0);
         let mut last = None;
-        for (at, (key, place)) in found.into_iter().rev() {
+        for (at, FoundChange { key, place, stored }) in found.into_iter().rev() {
             if page.items.len() == limit || bytes >= limits::LIST_PAGE_BYTES_MAX {
                 page.next = last;
                 break;
             }
             last = Some(at);
-            let item = self.read_history_item(key, place, op.keys_only)?;
+            let item = match stored {
+                Some((kind, stamp)) => self.build_history_item(key, place, kind, stamp, op.keys_only)?,
+                None => self.read_history_item(key, place, op.keys_only)?,
+            };
             let value = if let HistoryItem::Put(kv, _) = &item { kv.value.len() } else { 0 };
             bytes += ENTRY_OVERHEAD_BYTES + key.key.len() + value;
             page.items.push(Changed { key: key.key.clone(), item });
@@ -106,9 +116,10 @@ impl ReadSource<'_> {
             }
             sub -= 1;
             let record = self.root.values.store.get(main, sub)?.filter(|record| op.range.contains_visible(&record.key));
+            let stored = record.as_ref().map(|record| (record.kind, record.stamp.clone()));
             let Some(key) = record.and_then(|record| self.root.index.get(&record.key)) else { continue };
             let place = key.versions_upto(main).take_while(|place| place.main == main).find(|place| place.sub == sub);
-            found.extend(place.map(|place| ((main, sub), (&**key, place))));
+            found.extend(place.map(|place| ((main, sub), FoundChange { key, place, stored })));
         }
         Ok(None)
     }
@@ -157,7 +168,7 @@ impl ReadSource<'_> {
                     }
                     found.pop_first();
                 }
-                found.insert(at, (&**key, place));
+                found.insert(at, FoundChange { key, place, stored: None });
             }
         }
         Some(found)

@@ -4,7 +4,7 @@ use super::ReadSource;
 use super::authority::Authorized;
 use crate::machine::error::MachineError;
 use crate::machine::state::index::{KeyRecord, Place};
-use crate::model::{HistoryItem, HistoryOp, HistoryPage};
+use crate::model::{HistoryItem, HistoryOp, HistoryPage, Stamp};
 use crate::storage::record::RecordKind;
 
 impl ReadSource<'_> {
@@ -44,8 +44,18 @@ impl ReadSource<'_> {
         keys_only: bool,
     ) -> Result<HistoryItem, MachineError> {
         let record = self.fetch_record(place)?;
-        let stamp = record.stamp.clone();
-        Ok(match record.kind {
+        self.build_history_item(key, place, record.kind, record.stamp.clone(), keys_only)
+    }
+
+    pub(super) fn build_history_item(
+        &self,
+        key: &KeyRecord,
+        place: Place,
+        kind: RecordKind,
+        stamp: Stamp,
+        keys_only: bool,
+    ) -> Result<HistoryItem, MachineError> {
+        Ok(match kind {
             RecordKind::Tombstone(reason) => HistoryItem::Delete { revision: place.main, reason, stamp },
             RecordKind::Put => HistoryItem::Put(self.read_key_value(key, place, keys_only)?, stamp),
         })
