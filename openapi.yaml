@@ -3796,7 +3796,7 @@ paths:
                 expired:
                   value: { type: delete, revision: 43, key: presence/ann, reason: expired }
                 bookmark:
-                  value: { type: bookmark, revision: 60 }
+                  value: { type: bookmark, revision: 60, confirmed_ms: 5012 }
                 reset:
                   value: { type: reset, revision: 90 }
                 compacted:
@@ -11019,6 +11019,14 @@ components:
             For a change, its revision. For an initial entry, its `mod_revision`. For a progress marker, the revision
             that the stream has reached.
           allOf: [ { $ref: '#/components/schemas/Revision' } ]
+        confirmed_ms:
+          description: |
+            In a bookmark: the stream has delivered every write that was acknowledged up to this many milliseconds after
+            you sent the request. It is missing while the stream catches up, and starts again at 0 if the namespace
+            moves.
+          type: integer
+          format: int64
+          minimum: 0
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
         value: { type: string }

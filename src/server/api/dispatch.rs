@@ -177,7 +177,7 @@ fn dispatch_by_protocol(
         return Box::pin(serve_etcd_grpc(Arc::clone(state), Arc::clone(api), request));
     }
     if let Some(found) = RouteMatch::find_key_operation(request.method(), request.uri().path()) {
-        return Box::pin(handle_rest_request(Arc::clone(rest), found, request));
+        return handle_rest_request(Arc::clone(rest), found, request);
     }
     if etcd::is_gateway_path(request.uri().path()) {
         return Box::pin(serve_etcd_gateway(Arc::clone(state), Arc::clone(api), request));
@@ -258,9 +258,10 @@ fn report_handler_panic(state: &State, operation: &str, answer: Response) -> Res
     answer
 }
 
-async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, mut request: Request) -> Response {
+/// Each way of answering has its own future. A common one would have room for both, for as long as a request waits.
+fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, mut request: Request) -> BoxFuture<'static, Response> {
     let RouteMatch::Operation { operation, rest } = found else {
-        return answer_rest_request(api, found, request).await;
+        return answer_rest_request(api, found, request).boxed();
     };
     let is_relayed = request.extensions().get::<Relayed>().is_some();
     if !is_relayed {
@@ -275,18 +276,18 @@ async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, mut request: 
             let problem = limits::explain_long_requests_limit(failure.into());
             let mut response = reject_before_routing(&api.state, &request, problem);
             browser::add_cors_headers(request.headers(), &api.state.options, response.headers_mut());
-            return response;
+            return ready(response).boxed();
         }
     };
     // A long request may outlast the time in which the cluster has only one group. A claim's wait may be in its body.
     let may_last_long = long.is_some() || operation.def().waits_for_claim;
     let response = if is_relayed || !may_last_long && !api.state.service.groups().has_others() {
-        answer_rest_request(api, found, request).await
+        answer_rest_request(api, found, request).boxed()
     } else {
-        answer_and_follow_moves(api, operation, rest, request).await
+        answer_and_follow_moves(api, operation, rest, request).boxed()
     };
     match long {
-        Some(long) => long.attach_to(response),
+        Some(long) => response.map(|response| long.attach_to(response)).boxed(),
         None => response,
     }
 }

@@ -3,6 +3,7 @@
 //! Invariants: setup is bounded in time; a plaintext client on a TLS-only port is let through to receive an error, but
 //! is never served; the reason for a refusal is logged once.
 
+use super::handshake_queue::HandshakeQueue;
 use super::limits::Limits;
 use super::log_throttle::LogThrottle;
 use super::tls::{Certificate, ServerTls, explain, parse_certificate};
@@ -13,7 +14,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tenure_dial::{TLS_HANDSHAKE_BYTE, Wire};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -61,6 +62,7 @@ pub(super) async fn negotiate_tls(
     tls: Option<&ServerTls>,
     limits: &Limits,
     quiet: &LogThrottle,
+    queue: &HandshakeQueue,
 ) -> Option<Established> {
     let Some(tls) = tls else { return Some(Established::from_plaintext(stream, false)) };
     // On a TLS-only port, a client has no reason to delay its handshake.
@@ -76,6 +78,12 @@ pub(super) async fn negotiate_tls(
             tracing::debug!("connection closed: timed out waiting for its first byte");
             return None;
         }
+    }
+    let has_turn = timeout(limits.head_timeout, queue.wait_for_turn()).await.is_ok();
+    // This does not wait, because the first bytes are still unread.
+    if !has_turn || stream.ready(Interest::READABLE).await.ok()?.is_read_closed() {
+        tracing::debug!("connection closed while it waited for its TLS handshake");
+        return None;
     }
     let Ok(shaken) = timeout(limits.head_timeout, tls.accept(stream)).await else {
         tracing::debug!("connection closed: the TLS handshake timed out");

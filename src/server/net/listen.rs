@@ -4,6 +4,7 @@ use super::connection::{AckTimeout, Activity, Client, InFlightBody, OverCapacity
 use super::connection_slots::{Slot, Slots};
 use super::counters::{Load, PortShare};
 use super::handshake::{Encrypted, Unprotected, negotiate_tls};
+use super::handshake_queue::HandshakeQueue;
 use super::hangup::Hangup;
 use super::limits::Limits;
 use super::log_throttle::LogThrottle;
@@ -198,8 +199,14 @@ impl Listener {
     {
         let places = Slots::new(limits.connections_max, self.share);
         let (builder, cut) = (build_http_server(&limits, self.is_for_peers), CancellationToken::new());
-        let shared =
-            Arc::new(Shared { builder, limits, tls: self.tls, log_throttle: LogThrottle::default(), force_close: cut });
+        let shared = Arc::new(Shared {
+            builder,
+            limits,
+            tls: self.tls,
+            log_throttle: LogThrottle::default(),
+            handshakes: HandshakeQueue::new(),
+            force_close: cut,
+        });
         let introductions = Arc::new(Semaphore::new(PENDING_PROXIED_MAX as usize));
         let admit = async |Accepted { mut stream, from, port }, within| {
             let client = Client(from.ip().to_canonical());
@@ -317,6 +324,7 @@ struct Shared {
     limits: Limits,
     tls: Option<ServerTls>,
     log_throttle: LogThrottle,
+    handshakes: HandshakeQueue,
     force_close: CancellationToken,
 }
 
@@ -368,8 +376,17 @@ async fn serve_connection<H, F, B>(
         place.close.cancelled().await;
         sleep(LINGER).await;
     };
+    // Boxed, or the connection would keep the memory of the handshake for as long as it lives.
+    let handshake = Box::pin(negotiate_tls(
+        stream,
+        client.0,
+        shared.tls.as_ref(),
+        &shared.limits,
+        &shared.log_throttle,
+        &shared.handshakes,
+    ));
     let greeted = tokio::select! {
-        greeted = negotiate_tls(stream, client.0, shared.tls.as_ref(), &shared.limits, &shared.log_throttle) => greeted,
+        greeted = handshake => greeted,
         () = leaves => None,
         () = shared.force_close.cancelled() => None,
     };

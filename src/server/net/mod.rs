@@ -11,6 +11,7 @@ mod connection_slots;
 mod counters;
 mod drain;
 mod handshake;
+mod handshake_queue;
 mod hangup;
 mod limits;
 mod listen;

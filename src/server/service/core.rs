@@ -310,15 +310,19 @@ impl Core {
 
     /// Passes a read barrier, unless one was passed within the last election timeout.
     pub(super) async fn confirm_state(&self, context: &Context) -> Result<(), Failure> {
-        let Parts { clock, consensus, .. } = self.parts();
-        let (began, confirmed) = (clock.monotonic(), &self.shared.state_confirmed_at);
-        if confirmed.lock().is_some_and(|at| began.saturating_sub(at) <= consensus.election_max()) {
-            return Ok(());
+        self.confirm_state_within(context, self.parts().consensus.election_max()).await.map(drop)
+    }
+
+    /// Passes a read barrier, unless one began at most `age_max` ago. Returns when the barrier began.
+    pub(super) async fn confirm_state_within(&self, context: &Context, age_max: Duration) -> Result<Duration, Failure> {
+        let (began, confirmed) = (self.parts().clock.monotonic(), &self.shared.state_confirmed_at);
+        if let Some(at) = confirmed.lock().filter(|at| began.saturating_sub(*at) <= age_max) {
+            return Ok(at);
         }
         self.read_barrier(context).await?;
         let mut confirmed = confirmed.lock();
         *confirmed = (*confirmed).max(Some(began));
-        Ok(())
+        Ok(began)
     }
 
     /// Returns the error of a stale read whose barrier has failed.

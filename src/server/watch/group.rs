@@ -51,7 +51,8 @@ struct Inner {
 #[derive(Debug)]
 struct Members {
     index: Index<u64>,
-    members: BTreeMap<u64, Member>,
+    /// Boxed, because most groups have one or two members, and the map allocates room for eleven.
+    members: BTreeMap<u64, Box<Member>>,
     next: Revision,
     /// Whether the ring holds more than has been read.
     behind: bool,
@@ -145,7 +146,7 @@ impl Group {
         live.index.insert(&parts, id, slot);
         members.index.insert(&parts, id, &id);
         let (slot, wanted) = (Arc::clone(&registration.slot), wanted.clone());
-        members.members.insert(id, Member { tag, wanted, parts, slot, from, matched_events: Vec::new() });
+        members.members.insert(id, Box::new(Member { tag, wanted, parts, slot, from, matched_events: Vec::new() }));
         Some(from)
     }
 
@@ -229,7 +230,7 @@ impl Members {
     fn remove(&mut self, id: u64) -> Option<Member> {
         let member = self.members.remove(&id)?;
         self.index.remove(&member.parts, id);
-        Some(member)
+        Some(*member)
     }
 }
 

@@ -12,11 +12,11 @@ pub(super) struct Index<T> {
 }
 
 /// The parts of a watcher's targets that can match, without duplicates.
-pub(super) type VisibleRanges = BTreeSet<KeyRange>;
+pub(super) type VisibleRanges = Box<[KeyRange]>;
 
 /// Returns the visible parts of `targets`: drops empty ranges and cuts out the hidden prefix.
 pub(super) fn to_visible_ranges(targets: &[KeyRange]) -> VisibleRanges {
-    targets.iter().flat_map(KeyRange::visible_parts).collect()
+    targets.iter().flat_map(KeyRange::visible_parts).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 impl<T: Clone> Index<T> {

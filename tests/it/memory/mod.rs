@@ -234,14 +234,14 @@ async fn member_survives_ten_times_its_connections_and_requests() {
     let _alone = MANY_CONNECTIONS.lock().await;
     let node = Node::start_with(&TempDataDir::new(), &LIMIT).await;
     let (member, address) = (Member::from_node(&node).with_bystanders(), node.address());
-    member.survive("idle connections", 100_000, stall_over_http_1(address, 13_650, b"")).await;
+    member.survive("idle connections", 100_000, stall_over_http_1(address, 16_400, b"")).await;
     for (line, request) in [
         ("watches", "GET /v1/watch?prefix=quiet/"),
         ("waiting reads", "GET /v1/kv/missing?wait=10m"),
         ("waiters for a lock", "POST /v1/locks/l?ttl=10m&wait=10m"),
     ] {
         let load = async {
-            let stalled = stall_over_http_1(address, 9_100, &format_request(request, "")).await;
+            let stalled = stall_over_http_1(address, 11_700, &format_request(request, "")).await;
             let renewed = member.client().request("PUT", "/v1/locks/held/claims/h?ttl=10m&wait=0s", &[], b"").unwrap();
             assert!(renewed.status < 300, "VIOLATION: a lock cannot be renewed beside {line}");
             stalled
@@ -276,7 +276,7 @@ async fn bystanders_come_back_to_a_member_that_is_overloaded_after_its_restart()
     let [watch, page] = ["GET /v1/watch?prefix=quiet/", "GET /v1/kv?prefix=big/"].map(|line| format_request(line, ""));
     let unfinished = Call { path: "/etcdserverpb.KV/Put", body: Bytes::from_static(b"\0\0\0\0\x09"), ends: false };
     let loads: [(&str, LocalBoxFuture<'_, Stalled>); 3] = [
-        ("watches", Box::pin(stall_over_http_1(address, 4_000, &watch))),
+        ("watches", Box::pin(stall_over_http_1(address, 6_500, &watch))),
         ("pages", Box::pin(stall_over_http_1(address, 40, &page))),
         ("open requests", Box::pin(stall_over_grpc(address, 20, 250, &unfinished))),
     ];

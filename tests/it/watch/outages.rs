@@ -40,6 +40,26 @@ async fn revision_of_another_store_gives_a_reset_or_an_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn bookmark_covers_every_write_before_its_time() {
+    let (rig, sent) = (Fixture::start().await, tokio::time::Instant::now());
+    let mut stream = rig.open_watch("key=a&bookmarks=1s").await;
+    let mut writes = Vec::new();
+    while sent.elapsed() < Duration::from_secs(3) {
+        writes.push((rig.put("b", "x").await, sent.elapsed()));
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    let mut confirmed = Duration::ZERO;
+    while confirmed < Duration::from_secs(3) {
+        let bookmark = stream.expect_line().await;
+        confirmed = Duration::from_millis(bookmark["confirmed_ms"].as_u64().unwrap_or(0));
+        assert!(confirmed <= sent.elapsed() && sent.elapsed() < TIMEOUT, "{bookmark}");
+        let covered =
+            writes.iter().filter(|(_, acknowledged)| *acknowledged <= confirmed).map(|(revision, _)| *revision);
+        assert!(covered.max() <= bookmark["revision"].as_i64(), "{bookmark}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn member_that_is_cut_off_does_not_look_current_and_goes_on_afterwards() {
     let cluster = Cluster::start_with_proxies(3, &[]).await;

@@ -150,7 +150,7 @@ pub(super) async fn require_only_default(
 }
 
 pub(super) async fn announce_restore(session: &Session, target: &RestoreTarget) {
-    let Ok(scope) = Scope::fetch(session, target).await else { return };
+    let scope = Scope::fetch(session, target).await.unwrap_or(Scope::Cluster);
     if scope.require_confirmation(session, target).await.is_err() {
         return;
     }

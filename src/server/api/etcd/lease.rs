@@ -2,9 +2,10 @@
 
 use super::convert::header_to_proto;
 use super::errors::{LEASE_TTL_TOO_LARGE, asks_for_leader, etcd_error_to_status, moved_status, translate_size_error};
-use super::handled_requests::HandledRequests;
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::lease_server::Lease;
+use super::streams::codec::StreamCodec;
+use super::streams::handled_requests::HandledRequests;
 use super::{GrpcHandler, ResponseStream};
 use crate::api::relay::Progress;
 use crate::model::{Failure, Need, Rejection, Why};
@@ -147,6 +148,16 @@ impl GrpcHandler {
     }
 }
 
+/// Serves the method `LeaseKeepAlive` as the generated server would, but with small buffers.
+pub(super) async fn serve_keep_alive(
+    handler: GrpcHandler,
+    request: axum::extract::Request,
+    message_bytes_max: usize,
+) -> hyper::Response<tonic::body::Body> {
+    let open = tower::service_fn(|request| handler.lease_keep_alive(request));
+    StreamCodec::build_server(message_bytes_max).streaming(open, request).await
+}
+
 fn stream_keep_alive_responses(
     handler: GrpcHandler,
     context: Context,
@@ -159,7 +170,8 @@ fn stream_keep_alive_responses(
     let renewals = request.into_inner().map(move |request| {
         let (handler, context) = (renewer.clone(), context.clone());
         let request = request.map_err(|status| translate_size_error(&status).unwrap_or(status));
-        async move { Ok::<_, Status>(handler.keep_alive(&context, request?.id, needs_leader).await) }
+        // Boxed, because `buffered` keeps room for one of these even while it has none.
+        Box::pin(async move { Ok::<_, Status>(handler.keep_alive(&context, request?.id, needs_leader).await) })
     });
     let renewals = renewals.buffered(CONCURRENT_KEEP_ALIVES_MAX).take_until(stopping.clone().cancelled_owned());
     let stopped = stream::once(async { Ok(Err(Failure::not_proposed(Why::ShuttingDown))) });

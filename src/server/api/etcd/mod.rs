@@ -17,7 +17,6 @@ mod convert;
 mod errors;
 mod fast_path;
 pub(super) mod gateway;
-mod handled_requests;
 mod health;
 mod incoming;
 mod kv;
@@ -26,6 +25,7 @@ mod maintenance;
 mod methods;
 mod pb;
 mod relayed;
+mod streams;
 mod watch;
 
 pub(super) use audit::ByGateway;
@@ -52,7 +52,6 @@ use errors::{
 };
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use handled_requests::HandledRequests;
 use hyper::body::{Body as _, Frame};
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
@@ -65,6 +64,7 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
+use streams::handled_requests::HandledRequests;
 use tonic::Status;
 use tonic::codec::CompressionEncoding;
 use tonic::metadata::MetadataMap;
@@ -312,6 +312,10 @@ impl Etcd {
     async fn serve_with_tonic(&self, handler: GrpcHandler, mut request: Request) -> Response {
         use tonic::codegen::Service as _;
         if matches!(request.uri().path(), WATCH | KEEP_ALIVE) {
+            // A dead leader's clients all arrive during the election. A refusal would also cost each its connection.
+            if errors::asks_for_leader(request.headers()) {
+                handler.service().membership().wait_out_election().await;
+            }
             request = HandledRequests::track(request, handler.service());
         }
         let request = incoming::charge_messages(request, handler.service(), self.message_bytes_max);
@@ -323,6 +327,7 @@ impl Etcd {
             "etcdserverpb.KV" => answered!(etcd::kv_server::KvServer::new(handler), request, bytes),
             "etcdserverpb.Watch" if path == WATCH => Ok(watch::serve_watch(handler, request, bytes).await),
             "etcdserverpb.Watch" => Ok(Status::unimplemented("").into_http()),
+            "etcdserverpb.Lease" if path == KEEP_ALIVE => Ok(lease::serve_keep_alive(handler, request, bytes).await),
             "etcdserverpb.Lease" => answered!(etcd::lease_server::LeaseServer::new(handler), request, bytes),
             "etcdserverpb.Cluster" => answered!(etcd::cluster_server::ClusterServer::new(handler), request, bytes),
             "etcdserverpb.Maintenance" => {

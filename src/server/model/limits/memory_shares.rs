@@ -9,11 +9,11 @@ use crate::model::limits;
 const MIB: u64 = 1 << 20;
 
 /// What one of these takes, including the small requests, responses and events that are never refused.
-const CONNECTION_BYTES: usize = 24 << 10;
+const CONNECTION_BYTES: usize = 20 << 10;
 const REQUEST_BYTES: usize = 24 << 10;
 /// A watch, a wait or a hold, with its connection.
-pub(crate) const LONG_REQUEST_BYTES: usize = 36 << 10;
-pub(crate) const WATCH_BYTES: usize = 4 << 10;
+pub(crate) const LONG_REQUEST_BYTES: usize = 28 << 10;
+pub(crate) const WATCH_BYTES: usize = 3 << 10;
 /// A plan holds the values that it writes, and as many former ones.
 pub(crate) const PLAN_BYTES: usize = 2 * limits::REVERT_BYTES_MAX;
 pub(crate) const SCHEMA_CHECK_BYTES: usize = 4 * limits::CHECKED_BYTES_MAX;

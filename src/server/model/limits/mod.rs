@@ -214,7 +214,7 @@ pub const STALL_TIMEOUT_S: u64 = 60;
 pub const HOLD_TIMEOUT_S: u64 = 15;
 /// Maximum client connections on one member. Beyond that, idle ones are closed. A low limit on open files or on memory
 /// reduces it.
-pub const CONNECTIONS_MAX: usize = 16_000;
+pub const CONNECTIONS_MAX: usize = 64_000;
 /// Maximum open requests on all connections of a port. More are refused (`throttled`).
 pub(crate) const OPEN_REQUESTS_MAX: usize = 1 << 16;
 /// A request, a response or an event of up to this size is never refused for lack of buffers.
@@ -274,7 +274,7 @@ pub const AUTH_HASHES_PER_SOURCE_MAX: usize = 32;
 /// Maximum length of a password in bytes. Longer ones are refused.
 pub const AUTH_PASSWORD_BYTES_MAX: usize = 1_024;
 /// How many password check results, right or wrong, one member caches, and for how long. This helps clients that send a
-/// password with every request. Older ones are hashed again.
+/// password with every request. For a right password, the time counts from its last use.
 pub const AUTH_PASSWORD_CACHE_MAX: usize = 1_024;
 pub const AUTH_PASSWORD_CACHE_TTL_S: u64 = 60;
 /// Maximum compacted versions that writes have removed from the index but that are not yet reported to the block store.

@@ -5,6 +5,9 @@
 use crate::model::limits::{CONNECTIONS_MAX, OPEN_FILES_RESERVED, PEER_CONNECTIONS_MAX};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+/// A lower limit on connections gets a warning. Only large fleets need more.
+const FEW_CONNECTIONS: usize = 16_000;
+
 /// The connection limits of the client port and the peer port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::node) struct ConnectionLimits {
@@ -20,7 +23,7 @@ pub(in crate::node) fn raise_limit() {
         tracing::warn!(%error, "could not raise the open-file limit");
     }
     let ConnectionLimits { clients, .. } = connection_limits();
-    if clients < CONNECTIONS_MAX {
+    if clients < FEW_CONNECTIONS {
         let source = if files == limit.maximum { "ulimit -Hn" } else { "sysctl kern.maxfilesperproc" };
         tracing::warn!(files, connections = clients, "a low open-file limit restricts connections: raise `{source}`");
     }

@@ -29,6 +29,7 @@ use crate::raft::handle::unblock;
 use crate::raft::link::agreement::Agreement;
 use crate::raft::link::leader_contact::LeaderContact;
 use crate::raft::link::network::Network;
+use crate::raft::link::server_changes::watch_server_changes;
 use crate::raft::link::{Link, stall};
 use crate::raft::log::store::LogStore;
 use crate::raft::proposals::batcher::Batcher;
@@ -208,9 +209,11 @@ impl Consensus {
         raft.metrics().changed().await.map_err(start_error)?;
 
         let heard = LeaderContact::new(clock.clone(), LEADER_SILENCE_FACTOR * options.election_max);
+        let answering = TaskSet::new();
         let link = Arc::new(Link {
             id: options.id,
             server_metrics: raft.server_metrics(),
+            server_changes: watch_server_changes(&raft, &answering),
             raft,
             applier,
             log,
@@ -226,7 +229,6 @@ impl Consensus {
             acceptances: network.acceptances.clone(),
         });
 
-        let answering = TaskSet::new();
         let batcher = Batcher::start(link.clone(), clock, metrics.clone(), &answering);
         let (done, recovered) = watch::channel(false);
         let ending = AtomicBool::new(false);
@@ -238,6 +240,7 @@ impl Consensus {
             backup_work: BackupWork::default(),
             unwanted_index: AtomicU64::new(0),
             last_term_length: Mutex::default(),
+            leaderless_since: watch::Sender::default(),
             recovered,
             shutting_down: ending,
             health,

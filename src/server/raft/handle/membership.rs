@@ -169,17 +169,17 @@ impl Membership {
             _ => {}
         }
 
-        // Half of the time is left for the change itself, or for the refusal to reach the caller.
-        let updating = tokio::time::timeout(timeout / 2, self.update_lock.lock()).await;
+        // If the update takes longer, `try_lock` fails, and there is still time for the refusal to reach the caller.
+        let update_guard = tokio::time::timeout(timeout / 2, self.update_lock.lock()).await;
         let Ok(_one_at_a_time) = self.change_lock.try_lock() else {
             return Err(Rejection::ChangeInProgress.into());
         };
-        let is_own_update = match change {
+        let is_update_after_start = match change {
             Change::TakeIn { id, .. } => self.roster.get(id).is_some(),
             _ => matches!(change, Change::Rekey { .. }),
         };
-        if !is_own_update {
-            drop(updating);
+        if !is_update_after_start {
+            drop(update_guard);
         }
         match change {
             Change::Add { id, member } => self.add_learner(id, member).await,

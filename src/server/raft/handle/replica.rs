@@ -63,6 +63,8 @@ pub(super) struct Replica {
     pub(super) unwanted_index: AtomicU64,
     /// See `Leadership::last_term_length`.
     pub(super) last_term_length: Mutex<Option<Duration>>,
+    /// When this member lost contact with its leader. `None` if it had contact at the last heartbeat interval.
+    pub(super) leaderless_since: watch::Sender<Option<Duration>>,
     pub(super) recovered: watch::Receiver<bool>,
     /// Set at shutdown. From then on it is not a fault if Raft ends.
     pub(super) shutting_down: AtomicBool,

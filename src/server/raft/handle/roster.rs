@@ -96,11 +96,11 @@ impl Roster {
 
     /// Calls `visit` with the members now, and again whenever they change. It returns only when Raft stops.
     pub(crate) async fn follow<F: Future<Output = ()>>(&self, visit: impl Fn(BTreeMap<MemberId, Member>) -> F) {
-        let mut server = self.replica.link.raft.server_metrics();
+        let (server, mut changes) = (&self.replica.link.server_metrics, self.replica.link.server_changes.clone());
         loop {
             let seen = *server.borrow_watched().membership_config.log_id();
             visit(self.list()).await;
-            if server.wait_until(|server| *server.membership_config.log_id() != seen).await.is_err() {
+            if changes.wait_for(|()| *server.borrow_watched().membership_config.log_id() != seen).await.is_err() {
                 return;
             }
         }

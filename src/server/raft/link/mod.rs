@@ -7,6 +7,7 @@ pub(super) mod leader_contact;
 pub(super) mod network;
 pub(super) mod read_index;
 pub(super) mod send_snapshot;
+pub(super) mod server_changes;
 pub(super) mod stall;
 pub(super) mod transfer;
 
@@ -51,6 +52,8 @@ pub(crate) struct Link {
     /// Raft's server metrics, which every request reads. The receiver is shared, because creating one per request would
     /// make all threads contend on one counter.
     pub(crate) server_metrics: WatchReceiverOf<Types, RaftServerMetrics<Types>>,
+    /// Wait on a clone of this for a change in `server_metrics`.
+    pub(crate) server_changes: tokio::sync::watch::Receiver<()>,
     pub(crate) applier: Arc<Applier>,
     pub(crate) log: LogStore,
     pub(crate) transport: Arc<dyn Transport>,

@@ -129,7 +129,7 @@ impl Passwords {
             return Ok(false);
         }
         let mark = self.keyed_hash(&[user, stored.map_or("", PasswordHash::as_str), password]);
-        if let Some(right) = find_cached_result(&self.cache.lock(), &mark, self.clock.monotonic()) {
+        if let Some(right) = find_cached_result(&mut self.cache.lock(), &mark, self.clock.monotonic()) {
             return Ok(right);
         }
         let place = self
@@ -141,7 +141,7 @@ impl Passwords {
         let (found, clock) = (Arc::clone(&self.cache), Arc::clone(&self.clock));
         let compare = move || {
             // If many requests present the same password at once, only the first is hashed.
-            let known = find_cached_result(&found.lock(), &mark, clock.monotonic());
+            let known = find_cached_result(&mut found.lock(), &mark, clock.monotonic());
             let right = known.unwrap_or_else(|| {
                 let right = match stored {
                     Some(stored) => verify(&password, stored.as_str()),
@@ -170,8 +170,14 @@ impl Passwords {
     }
 }
 
-fn find_cached_result(found: &ResultCache, mark: &KeyedHash, now: Duration) -> Option<bool> {
-    found.get(mark).filter(|(_, until)| *until > now).map(|(right, _)| *right)
+/// A right password stays cached while it is in use. If it expired under a fleet, the requests that arrive during the next
+/// hash would overflow the queue.
+fn find_cached_result(found: &mut ResultCache, mark: &KeyedHash, now: Duration) -> Option<bool> {
+    let (right, until) = found.get_mut(mark).filter(|(_, until)| *until > now)?;
+    if *right {
+        *until = now + Duration::from_secs(limits::AUTH_PASSWORD_CACHE_TTL_S);
+    }
+    Some(*right)
 }
 
 fn cache_result(found: &mut ResultCache, mark: KeyedHash, right: bool, now: Duration) {
@@ -290,17 +296,28 @@ mod tests {
     }
 
     #[test]
+    fn only_a_right_password_stays_cached_while_it_is_in_use() {
+        let step = Duration::from_secs(limits::AUTH_PASSWORD_CACHE_TTL_S - 1);
+        for (right, later) in [(true, Some(true)), (false, None)] {
+            let mut found = ResultCache::new();
+            cache_result(&mut found, [7; 32], right, Duration::ZERO);
+            assert_eq!(find_cached_result(&mut found, &[7; 32], step), Some(right));
+            assert_eq!(find_cached_result(&mut found, &[7; 32], 2 * step), later);
+        }
+    }
+
+    #[test]
     fn full_cache_evicts_its_oldest_entry() {
         let (mut found, second) = (ResultCache::new(), Duration::from_secs(1));
         cache_result(&mut found, [7; 32], true, Duration::ZERO);
         for n in 0..u16::try_from(limits::AUTH_PASSWORD_CACHE_MAX).unwrap() {
-            assert_eq!(find_cached_result(&found, &[7; 32], second), Some(true));
+            assert!(found.contains_key(&[7; 32]));
             let mut mark = [0; 32];
             mark[..2].copy_from_slice(&n.to_be_bytes());
             cache_result(&mut found, mark, false, second);
         }
         assert_eq!(
-            (found.len(), find_cached_result(&found, &[7; 32], second)),
+            (found.len(), find_cached_result(&mut found, &[7; 32], second)),
             (limits::AUTH_PASSWORD_CACHE_MAX, None)
         );
     }

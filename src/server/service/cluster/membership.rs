@@ -34,6 +34,14 @@ impl Membership<'_> {
         if self.core.group_id() == GROUP_0 { state.leader } else { state.leader_member.as_ref().map(member_of_replica) }
     }
 
+    pub(crate) async fn wait_out_election(self) {
+        self.core.parts().consensus.leader().wait_out_election().await;
+    }
+
+    pub(crate) async fn wait_until_leaderless_for(self, patience: Duration) {
+        self.core.parts().consensus.leader().wait_until_leaderless_for(patience).await;
+    }
+
     /// # Errors
     /// If no member has that name or id.
     pub async fn describe(self, id_or_name: &str) -> Result<Answer<ClusterMember>, Failure> {

@@ -18,6 +18,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+/// With their loan, long requests may take this many eighths of the limit. 1 GiB then admits 5,000 instances over REST.
+const LONG_REQUEST_EIGHTHS_MAX: u64 = 5;
 const OVERDRAWN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a translator sends a transaction's reply.
@@ -83,7 +85,7 @@ impl Memory<'_> {
         let (pools, admission) = (&self.state.pools, self.service.admission().state);
         let spare_bytes = memory.map_or(0, |memory| find_spare_bytes(memory, admission.used_bytes()));
         let long_requests = pools.long_requests.budget();
-        long_requests.lend(spare_bytes, memory.map_or(0, |memory| memory.limit_bytes / 2));
+        long_requests.lend(spare_bytes, memory.map_or(0, |memory| memory.limit_bytes / 8 * LONG_REQUEST_EIGHTHS_MAX));
         admission.lend(spare_bytes, self.shares().admission_ceiling_bytes);
 
         let extra_bytes = Priority::Essential.add_reserve(long_requests.limit()).saturating_sub(long_requests.share());

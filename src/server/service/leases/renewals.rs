@@ -2,24 +2,35 @@
 //!
 //! One batch is in flight at a time, and renewals that arrive meanwhile share the next, so each batch costs the leader
 //! one leadership check. A renewal that needs more than a lookup (its lease is being expired, or it must be logged) is
-//! sent individually. Invariants: the leader's check begins after every renewal in the batch was requested; no request
-//! waits for another's lease; the queue is never longer than the number of requests. It must not know what becomes of a
+//! sent individually. Invariants: the leader's check begins after every renewal in the batch was requested; no batch
+//! waits for a lease; the queue is never longer than the number of requests. It must not know what becomes of a
 //! lease: only the leader does.
 
-use crate::model::{Caller, Failure, LeaseId, NamespaceId, Revision, limits};
+use crate::model::{Caller, Failure, LeaseId, NamespaceId, Revision, Why, limits};
 use crate::service::questions::{Question, Renewed};
 use crate::service::{Answer, Context, Parts, Service};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
 /// How long a batch may take before its renewals are sent individually.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(1);
+/// Individual renewals share their connection with votes and read barriers, and must leave room for those.
+const SINGLE_RENEWALS_MAX: usize = limits::PEER_CALLS_MAX / 2;
 
-#[derive(Debug, Default)]
-pub(in crate::service) struct Renewals(Mutex<RenewalQueue>);
+#[derive(Debug)]
+pub(in crate::service) struct Renewals {
+    queue: Mutex<RenewalQueue>,
+    single_renewals: Semaphore,
+}
+
+impl Default for Renewals {
+    fn default() -> Self {
+        Self { queue: Mutex::default(), single_renewals: Semaphore::new(SINGLE_RENEWALS_MAX) }
+    }
+}
 
 #[derive(Debug, Default)]
 struct RenewalQueue {
@@ -39,14 +50,14 @@ struct PendingRenewal {
 impl Renewals {
     /// Queues a renewal. Returns true if the caller has to start the sending task.
     fn enqueue(&self, waiting: PendingRenewal) -> bool {
-        let mut gathered = self.0.lock();
+        let mut gathered = self.queue.lock();
         gathered.waiting.push(waiting);
         !std::mem::replace(&mut gathered.is_sending, true)
     }
 
     /// Takes the next batch. An empty one means that the sending task must stop.
     fn take_batch(&self) -> Vec<PendingRenewal> {
-        let mut gathered = self.0.lock();
+        let mut gathered = self.queue.lock();
         let count = gathered.waiting.len().min(limits::RENEWALS_PER_REQUEST_MAX);
         gathered.is_sending = count > 0;
         gathered.waiting.drain(..count).collect()
@@ -69,9 +80,11 @@ impl Renewals {
         let (ttl_ms, revision) = match tokio::time::timeout(context.timeout, answered).await {
             Ok(Ok(Some(renewed))) => renewed,
             _ => {
-                let timeout = until.saturating_sub(clock.monotonic());
+                let time_left = || until.saturating_sub(clock.monotonic());
+                let permit = tokio::time::timeout(time_left(), self.single_renewals.acquire()).await;
+                let _permit = permit.map_err(|_| Failure::not_proposed(Why::Timeout))?;
                 let question = Question::KeepAlive { caller: context.caller.clone(), id };
-                question.ask_leader(&service.core, timeout).await?
+                question.ask_leader(&service.core, time_left()).await?
             }
         };
         Ok(Answer::new(service.core.header_at(revision), ttl_ms))

@@ -348,6 +348,11 @@ impl WatchStream {
         self.watcher.progress()
     }
 
+    /// For a bookmark at `revision`, returns how long after the stream's start that revision was still current.
+    pub(crate) fn find_confirmed_time(&self, revision: Revision) -> Option<Duration> {
+        self.progress_ticks.as_ref()?.find_confirmed_time(revision)
+    }
+
     /// Whether more entries of the initial state follow those that were returned.
     pub(crate) fn has_more_to_list(&self) -> bool {
         self.listing.as_ref().is_some_and(|listing| !listing.ranges.is_empty())

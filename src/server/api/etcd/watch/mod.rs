@@ -6,6 +6,9 @@
 //! Invariants: `created` comes before a watch's events, and `canceled` after them. Nothing is omitted, and nothing is
 //! split unless the client asks for fragments. A progress notification never overtakes the events of a watch that it
 //! covers.
+//!
+//! A member may have tens of thousands of idle streams. So whatever runs only now and then is a boxed future, which takes
+//! no room in the stream's own. Watches are boxed too, because a channel allocates 32 slots at a time.
 
 mod codec;
 mod handover;
@@ -19,11 +22,12 @@ use super::errors::{
     NO_LEADER, STOPPED, asks_for_leader, etcd_error_to_status, failure_to_status, to_resumable_status,
     translate_size_error,
 };
-use super::handled_requests::HandledRequests;
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::watch_create_request::FilterType;
 use super::pb::etcdserverpb::watch_request::RequestUnion;
 use super::pb::mvccpb;
+use super::streams::codec::StreamCodec;
+use super::streams::handled_requests::HandledRequests;
 use super::{GrpcHandler, Identity};
 use crate::api::access::credentials::client_ip;
 use crate::api::long_request::register_watch_client;
@@ -50,13 +54,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use tonic::codec::CompressionEncoding;
-use tonic::server::Grpc;
 use tonic::{Code, Request, Response, Status, Streaming};
-use tonic_prost::ProstCodec;
 
-/// How often to check for a leader, for a client that requires one.
-const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a slow client gets to read its pending responses after a move.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a new watch looks for memory. It must give up, because the cancellations behind it are not read meanwhile.
@@ -80,11 +79,7 @@ pub(super) async fn serve_watch(
         let opened = handler.open_watch_stream(request, out.clone(), Arc::clone(&client));
         std::future::ready(opened.map(|()| Response::new(stream::empty::<Result<pb::WatchResponse, Status>>())))
     });
-    let mut response = Grpc::new(ProstCodec::default())
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(message_bytes_max)
-        .streaming(open, request)
-        .await;
+    let mut response = StreamCodec::build_server(message_bytes_max).streaming(open, request).await;
     // A call that is refused has its status in the headers.
     if !response.headers().contains_key(Status::GRPC_STATUS) {
         *response.body_mut() = tonic::body::Body::new(StreamBody::new(encode_batches(batches)));
@@ -134,19 +129,24 @@ impl GrpcHandler {
 fn serve_watch_stream(
     session: Session,
     request: Request<Streaming<pb::WatchRequest>>,
-    followed: mpsc::Receiver<RunningWatch>,
+    followed: mpsc::Receiver<Box<RunningWatch>>,
 ) -> BoxFuture<'static, ()> {
     let shared = Arc::clone(&session.shared);
     let progress = Continuation::from_request(request.metadata().as_ref(), shared.handler.service()).progress;
-    let requests = request.into_inner();
+    let mut requests = request.into_inner();
     Box::pin(async move {
         let service = shared.handler.service();
         let can_continue = || service.has_moved() && service.can_hand_over();
         let serve = async {
             let mut following = std::pin::pin!(drive_watches(followed, Arc::clone(&shared)));
-            let end = tokio::select! {
-                end = session.run(requests, progress) => end,
-                () = &mut following => StreamEnd::Closed,
+            let end = {
+                // In a set of its own, the session is polled only when it is woken, and not for each event.
+                let session = std::pin::pin!(session.run(&mut requests, progress));
+                let mut session = FuturesUnordered::from_iter([session]);
+                tokio::select! {
+                    Some(end) = session.next() => end,
+                    () = &mut following => StreamEnd::Closed,
+                }
             };
             if matches!(end, StreamEnd::Stopping) {
                 following.await;
@@ -170,13 +170,13 @@ fn serve_watch_stream(
 
 /// Drives a stream's watches. Each runs on its own, but changes for those that have caught up with the store are read
 /// together. Returns once the session and all watches have ended.
-async fn drive_watches(mut new: mpsc::Receiver<RunningWatch>, side: Arc<SharedStreamState>) {
+async fn drive_watches(mut new: mpsc::Receiver<Box<RunningWatch>>, side: Arc<SharedStreamState>) {
     let mut watches = FuturesUnordered::new();
     loop {
         tokio::select! {
             biased;
             followed = new.recv() => match followed {
-                Some(followed) => watches.push(followed.run()),
+                Some(followed) => watches.push(Box::pin(followed.run())),
                 None => return watches.collect().await,
             },
             Some(()) = watches.next() => {}
@@ -255,7 +255,7 @@ struct Session {
     address: Option<IpAddr>,
     /// The stream's audit trail. Each watch is recorded as a part of it.
     trail: Option<Arc<Trail>>,
-    new_watches: mpsc::Sender<RunningWatch>,
+    new_watches: mpsc::Sender<Box<RunningWatch>>,
 }
 
 /// Why a session stops reading requests.
@@ -275,7 +275,7 @@ enum Opening {
 }
 
 impl Session {
-    async fn run(self, mut requests: Streaming<pb::WatchRequest>, progress: Option<Progress>) -> StreamEnd {
+    async fn run(self, requests: &mut Streaming<pb::WatchRequest>, progress: Option<Progress>) -> StreamEnd {
         if let Some(Progress::Watches(progress)) = progress
             && let Err(end) = Box::pin(self.take_over(progress)).await
         {
@@ -296,7 +296,7 @@ impl Session {
                 // The client has stopped sending but is still receiving.
                 Ok(None) => listening = false,
                 Ok(Some(_)) if !self.shared.moved_watches.lock().is_empty() => return StreamEnd::Stopping,
-                Ok(Some(request)) => match self.handle_request(request).await {
+                Ok(Some(request)) => match Box::pin(self.handle_request(request)).await {
                     Ok(()) => self.shared.handled.iter().for_each(HandledRequests::mark_next_handled),
                     Err(end) => return end,
                 },
@@ -314,15 +314,8 @@ impl Session {
         if !needed {
             return std::future::pending().await;
         }
-        let most = self.shared.handler.state.options.etcd.leader_patience;
-        let mut missing = Duration::ZERO;
-        loop {
-            tokio::time::sleep(LEADER_POLL_INTERVAL).await;
-            missing = if self.shared.handler.has_leader() { Duration::ZERO } else { missing + LEADER_POLL_INTERVAL };
-            if missing >= most {
-                return;
-            }
-        }
+        let handler = &self.shared.handler;
+        handler.service().membership().wait_until_leaderless_for(handler.state.options.etcd.leader_patience).await;
     }
 
     async fn handle_request(&self, request: pb::WatchRequest) -> Result<(), StreamEnd> {
@@ -475,7 +468,7 @@ impl Session {
                     request: self.shared.handled.as_ref().map(|_| Box::new(create.clone())),
                     _ended: ended.drop_guard(),
                 };
-                self.new_watches.send(followed).await.map_err(|_| StreamEnd::Closed)
+                self.new_watches.send(Box::new(followed)).await.map_err(|_| StreamEnd::Closed)
             }
             Err(Failure::Rejected(Rejection::Compacted { compacted, .. })) => {
                 self.confirm_watch(id, opening, at).await?;

@@ -36,7 +36,7 @@ pub(super) struct RunningWatch {
 }
 
 impl RunningWatch {
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(mut self: Box<Self>) {
         loop {
             let step = tokio::select! {
                 biased;
@@ -51,18 +51,18 @@ impl RunningWatch {
                         canceled: true,
                         ..pb::WatchResponse::default()
                     };
-                    self.shared.out.send(canceled).await;
+                    Box::pin(self.shared.out.send(canceled)).await;
                     return;
                 }
                 step = self.stream.next() => step,
             };
             let going_on = match step {
-                Some(WatchStep::Changes(changes)) => self.send_changes(changes).await,
-                Some(WatchStep::Progress(revision)) => self.handle_progress(revision).await,
+                Some(WatchStep::Changes(changes)) => Box::pin(self.send_changes(changes)).await,
+                Some(WatchStep::Progress(revision)) => Box::pin(self.handle_progress(revision)).await,
                 Some(WatchStep::Failed(failure)) => {
-                    if self.send_failure(failure).await {
+                    if Box::pin(self.send_failure(failure)).await {
                         self.shared.watches.remove(self.id);
-                        self.shared.send_progress_if_ready().await;
+                        Box::pin(self.shared.send_progress_if_ready()).await;
                     }
                     false
                 }

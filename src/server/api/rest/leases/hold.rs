@@ -92,7 +92,8 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
         ended: false,
         resume_point: resume_point.clone(),
     };
-    let lines = unfold(held, |mut held| async move {
+    // An idle stream should be small, so its state and its calls to the leader are boxed.
+    let lines = unfold(Box::new(held), |mut held| async move {
         let line = held.next_line().await?;
         Some((Ok::<_, io::Error>(line), held))
     });
@@ -163,7 +164,7 @@ impl LeaseHoldStream {
                 continue;
             }
             let now = self.clock.monotonic();
-            match self.guard.service.lease().keep_alive(&self.context, id).await {
+            match Box::pin(self.guard.service.lease().keep_alive(&self.context, id)).await {
                 Ok(answer) => {
                     self.renew_at = now + self.renew_interval;
                     return format_renewed_line(id, answer.body);
@@ -183,7 +184,7 @@ impl LeaseHoldStream {
         let (leases, id) = (self.guard.service.lease(), self.guard.id);
         leases.ttl_ms(id).is_none()
             && matches!(
-                leases.describe(&self.context, ReadOptions::default(), id, None).await,
+                Box::pin(leases.describe(&self.context, ReadOptions::default(), id, None)).await,
                 Err(Failure::Rejected(_))
             )
     }

@@ -59,11 +59,19 @@ impl EventWriter {
         }
     }
 
-    /// Writes a marker line. A client can resume at `bookmark` and `synced`, but not at `reset`, whose listing is still
-    /// to come.
+    /// Writes a marker line. A client can resume at `synced`, but not at `reset`, whose listing is still to come.
     pub(super) fn write_marker(&mut self, kind: &str, revision: Revision) {
         let id = (kind != "reset").then_some(revision);
         self.write_line(kind, id, |json| json.write_i64("revision", revision));
+    }
+
+    pub(super) fn write_bookmark(&mut self, revision: Revision, confirmed: Option<std::time::Duration>) {
+        self.write_line("bookmark", Some(revision), |json| {
+            json.write_i64("revision", revision);
+            if let Some(ms) = confirmed.and_then(|time| time.as_millis().try_into().ok()) {
+                json.write_u64("confirmed_ms", ms);
+            }
+        });
     }
 
     /// `has_more` says whether other entries of the initial state follow these.

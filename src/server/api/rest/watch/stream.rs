@@ -192,7 +192,7 @@ impl OpenWatch {
             WatchStep::Listed(entries) => lines.write_initial_entries(&entries, shape, self.stream.has_more_to_list()),
             WatchStep::Changes(changes) => changes.iter().for_each(|change| lines.write_change(change, shape)),
             WatchStep::Synced(revision) => lines.write_marker("synced", revision),
-            WatchStep::Progress(revision) => lines.write_marker("bookmark", revision),
+            WatchStep::Progress(revision) => lines.write_bookmark(revision, self.stream.find_confirmed_time(revision)),
             WatchStep::Reset(revision) => lines.write_marker("reset", revision),
             WatchStep::Failed(failure) => {
                 if let Failure::Fault(fault) = &failure {

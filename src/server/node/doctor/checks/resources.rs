@@ -23,7 +23,7 @@ const SLOW_FSYNC_SHARE: f64 = 0.01;
 /// Watch lag, in revisions, that triggers a finding. Even a fast reader may have fewer in flight.
 const WATCH_LAG: f64 = 1_000.0;
 const OPEN_FILES_SHARE: f64 = 0.8;
-/// The open-file limit that a member needs to accept its maximum number of connections.
+/// An open-file limit that is enough for all but large fleets.
 const OPEN_FILES_NEEDED: f64 = 16_384.0;
 
 /// Reports a quota or a disk that is full or nearly full.

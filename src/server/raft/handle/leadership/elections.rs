@@ -53,7 +53,7 @@ impl Elections {
     /// Starts again whenever this member's vote changes. openraft calls a vote committed once its candidate has won.
     pub(in crate::raft::handle) async fn run(self: Arc<Self>) {
         let (link, election_max) = (&self.replica.link, self.replica.options.election_max);
-        let mut server = link.raft.server_metrics();
+        let (server, mut changes) = (&link.server_metrics, link.server_changes.clone());
         let election_waits = Backoff::new(election_max, election_max * ELECTION_WAIT_FACTOR_MAX);
         let mut last_led_term = link.term();
         loop {
@@ -71,8 +71,9 @@ impl Elections {
                     self.follow(vote).await
                 }
             };
+            let next_vote = async { changes.wait_for(|()| server.borrow_watched().vote != vote).await.is_err() };
             tokio::select! {
-                changed = server.wait_until(|server| server.vote != vote) => if changed.is_err() { return },
+                has_ended = next_vote => if has_ended { return },
                 never = act => match never {},
             }
             link.raft.runtime_config().elect(false);

@@ -25,7 +25,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const CANDIDATES_MAX: usize = 2;
 /// How long to wait for a new leader after a transfer, in multiples of the longest election timeout.
 const NEW_LEADER_WAIT_FACTOR: u32 = 3;
-/// How often `wait_until_leaderless` looks for a leader within the longest election timeout.
+/// How often a wait looks for a leader within the longest election timeout.
 const LEADERLESS_POLLS: u32 = 8;
 
 /// A leader's name, as of one membership entry.
@@ -105,6 +105,27 @@ impl Leadership {
             if now.saturating_sub(known) >= patience {
                 return;
             }
+            tokio::time::sleep(patience / LEADERLESS_POLLS).await;
+        }
+    }
+
+    /// Like `wait_until_leaderless`, but costs nothing while there is a leader. It may never return once shutdown has
+    /// begun, because `monitor_raft_state` ends then.
+    pub(crate) async fn wait_until_leaderless_for(&self, patience: Duration) {
+        let mut since = self.replica.leaderless_since.subscribe();
+        loop {
+            since.wait_for(Option::is_some).await.ok();
+            if Box::pin(tokio::time::timeout(patience, since.changed())).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Waits for a leader, but only until this member has been without one for an election timeout.
+    pub(crate) async fn wait_out_election(&self) {
+        let (clock, patience) = (self.replica.clock(), self.replica.options.election_max);
+        let until = self.replica.leaderless_since.borrow().unwrap_or_else(|| clock.monotonic()) + patience;
+        while self.replica.state().leader.is_none() && clock.monotonic() < until {
             tokio::time::sleep(patience / LEADERLESS_POLLS).await;
         }
     }
@@ -199,7 +220,7 @@ struct ServedTerm {
 /// before shutdown.
 pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sender<Option<u64>>, fatal: Fatal) {
     let (link, metrics) = (&replica.link, &replica.metrics);
-    let mut server = link.raft.server_metrics();
+    let (server, mut changes) = (&link.server_metrics, link.server_changes.clone());
     let (mut known, mut leads_since) = (None, None);
     let mut served: Option<ServedTerm> = None;
     let mut looks = start_aligned_interval(replica.options.heartbeat);
@@ -229,10 +250,15 @@ pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sende
         let is_unable = leads && (!heard || replica.ensure_writable().is_err());
         link.outages.lock().record_check(now, is_unable, link.leader_contact.timeout);
 
-        if leader.is_some() && heard {
+        let has_leader = leader.is_some() && heard;
+        let had_leader = replica.leaderless_since.borrow().is_none();
+        if has_leader != had_leader {
+            replica.leaderless_since.send_replace(if has_leader { None } else { Some(now) });
+        }
+        if has_leader {
             served.get_or_insert(ServedTerm { term, since: now, until: now }).until = now;
         }
-        metrics.has_leader.set(i64::from(leader.is_some() && heard));
+        metrics.has_leader.set(i64::from(has_leader));
         metrics.is_leader.set(i64::from(leads && heard));
         if leader.is_some() && leader != known {
             metrics.leader_changes.inc();
@@ -241,7 +267,7 @@ pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sende
 
         // Silence changes nothing in Raft's server metrics, so only the timer reveals a lost quorum.
         tokio::select! {
-            changed = server.changed() => if changed.is_err() { break },
+            changed = changes.changed() => if changed.is_err() { break },
             _ = looks.tick() => {}
         }
     }

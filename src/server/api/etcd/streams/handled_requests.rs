@@ -3,8 +3,8 @@
 //! The decoder reads ahead, so the end of each message is noted as it passes. This module must not know what the
 //! messages contain.
 
-use super::chunked_response::FRAME_HEADER_BYTES;
-use super::incoming::MessageScanner;
+use crate::api::etcd::chunked_response::FRAME_HEADER_BYTES;
+use crate::api::etcd::incoming::MessageScanner;
 use crate::api::relay::Continuation;
 use crate::service::Service;
 use axum::body::Body;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 /// A request extension. Offsets count from the start of the client's stream.
 #[derive(Debug, Clone)]
-pub(super) struct HandledRequests(Arc<Mutex<Offsets>>);
+pub(in crate::api::etcd) struct HandledRequests(Arc<Mutex<Offsets>>);
 
 #[derive(Debug, Default)]
 struct Offsets {
@@ -28,7 +28,7 @@ struct Offsets {
 
 impl HandledRequests {
     /// Adds the extension, unless the request is for `default`, which never moves.
-    pub(super) fn track(mut request: Request, service: &Service) -> Request {
+    pub(in crate::api::etcd) fn track(mut request: Request, service: &Service) -> Request {
         if service.namespace().is_none() {
             return request;
         }
@@ -43,12 +43,12 @@ impl HandledRequests {
         })
     }
 
-    pub(super) fn mark_next_handled(&self) {
+    pub(in crate::api::etcd) fn mark_next_handled(&self) {
         let mut offsets = self.0.lock();
         offsets.handled = offsets.pending_ends.pop_front().unwrap_or(offsets.handled);
     }
 
-    pub(super) fn bytes(&self) -> u64 {
+    pub(in crate::api::etcd) fn bytes(&self) -> u64 {
         self.0.lock().handled
     }
 }
