@@ -12,6 +12,7 @@ from string import Template
 from typing import Any
 
 from cluster import MEMBERS, PATIENCE, RETRY_DELAY, Cluster, Json, ScenarioError, poll
+from moving import MovingCluster
 from proxies import CONNECTION_FAULTS, REQUEST_FAULTS, Fault
 
 EXAMPLE_LINES_MAX = 25
@@ -204,6 +205,18 @@ class Steps:
         async for _ in poll():
             alike = (one for one in exchanges if one.request.startswith(request) and one.member in members)
             if any(status in (0, one.status) for one in alike):
+                return
+        raise ScenarioError(f"its last requests were {exchanges[-5:]}")
+
+    async def step_idle(self, client: str, seconds: int) -> None:
+        # After a move, a client needs its probes for a while.
+        if isinstance(self.cluster, MovingCluster):
+            return
+        exchanges = self.cluster.networks[client].exchanges
+        async for _ in poll():
+            count = len(exchanges)
+            await asyncio.sleep(seconds)
+            if len(exchanges) == count:
                 return
         raise ScenarioError(f"its last requests were {exchanges[-5:]}")
 

@@ -746,7 +746,7 @@ class Live(Generic[T]):
 
     @property
     def status(self) -> Status:
-        """Whether the value is current. The cluster is asked every 2 seconds, and gets at most 10 to answer."""
+        """Whether the value is current. After 2 seconds without a confirmation, the cluster gets 10 to give one."""
         return self._subscription.status()
 
     async def status_changed(self, timeout: float | None = None) -> bool:

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Status {
-    /// Whether the cluster answered the last check. There is one every two seconds.
+    /// Whether the cluster answered the last check. There is one at least every two seconds.
     pub connected: bool,
     /// The time since the cluster last confirmed the value, which is normally a few seconds at most. It also grows while
     /// the stored configuration does not fit your type. It is `None` for a value that comes from its file.

@@ -1,8 +1,9 @@
 // Follows keys through whichever member is in touch with the cluster, and delivers whole revisions.
 //
 // Invariants: each revision is delivered once and whole, however often the connection breaks. A gap is an error or a new
-// snapshot. A member serves watches even while it is cut off, so this also asks the cluster for its revision every few
-// seconds, and leaves a member that does not get there. Another store at the same address counts as a gap.
+// snapshot. A member serves watches even while it is cut off. So unless a bookmark has just confirmed the stream, this
+// asks the cluster for its revision every few seconds, and leaves a member that does not get there. Another store at the
+// same address counts as a gap.
 
 import { type Cluster, ONE_ROUND, parseAnswer, type Patience, patienceFor, type Stream } from './internal/cluster.js';
 import { formatInteger, fromJsonField, toText } from './internal/encoding.js';
@@ -23,6 +24,15 @@ import type { JsonEntry } from './keys.js';
 import type { Duration, WatchOptions } from './options.js';
 
 const PROBE_INTERVAL_MS = 2000;
+const BOOKMARK_INTERVAL_MS = 1000;
+/** A bookmark stands in for a probe up to this age. Those of a busy member are late, and probes would add to its load. */
+const BOOKMARK_AGE_MAX_MS = 4000;
+/**
+ * If a stream was slow to open, all its bookmarks seem older than they are. So it is opened again after this many late
+ * ones in a row, and whenever their number has doubled. A watch without `initial` keeps its stream, because
+ * a compaction during the reconnect would end it.
+ */
+const LATE_BOOKMARKS_BEFORE_RECONNECT = 32;
 const OPEN_TIMEOUT_MS = 10_000;
 const SILENCE_MAX_MS = 10_000;
 const PAUSE_FIRST_MS = 100;
@@ -50,7 +60,13 @@ export interface Revision {
   readonly changes: readonly Change[];
 }
 
-type Line = Partial<JsonEntry> & { type: string; revision: number; initial?: boolean; partial?: boolean };
+type Line = Partial<JsonEntry> & {
+  type: string;
+  revision: number;
+  initial?: boolean;
+  partial?: boolean;
+  confirmed_ms?: number;
+};
 
 /**
  * The content types of changes, which only `config` needs.
@@ -91,6 +107,11 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
   #opened: Promise<void> | undefined;
   #connection: Task | undefined;
   #stream: Stream | undefined;
+  /** The stream did not start before this moment. The times in its bookmarks count from here. */
+  #requestedAt = 0;
+  #lateBookmarks = 0;
+  #bookmarkReadAt = 0;
+  #probeAt = 0;
   /** The part of a revision or snapshot that has arrived. */
   #changes: Change[] = [];
   #pause = PAUSE_FIRST_MS;
@@ -231,6 +252,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
   async #connect(connection: Task): Promise<Stream> {
     const position = { min_revision: this.#minRevision || undefined, after: this.#after };
     const query = { bookmarks: '1s', initial: this.#initial, [this.#parameter]: this.#target, ...position };
+    this.#requestedAt = now();
     const opening = this.#cluster.openStream({ method: 'GET', path: '/v1/watch', query }, connection.signal);
     const stream = await this.#limit(connection, OPEN_TIMEOUT_MS, opening);
     const store = stream.head.header('tenure-store');
@@ -298,12 +320,30 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
       if (line.initial || line.partial) return undefined;
     } else if (line.type !== 'synced') {
       if (line.type === 'bookmark' && line.revision > (this.#after ?? 0)) this.#advance(line);
+      if (line.type === 'bookmark' && line.confirmed_ms !== undefined) this.#recordConfirmation(line.confirmed_ms);
       // There is no revision to resume from until the new snapshot is complete.
       if (line.type === 'reset') [this.#after, this.#initial, this.#changes] = [undefined, true, []];
       return undefined;
     }
     this.#advance(line);
     return { number: line.revision, isSnapshot: line.type === 'synced', changes: this.#changes.splice(0) };
+  }
+
+  #recordConfirmation(sinceStart: number): void {
+    // If the member's clock runs faster than ours, its lead must not add up.
+    this.#requestedAt = Math.min(this.#requestedAt, now() - sinceStart);
+    const confirmedAt = this.#requestedAt + sinceStart;
+    const gap = now() - this.#bookmarkReadAt;
+    this.#bookmarkReadAt = now();
+    if (now() - confirmedAt <= BOOKMARK_AGE_MAX_MS) {
+      this.#probeAt = now() + PROBE_INTERVAL_MS;
+      this.#onCurrent(confirmedAt);
+    }
+    // Bookmarks that come in a burst have only waited for a slow reader.
+    const isLate = now() - confirmedAt > BOOKMARK_INTERVAL_MS && gap > BOOKMARK_INTERVAL_MS / 2;
+    const late = (this.#lateBookmarks = isLate ? this.#lateBookmarks + 1 : 0);
+    const isDue = late >= LATE_BOOKMARKS_BEFORE_RECONNECT && Number.isInteger(Math.log2(late));
+    if (isDue && this.#initial) this.#stream = undefined;
   }
 
   #advance({ type, revision }: Line): void {
@@ -316,6 +356,10 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     let stuckAt: number | Task | undefined;
     for (;;) {
       await sleep(PROBE_INTERVAL_MS, this.#lifetime);
+      while (now() < this.#probeAt) {
+        stuckAt = undefined;
+        await sleep(this.#probeAt - now(), this.#lifetime);
+      }
       const revision = await this.#fetchRevision(ONE_ROUND).catch(ignore);
       if (revision === undefined) continue;
       // A slow reader must not look like a lagging member.
@@ -346,7 +390,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     return revision;
   }
 
-  /** A bookmark alone confirms nothing, because a member before 0.6.0 also sends them while it is cut off. */
+  /** A bookmark without a time confirms nothing, because a member before 0.6.0 sends them while it is cut off. */
   #confirmProbe(): void {
     // Without a stream, the probe may come from another store.
     if (!this.#stream || this.#isStoreReplaced) return;

@@ -27,7 +27,7 @@ class Freshness(Signal):
         if self.is_connected is False:
             log.warning("following %r again", self._name)
         if not self.is_rejecting:
-            self.confirmed_at = at
+            self.confirmed_at = max(self.confirmed_at, at)
         self.set_connected(True)
 
     def record_outage(self, reason: object) -> None:

@@ -1,7 +1,7 @@
 """Follows keys through whichever member is in touch with the cluster, and delivers whole revisions.
 
-A member serves watches from its own state, even while it is cut off. So this also asks the cluster for its revision
-every few seconds, and leaves a member that does not get there.
+A member serves watches from its own state, even while it is cut off. So unless a bookmark has just confirmed the
+stream, this asks the cluster for its revision every few seconds, and leaves a member that does not get there.
 
 Invariants: a watch starts no earlier than the cluster's revision when it was opened. Each revision and each snapshot is
 delivered once and whole, however often the connection breaks. Compaction gives an error or a snapshot, never a gap.
@@ -27,6 +27,13 @@ from .timing import Signal, now, race, time_limit
 # A member sends a bookmark twice in this time.
 PROBE_INTERVAL = 2.0
 PROBE_TIMEOUT = 10.0
+BOOKMARK_INTERVAL = 1.0
+# A bookmark stands in for a probe up to this age. Those of a busy member are late, and probes would add to its load.
+BOOKMARK_AGE_MAX = 4.0
+# If a stream was slow to open, all its bookmarks seem older than they are. So it is opened again after this many late
+# ones in a row, and whenever their number has doubled. A watch without `initial` keeps its stream, because
+# a compaction during the reconnect would end it.
+LATE_BOOKMARKS_BEFORE_RECONNECT = 32
 SILENCE_MAX = 10.0
 OPEN_TIMEOUT_FIRST, OPEN_TIMEOUT_MAX = 2.0, 10.0
 PAUSE_FIRST, PAUSE_MAX = 0.1, 2.0
@@ -34,6 +41,10 @@ PAUSE_FIRST, PAUSE_MAX = 0.1, 2.0
 BACKLOG_MAX = 32
 
 Deliver = Callable[[Revision], Awaitable[None]]
+
+
+def is_power_of_two(number: int) -> bool:
+    return number & (number - 1) == 0
 
 
 class StoreReplaced(Exception):
@@ -63,6 +74,9 @@ class Follower:
         # A revision that this store is known to have had. The program's `after` may lie in the future.
         self._reached = 0
         self._stream: Stream | None = None
+        # The stream did not start before this moment. The times in its bookmarks count from here.
+        self._requested_at = 0.0
+        self._probe_at, self._bookmark_read_at, self._late_bookmarks = 0.0, 0.0, 0
         self._is_delivering = False
         self._pause, self._open_timeout = PAUSE_FIRST, OPEN_TIMEOUT_FIRST
 
@@ -106,6 +120,7 @@ class Follower:
     async def _connect(self) -> None:
         timeout, self._open_timeout = self._open_timeout, min(self._open_timeout * 1.5, OPEN_TIMEOUT_MAX)
         request = self._request.with_query(initial=self._initial, after=self._after)
+        self._requested_at = now()
         self._stream = await self._transport.open_stream(request, timeout)
         self._open_timeout = OPEN_TIMEOUT_FIRST
         self._store = self._store or self._stream.store
@@ -168,9 +183,28 @@ class Follower:
                 await deliver(whole)
                 self._is_delivering = False
             self._confirm_if_reached()
+            if kind == "bookmark" and "confirmed_ms" in line:
+                self._record_confirmation(line["confirmed_ms"] / 1000)
+                late = self._late_bookmarks
+                if self._initial and late >= LATE_BOOKMARKS_BEFORE_RECONNECT and is_power_of_two(late):
+                    return self._disconnect()
+
+    def _record_confirmation(self, since_start: float) -> None:
+        # If the member's clock runs faster than ours, its lead must not add up.
+        self._requested_at = min(self._requested_at, now() - since_start)
+        confirmed_at = self._requested_at + since_start
+        gap, self._bookmark_read_at = now() - self._bookmark_read_at, now()
+        # Bookmarks that come in a burst have only waited for a slow reader.
+        is_late = now() - confirmed_at > BOOKMARK_INTERVAL and gap > BOOKMARK_INTERVAL / 2
+        self._late_bookmarks = self._late_bookmarks + 1 if is_late else 0
+        if now() - confirmed_at > BOOKMARK_AGE_MAX:
+            return
+        self._probe_at = now() + PROBE_INTERVAL
+        if self._freshness:
+            self._freshness.confirm(confirmed_at)
 
     def _confirm_if_reached(self) -> None:
-        """A bookmark alone confirms nothing, because a member before 0.6.0 also sends them while it is cut off.
+        """A bookmark without a time confirms nothing, because a member before 0.6.0 sends them while it is cut off.
 
         Nor does a probe without a stream, because it may come from another store.
         """
@@ -184,6 +218,9 @@ class Follower:
         lagged_at = None
         while True:
             await asyncio.sleep(PROBE_INTERVAL)
+            while now() < self._probe_at:
+                lagged_at = None
+                await asyncio.sleep(self._probe_at - now())
             reached = self._reached
             try:
                 async with time_limit(PROBE_TIMEOUT):

@@ -1,8 +1,8 @@
 //! Follows keys or an election through whichever member is in touch with the cluster, and delivers whole revisions.
 //!
-//! A member serves watches from its own state, even while it is cut off. So this also asks the cluster for its revision
-//! every few seconds, and leaves a member that falls silent or does not get there. A revision that goes back
-//! reveals another store.
+//! A member serves watches from its own state, even while it is cut off. So unless a bookmark has just confirmed the
+//! stream, this asks the cluster for its revision every few seconds, and leaves a member that falls silent or does not get
+//! there. A revision that goes back reveals another store.
 //!
 //! Invariants: a watch starts no earlier than the cluster's revision when it was opened, or else reports that it is not
 //! current. A `Step` has a whole listing, or nothing of it.
@@ -12,13 +12,20 @@ use super::freshness::Freshness;
 use super::http::{Client, Error, Method, Patience, ReconnectingWatch, Request, WatchEvent, WatchUpdate};
 use super::time::Instant;
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The time between checks of the cluster's revision. A member sends a bookmark twice in that time.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+const BOOKMARK_INTERVAL: Duration = Duration::from_secs(1);
+/// A bookmark stands in for a probe up to this age. Those of a busy member are late, and probes would add to its load.
+const BOOKMARK_AGE_MAX: Duration = Duration::from_secs(4);
+/// If a stream was slow to open, all its bookmarks seem older than they are. So it is opened again after this many late
+/// ones in a row, and whenever their number has doubled. A watch without `initial` keeps its stream, because
+/// a compaction during the reconnect would end it.
+const LATE_BOOKMARKS_BEFORE_RECONNECT: u32 = 32;
 /// An outage is reported after this long, however long the client's timeout is.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
 /// A member is left if it sends nothing during this many probes. A listing gets more, because it must start over.
@@ -88,6 +95,10 @@ pub struct Follower {
     listing_connection: u64,
     probe_request: Request,
     probe: BoxFuture<'static, Result<Probe, Error>>,
+    /// When `probe` starts. `None` once it has.
+    probe_at: Option<tokio::time::Instant>,
+    late_bookmarks: u32,
+    bookmark_read_at: Instant,
     has_probe_failed: bool,
     /// The oldest probe whose revision the watch has not reached.
     unreached: Option<Probe>,
@@ -113,6 +124,9 @@ impl Follower {
             can_connect: false,
             listing: Vec::new(),
             listing_connection: 0,
+            probe_at: None,
+            late_bookmarks: 0,
+            bookmark_read_at: Instant::now(),
             has_probe_failed: false,
             unreached: None,
             future_after: after,
@@ -227,6 +241,7 @@ impl Follower {
                 self.freshness.record_reset();
                 self.schedule_probe(Duration::ZERO);
             }
+            Update::Watched(WatchUpdate::Bookmark(revision)) => self.record_bookmark(*revision),
             Update::Watched(_) => {}
         }
         self.returned_at = Some(Instant::now());
@@ -240,6 +255,11 @@ impl Follower {
                 self.freshness.confirm(probe.sent);
                 return Ok(Update::Probed(Ok(())));
             }
+            let probe = async {
+                OptionFuture::from(self.probe_at.map(tokio::time::sleep_until)).await;
+                self.probe_at = None;
+                (&mut self.probe).await
+            };
             let probed = tokio::select! {
                 // What has arrived comes first. Otherwise a slow reader would look like a lagging member.
                 biased;
@@ -250,7 +270,7 @@ impl Follower {
                     }
                     update => update.map(Update::Watched),
                 },
-                probed = &mut self.probe => probed,
+                probed = probe => probed,
             };
             let problem = match probed {
                 Ok(probe) => self.record_probe(probe).map(|()| self.leave_if_stalled(probe.revision)),
@@ -269,12 +289,39 @@ impl Follower {
         is_live && self.watch.resume_revision() >= Some(revision)
     }
 
-    fn schedule_probe(&mut self, delay: Duration) {
+    fn record_bookmark(&mut self, revision: i64) {
+        let Some(confirmed_at) = self.watch.confirmed_at() else { return };
+        let gap = std::mem::replace(&mut self.bookmark_read_at, Instant::now()).elapsed();
+        // Bookmarks that come in a burst have only waited for a slow reader.
+        let is_late = confirmed_at.elapsed() > BOOKMARK_INTERVAL && gap > BOOKMARK_INTERVAL / 2;
+        self.late_bookmarks = if is_late { self.late_bookmarks.saturating_add(1) } else { 0 };
+        let is_due = self.late_bookmarks >= LATE_BOOKMARKS_BEFORE_RECONNECT && self.late_bookmarks.is_power_of_two();
+        if is_due && self.watch.can_start_over() {
+            self.watch.reconnect();
+            self.progress = Progress::default();
+        }
+        if confirmed_at.elapsed() > BOOKMARK_AGE_MAX {
+            return;
+        }
+        (self.future_after, self.progress) = (None, Progress::default());
+        // The next call finds this reached, and reports it like a probe that has succeeded.
+        self.unreached = Some(Probe { revision, sent: confirmed_at });
+        // A probe that has been sent goes on, because cancelling it would close its connection.
+        if self.probe_at.is_some() {
+            self.delay_probe(PROBE_INTERVAL);
+        }
+    }
+
+    fn delay_probe(&mut self, delay: Duration) {
         self.highest_revision = self.highest_revision.max(self.position().map(|position| position.revision));
         self.unpolled_time = Duration::ZERO;
+        self.probe_at = Some(tokio::time::Instant::now() + delay);
+    }
+
+    fn schedule_probe(&mut self, delay: Duration) {
+        self.delay_probe(delay);
         let probe = fetch_revision(self.client.clone(), self.probe_request.clone(), Patience::ONE_ROUND);
         self.probe = Box::pin(async move {
-            tokio::time::sleep(delay).await;
             let timed_out = |_| Error::NoAnswer { endpoint: "the cluster".to_owned(), message: "timed out".to_owned() };
             tokio::time::timeout(PROBE_TIMEOUT, probe).await.map_err(timed_out)?
         });

@@ -3,7 +3,7 @@
 import type { Cluster } from './cluster.js';
 import { ignore, now, onAbort, schedule } from './time.js';
 
-/** A watch confirms about every two seconds. The rest is time to fail over without reporting an outage. */
+/** A watch confirms every second or two. The rest is time to fail over without reporting an outage. */
 const OUTAGE_AFTER_MS = 6000;
 
 export class Freshness {

@@ -5,6 +5,7 @@
 //! silent gap. It does not notice a member that lags: `internal::follow` adds that.
 
 use super::{Client, Entry, Error, Kind, Lines, Problem, Request, Stream, TextOrBase64};
+use crate::internal::time::Instant;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
 use parking_lot::Mutex;
@@ -73,6 +74,7 @@ struct Line {
     previous: Option<Entry>,
     initial: bool,
     partial: bool,
+    confirmed_ms: Option<u64>,
 }
 
 impl Line {
@@ -116,6 +118,10 @@ pub struct ReconnectingWatch<'a> {
     pending_reset: Option<i64>,
     opening: Option<Opening>,
     lines: Option<Lines>,
+    /// The stream did not start before this moment. The times in its bookmarks count from here.
+    requested_at: Instant,
+    /// When the revision of the last bookmark was current. Members up to 0.5.0 do not say.
+    confirmed_at: Option<Instant>,
     /// The events of a revision that is still incomplete.
     partial: Vec<WatchEvent>,
     backoff: Backoff,
@@ -141,6 +147,8 @@ impl<'a> ReconnectingWatch<'a> {
             pending_reset: None,
             opening: None,
             lines: None,
+            requested_at: Instant::now(),
+            confirmed_at: None,
             partial: Vec::new(),
             backoff: Backoff::new(PAUSE_FIRST, PAUSE_MAX),
             connection_count: 0,
@@ -180,6 +188,15 @@ impl<'a> ReconnectingWatch<'a> {
         self.lines.as_ref().map(Lines::received_bytes)
     }
 
+    pub(crate) fn confirmed_at(&self) -> Option<Instant> {
+        self.confirmed_at
+    }
+
+    /// Whether the watch survives a compaction, by listing again.
+    pub(crate) fn can_start_over(&self) -> bool {
+        self.request.has_param("initial") || self.is_election()
+    }
+
     pub(crate) fn has_partial_revision(&self) -> bool {
         !self.partial.is_empty() || self.lines.as_ref().is_some_and(Lines::has_unread_bytes)
     }
@@ -187,7 +204,7 @@ impl<'a> ReconnectingWatch<'a> {
     /// Treats another store, which is at `revision`, like a compaction: lists again, or fails without `initial`.
     pub(crate) fn start_over(&mut self, revision: i64) -> Result<(), Error> {
         self.reconnect();
-        if !self.request.has_param("initial") && !self.is_election() {
+        if !self.can_start_over() {
             let after = self.after.unwrap_or_default();
             let detail = format!("the store was replaced, so the changes after revision {after} are not available");
             let problem = serde_json::json!({
@@ -273,6 +290,7 @@ impl<'a> ReconnectingWatch<'a> {
     pub(crate) async fn connect(&mut self) -> Result<(), Error> {
         if self.opening.is_none() {
             let pause = (self.connection_count > 0).then(|| self.backoff.next_pause());
+            self.requested_at = Instant::now() + pause.unwrap_or_default();
             let (client, request) = (Client::clone(&self.client), self.reconnect_request());
             self.opening = Some(Opening(Mutex::new(Box::pin(async move {
                 OptionFuture::from(pause.map(tokio::time::sleep)).await;
@@ -329,6 +347,12 @@ impl<'a> ReconnectingWatch<'a> {
         Ok(())
     }
 
+    /// A time in the future means that the member's clock runs faster than ours. That lead must not add up.
+    fn convert_stream_time(&mut self, since_start: Duration) -> Instant {
+        self.requested_at = self.requested_at - since_start.saturating_sub(self.requested_at.elapsed());
+        self.requested_at + since_start
+    }
+
     fn process_line(&mut self, text: Bytes) -> Result<Option<WatchUpdate>, Error> {
         let line: Line = serde_json::from_slice(&text).map_err(|error| Error::NotTenure {
             endpoint: "the watched member".to_owned(),
@@ -351,6 +375,7 @@ impl<'a> ReconnectingWatch<'a> {
             }
             "bookmark" => {
                 self.after = Some(revision);
+                self.confirmed_at = line.confirmed_ms.map(|ms| self.convert_stream_time(Duration::from_millis(ms)));
                 Some(WatchUpdate::Bookmark(revision))
             }
             "reset" => {
