@@ -1,5 +1,6 @@
 """The steps of a scenario, which `tests/clients/README.md` defines. It must not know the language of a client."""
 
+import asyncio
 import fcntl
 import itertools
 import json

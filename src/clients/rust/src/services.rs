@@ -9,6 +9,8 @@ use crate::internal::time::Instant;
 use crate::scope::{Deadline, before_expiry, runtime_gone, spawn};
 use crate::{Compare, Error, Holder, Instance, Live, Op, Result, Tenure};
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
@@ -122,7 +124,7 @@ impl RegisterBuilder {
             fence: tenure.fence_header()?,
             wait,
         };
-        let (key, value, timeout) = (plan.name.store_key(), plan.encode_value(), tenure.timeout);
+        let (key, timeout) = (plan.name.store_key(), tenure.timeout);
         let (publisher, presence) = watch::channel(None);
         let registrar = Registrar::new(tenure.http.clone(), plan, move |event| match event {
             Event::Present { create_revision, safe_until } => {
@@ -133,6 +135,7 @@ impl RegisterBuilder {
             Event::Status(status) => tracing::info!(instance = name, status, "registration"),
         });
         let ((registered, outcome), (stop, stopped)) = (oneshot::channel(), oneshot::channel());
+        let value = Arc::clone(&registrar.value);
         spawn(keep_registered(registrar, timeout, registered, stopped));
         outcome.await.map_err(runtime_gone)??;
         Ok(Registration { tenure, key, value, presence, stop })
@@ -215,7 +218,7 @@ async fn register_within(registrar: &mut Registrar, timeout: Duration) -> Result
 pub struct Registration {
     tenure: Tenure,
     key: String,
-    value: String,
+    value: Arc<Mutex<String>>,
     presence: watch::Receiver<Option<Presence>>,
     stop: oneshot::Sender<oneshot::Sender<()>>,
 }
@@ -244,7 +247,8 @@ impl Registration {
     /// Like [`Registration::put`], for a delete or any other write.
     pub async fn write(&self, op: Op) -> Result<i64> {
         let is_same_key = Compare::create_revision(&self.key, self.current_presence()?.create_revision);
-        let result = self.tenure.txn().when(is_same_key).when(Compare::value(&self.key, &self.value)).then(op).await?;
+        let is_same_value = Compare::value(&self.key, &*self.value.lock());
+        let result = self.tenure.txn().when(is_same_key).when(is_same_value).then(op).await?;
         if result.succeeded { Ok(result.revision) } else { Err(Error::Fenced) }
     }
 

@@ -48,6 +48,15 @@ export function instanceKey(name: string): string {
   );
 }
 
+/** The gRPC resolver of etcd's Go client has its own field, which may also name a Unix socket. */
+function parseResolverAddress(address: unknown): ReturnType<typeof parseAddress> | undefined {
+  try {
+    return parseAddress(address);
+  } catch {
+    return undefined;
+  }
+}
+
 /**
  * Other programs may write these keys too, so a bare address is also accepted.
  * @internal
@@ -55,11 +64,11 @@ export function instanceKey(name: string): string {
 export function decodeInstance(name: string, instance: string, text: string): Instance {
   instanceKey(`${name}/${instance}`);
   const json = parseJson(text);
-  const { address, node, meta }: Record<string, unknown> = isObject(json) ? json : { address: text.trim() };
+  const { address, Addr, node, meta }: Record<string, unknown> = isObject(json) ? json : { address: text.trim() };
   return {
     name,
     instance,
-    ...(address !== undefined && address !== null && parseAddress(address)),
+    ...(address !== undefined && address !== null ? parseAddress(address) : parseResolverAddress(Addr)),
     ...(typeof node === 'string' && PLAIN_WORD.test(node) && { node }),
     meta: isObject(meta) ? meta : {},
   };

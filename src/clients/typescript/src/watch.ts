@@ -320,7 +320,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
       if (line.initial || line.partial) return undefined;
     } else if (line.type !== 'synced') {
       if (line.type === 'bookmark' && line.revision > (this.#after ?? 0)) this.#advance(line);
-      if (line.type === 'bookmark' && line.confirmed_ms !== undefined) this.#recordConfirmation(line.confirmed_ms);
+      if (line.type === 'bookmark' && line.confirmed_ms !== undefined) this.#recordBookmark(line.confirmed_ms);
       // There is no revision to resume from until the new snapshot is complete.
       if (line.type === 'reset') [this.#after, this.#initial, this.#changes] = [undefined, true, []];
       return undefined;
@@ -329,7 +329,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     return { number: line.revision, isSnapshot: line.type === 'synced', changes: this.#changes.splice(0) };
   }
 
-  #recordConfirmation(sinceStart: number): void {
+  #recordBookmark(sinceStart: number): void {
     // If the member's clock runs faster than ours, its lead must not add up.
     this.#requestedAt = Math.min(this.#requestedAt, now() - sinceStart);
     const confirmedAt = this.#requestedAt + sinceStart;
@@ -343,6 +343,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     const isLate = now() - confirmedAt > BOOKMARK_INTERVAL_MS && gap > BOOKMARK_INTERVAL_MS / 2;
     const late = (this.#lateBookmarks = isLate ? this.#lateBookmarks + 1 : 0);
     const isDue = late >= LATE_BOOKMARKS_BEFORE_RECONNECT && Number.isInteger(Math.log2(late));
+    // Without a stream, the next read reconnects.
     if (isDue && this.#initial) this.#stream = undefined;
   }
 

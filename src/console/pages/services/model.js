@@ -33,6 +33,9 @@ const compareNames = new Intl.Collator("en", { numeric: true }).compare;
 /** @param {unknown} value @returns {value is Record<string, unknown>} */
 const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
 
+/** @param {unknown} value */
+const isAddress = (value) => typeof value === "string" && PLAIN_WORD.test(value) && ADDRESS.test(value);
+
 /** A value is a JSON object, or else just the address. @param {string} text @returns {Record<string, unknown>} */
 function parseValue(text) {
   try {
@@ -51,12 +54,12 @@ function parseValue(text) {
 export function parseRegistration({ key = "", value, secret }) {
   const [, service, name] = /^services\/([^/]+)\/(.+)$/s.exec(key) ?? [];
   if (!service || name === ROLLOUT_RECORD) return null;
-  const { address, node, meta } = value === undefined ? {} : parseValue(value);
-  const isAddress = typeof address === "string" && PLAIN_WORD.test(address) && ADDRESS.test(address);
+  const { address: ownAddress, Addr: resolverAddress, node, meta } = value === undefined ? {} : parseValue(value);
+  const address = ownAddress ?? (isAddress(resolverAddress) ? resolverAddress : undefined);
   let flaw;
   if (!NAME.test(service) || !NAME.test(name)) flaw = "its name has characters that are not allowed";
   else if (value === undefined && !secret) flaw = "its value is not text";
-  else if (!isAddress && address !== undefined && address !== null) flaw = "its address is not HOST:PORT or a URL";
+  else if (address !== undefined && !isAddress(address)) flaw = "its address is not HOST:PORT or a URL";
   const asText = (/** @type {unknown} */ field) => (typeof field === "string" && field ? field : undefined);
   return { key, service, name, address: asText(address), node: asText(node), meta: isObject(meta) ? meta : {}, flaw, secret };
 }

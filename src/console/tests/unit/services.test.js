@@ -8,6 +8,7 @@ const parse = (value, key = "services/web/1") => parseRegistration({ key, value 
 test("a value is an object or a bare address", () => {
   const { address, node, meta, flaw } = parse('{"address":"http://a","node":"n","meta":{"v":1}}');
   assert.deepEqual([address, node, meta, flaw], ["http://a", "n", { v: 1 }, undefined]);
+  assert.equal(parse('{"Op":0,"Addr":"a:1"}').address, "a:1");
   assert.equal(parse(" 10.0.0.7:80\n").address, "10.0.0.7:80");
   assert.deepEqual(parse('{"meta":[1],"node":7}').meta, {});
   assert.equal(parse("a:1", "services/web"), null);

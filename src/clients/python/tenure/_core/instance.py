@@ -6,6 +6,7 @@ configuration file that is rendered from them.
 
 from __future__ import annotations
 
+import contextlib
 import ipaddress
 import re
 
@@ -54,5 +55,10 @@ def decode_instance(key: bytes, value: bytes) -> Instance:
         fields = {"address": value.decode(errors="replace").strip()}
     address, node, meta = fields.get("address"), fields.get("node"), fields.get("meta")
     host, port = (None, None) if address is None else split_address(address)
+    if address is None:
+        # The gRPC resolver of etcd's Go client has its own field.
+        with contextlib.suppress(Invalid):
+            host, port = split_address(fields.get("Addr"))
+            address = fields["Addr"]
     node = node if isinstance(node, str) and PLAIN_WORD.fullmatch(node) else None
     return Instance(service, instance, address, host, port, node, meta if isinstance(meta, dict) else {})

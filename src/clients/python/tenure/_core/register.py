@@ -69,13 +69,15 @@ class Registrar:
         wait: float | None,
     ) -> None:
         split_name(name)
-        split_address(address)
+        host, port = split_address(address)
         self._name, self._key, self._ttl = name, PREFIX + name, check_seconds("ttl", ttl, 1)
         self._wait = None if wait is None else check_seconds("wait", wait, 0)
         context.check_fences()
         self._context = context
         fields = {"address": address, "node": socket.gethostname(), **({"meta": dict(meta)} if meta else {})}
-        self._value = json.dumps(fields, separators=(",", ":")).encode()
+        # `Addr` is for the gRPC resolver of etcd's Go client. It is left out if a schema refuses it.
+        self._value = json.dumps({**fields, "Addr": f"{host}:{port}"}, separators=(",", ":")).encode()
+        self._value_without_addr = json.dumps(fields, separators=(",", ":")).encode()
         self._own_leases: deque[str] = deque(maxlen=OWN_LEASES_MAX)
         # This is `None` while the key is not known to be ours, so that a renewal does not end the gap.
         self._create_revision: int | None = None
@@ -175,6 +177,9 @@ class Registrar:
                 request = put.with_query(lease=holder.lease, cas=replaced.get("mod_revision", 0))
                 revision = (await self._send(self._context.prepare(request)))["revision"]
             except Failure as failure:
+                if failure.code == "schema-violation" and self._value != self._value_without_addr:
+                    self._value = self._value_without_addr
+                    return await self._put_key(holder)
                 if failure.code != "precondition-failed":
                     raise
                 replaced = failure.problem.get("current") or {}

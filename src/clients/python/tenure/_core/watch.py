@@ -184,12 +184,12 @@ class Follower:
                 self._is_delivering = False
             self._confirm_if_reached()
             if kind == "bookmark" and "confirmed_ms" in line:
-                self._record_confirmation(line["confirmed_ms"] / 1000)
+                self._record_bookmark(line["confirmed_ms"] / 1000)
                 late = self._late_bookmarks
                 if self._initial and late >= LATE_BOOKMARKS_BEFORE_RECONNECT and is_power_of_two(late):
                     return self._disconnect()
 
-    def _record_confirmation(self, since_start: float) -> None:
+    def _record_bookmark(self, since_start: float) -> None:
         # If the member's clock runs faster than ours, its lead must not add up.
         self._requested_at = min(self._requested_at, now() - since_start)
         confirmed_at = self._requested_at + since_start

@@ -289,8 +289,7 @@ impl Follower {
         is_live && self.watch.resume_revision() >= Some(revision)
     }
 
-    fn record_bookmark(&mut self, revision: i64) {
-        let Some(confirmed_at) = self.watch.confirmed_at() else { return };
+    fn reconnect_if_always_late(&mut self, confirmed_at: Instant) {
         let gap = std::mem::replace(&mut self.bookmark_read_at, Instant::now()).elapsed();
         // Bookmarks that come in a burst have only waited for a slow reader.
         let is_late = confirmed_at.elapsed() > BOOKMARK_INTERVAL && gap > BOOKMARK_INTERVAL / 2;
@@ -300,11 +299,16 @@ impl Follower {
             self.watch.reconnect();
             self.progress = Progress::default();
         }
+    }
+
+    fn record_bookmark(&mut self, revision: i64) {
+        let Some(confirmed_at) = self.watch.confirmed_at() else { return };
+        self.reconnect_if_always_late(confirmed_at);
         if confirmed_at.elapsed() > BOOKMARK_AGE_MAX {
             return;
         }
         (self.future_after, self.progress) = (None, Progress::default());
-        // The next call finds this reached, and reports it like a probe that has succeeded.
+        // `wait_for_update` reports this like a probe that has succeeded.
         self.unreached = Some(Probe { revision, sent: confirmed_at });
         // A probe that has been sent goes on, because cancelling it would close its connection.
         if self.probe_at.is_some() {

@@ -12,6 +12,8 @@ use std::str::FromStr;
 pub const SERVICES_PREFIX: &str = "services/";
 /// The last part of the key in which `--rolling` keeps its record. No instance can have this name.
 pub const ROLLOUT_RECORD: &str = "@rollout";
+/// The field in which the gRPC resolver of etcd's Go client has `HOST:PORT`.
+const RESOLVER_FIELD: &str = "Addr";
 const NAME_BYTES_MAX: usize = 200;
 
 /// Checks that the text has no characters with a special meaning in a configuration file.
@@ -164,12 +166,22 @@ impl Instance {
     pub(crate) fn encode_value(address: Option<&Address>, node: &str, meta: &[(String, String)]) -> String {
         let mut value = Map::new();
         value.extend(address.map(|address| ("address".to_owned(), address.to_string().into())));
+        value.extend(
+            address.map(|Address { host, port, .. }| (RESOLVER_FIELD.to_owned(), format!("{host}:{port}").into())),
+        );
         value.insert("node".to_owned(), node.into());
         let meta: Map<String, Value> = meta.iter().map(|(name, text)| (name.clone(), text.as_str().into())).collect();
         if !meta.is_empty() {
             value.insert("meta".to_owned(), meta.into());
         }
         Value::Object(value).to_string()
+    }
+
+    /// Returns an encoded value as releases up to 0.5.0 wrote it, or `None` if it is one already.
+    pub(crate) fn remove_resolver_field(value: &str) -> Option<String> {
+        let mut fields: Map<String, Value> = serde_json::from_str(value).ok()?;
+        fields.remove(RESOLVER_FIELD)?;
+        Some(Value::Object(fields).to_string())
     }
 
     /// Parses a stored entry. Other programs may write these keys too, so a bare address is also accepted.
@@ -183,7 +195,7 @@ impl Instance {
         };
         let address = match value.remove("address") {
             Some(Value::String(text)) => Some(text.parse::<Address>().map_err(|why| format!("its address: {why}"))?),
-            Some(Value::Null) | None => None,
+            Some(Value::Null) | None => value.get(RESOLVER_FIELD).and_then(|text| text.as_str()?.parse().ok()),
             Some(_) => return Err("its address is not text".to_owned()),
         };
         let node =
@@ -253,7 +265,10 @@ mod tests {
         let meta = [("v".to_owned(), "say \"hi\"; }".to_owned())];
         let address = "http://10.0.0.7:8080".parse().unwrap();
         let value = Instance::encode_value(Some(&address), "db1", &meta);
-        assert_eq!(value, r#"{"address":"http://10.0.0.7:8080","meta":{"v":"say \"hi\"; }"},"node":"db1"}"#);
+        assert_eq!(
+            value,
+            r#"{"Addr":"10.0.0.7:8080","address":"http://10.0.0.7:8080","meta":{"v":"say \"hi\"; }"},"node":"db1"}"#
+        );
         let read = Instance::from_entry(b"services/web/1", value.as_bytes()).unwrap();
         assert_eq!((read.host.as_deref(), read.port), (Some("10.0.0.7"), Some(8080)));
         assert_eq!((read.format_meta().as_str(), read.node.as_deref()), ("v=say \"hi\"; }", Some("db1")));
@@ -265,6 +280,8 @@ mod tests {
         let read = |value: &str| Instance::from_entry(b"services/web/1", value.as_bytes());
         assert_eq!(read("10.0.0.7:8080\n").unwrap().port, Some(8080));
         assert_eq!(read(r#"{"v":"1.4"}"#).unwrap().address, None);
+        assert_eq!(read(r#"{"Op":0,"Addr":"h:1","Metadata":null}"#).unwrap().port, Some(1));
+        assert_eq!(read(r#"{"Addr":"h:1; } evil"}"#).unwrap().address, None);
         for wrong in [r#"{"address":"h:1; } evil"}"#, r#"{"address":5}"#, "h:1\nevil", "online"] {
             assert!(read(wrong).is_err(), "{wrong}");
         }

@@ -10,9 +10,11 @@ use super::instance::{Address, Instance, InstanceName};
 use super::lease::{HoldEvent, HoldPlan, grant_request, is_gone, revoke_best_effort};
 use super::process::Process;
 use crate::internal::time::Instant;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tenure_dial::internal::Backoff;
@@ -39,12 +41,6 @@ pub struct RegisterPlan {
     pub fence: Option<String>,
     /// How long to wait if another instance has the name. The default is as long as a crashed one can keep it.
     pub wait: Option<Duration>,
-}
-
-impl RegisterPlan {
-    pub(crate) fn encode_value(&self) -> String {
-        Instance::encode_value(self.address.as_ref(), &host_name(), &self.meta)
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,7 +86,8 @@ pub struct Registrar {
     plan: RegisterPlan,
     on_event: Box<dyn Fn(Event<'_>) + Send + Sync>,
     key: String,
-    value: String,
+    /// Shared with `Registration`. It loses `Addr` if a schema refuses that field.
+    pub(crate) value: Arc<Mutex<String>>,
     /// This process's leases, newest last. We may overwrite the key if it is attached to one of them.
     own_leases: Vec<String>,
     /// The last status reported, so that it is not repeated.
@@ -139,7 +136,8 @@ struct Put {
 
 impl Registrar {
     pub fn new(client: Client, plan: RegisterPlan, on_event: impl Fn(Event<'_>) + Send + Sync + 'static) -> Self {
-        let (key, value, on_event) = (plan.name.store_key(), plan.encode_value(), Box::new(on_event));
+        let value = Arc::new(Mutex::new(Instance::encode_value(plan.address.as_ref(), &host_name(), &plan.meta)));
+        let (key, on_event) = (plan.name.store_key(), Box::new(on_event));
         Self { client, plan, on_event, key, value, own_leases: Vec::new(), last_message: String::new() }
     }
 
@@ -278,11 +276,12 @@ impl Registrar {
         (self.on_event)(Event::Granted(&lease));
         let mut replaced: Option<Entry> = None;
         loop {
+            let value = self.value.lock().clone();
             let request = Request::for_key(Method::Put, "/v1/kv/", self.key.as_bytes())
                 .with("lease", &lease)
                 .with("cas", replaced.as_ref().map_or(0, |entry| entry.mod_revision).to_string())
                 .header("Content-Type", "application/json")
-                .body(Body::Inline(self.value.clone().into()));
+                .body(Body::Inline(value.clone().into()));
             let error = match self.write(request).await {
                 Ok(answer) => {
                     let Put { revision } = answer.json()?;
@@ -292,6 +291,13 @@ impl Registrar {
                 }
                 Err(error) => error,
             };
+            // A schema may allow only the fields of earlier releases.
+            if error.has_code("schema-violation")
+                && let Some(shorter) = Instance::remove_resolver_field(&value)
+            {
+                *self.value.lock() = shorter;
+                continue;
+            }
             let refusal = error.problem().filter(|problem| problem.code == "precondition-failed");
             let there = refusal.map(|problem| problem.more.get("current").cloned().unwrap_or_default());
             match there.map(serde_json::from_value::<Option<Entry>>) {

@@ -47,7 +47,8 @@ interface RegisteredKey {
 
 export class Registrar {
   readonly key: string;
-  readonly value: string;
+  value: string;
+  readonly #valueWithoutAddr: string;
   readonly changes = new Notifier();
   presence: Presence = { createRevision: 0, deadline: new Deadline(0) };
   readonly #ttl: number;
@@ -66,7 +67,11 @@ export class Registrar {
   ) {
     this.presence.deadline.end();
     this.key = instanceKey(name);
-    this.value = JSON.stringify({ address: parseAddress(address).address, node: platform.hostName(), meta });
+    const { host, port } = parseAddress(address);
+    const fields = { address, node: platform.hostName(), meta };
+    // `Addr` is for the gRPC resolver of etcd's Go client. It is left out if a schema refuses it.
+    this.value = JSON.stringify({ ...fields, Addr: `${host}:${port}` });
+    this.#valueWithoutAddr = JSON.stringify(fields);
     this.#ttl = parseTtl(ttl);
     this.#wait = wait === undefined ? undefined : parseDuration('wait', wait);
   }
@@ -193,6 +198,10 @@ export class Registrar {
         return { holder, revision };
       } catch (error) {
         const problem = problemOf(error);
+        if (problem?.code === 'schema-violation' && this.value !== this.#valueWithoutAddr) {
+          this.value = this.#valueWithoutAddr;
+          continue;
+        }
         if (problem?.code !== 'precondition-failed') throw error;
         replaced = problem.current;
         if (replaced && !this.#owns(replaced)) {
