@@ -24,6 +24,16 @@ def find_free_port() -> int:
         return int(probe.getsockname()[1])
 
 
+def read_proc_field(pid: int, file: str, name: str) -> int:
+    lines = Path(f"/proc/{pid}/{file}").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith(f"{name}:"))
+
+
+def read_cpu_seconds(pid: int) -> float:
+    # This is the id that clock_getcpuclockid returns.
+    return time.clock_gettime(~pid << 3 | 2)
+
+
 @dataclass
 class Usage:
     cpu_seconds: float
@@ -78,13 +88,11 @@ class Server:
 
     def read_proc_field(self, file: str, name: str) -> int:
         assert self.process
-        lines = Path(f"/proc/{self.process.pid}/{file}").read_text().splitlines()
-        return next(int(line.split()[1]) for line in lines if line.startswith(f"{name}:"))
+        return read_proc_field(self.process.pid, file, name)
 
     def read_usage(self) -> Usage:
         assert self.process
-        # This is the id that clock_getcpuclockid returns.
-        return Usage(time.clock_gettime(~self.process.pid << 3 | 2), self.read_proc_field("io", "write_bytes"))
+        return Usage(read_cpu_seconds(self.process.pid), self.read_proc_field("io", "write_bytes"))
 
     def wait_until_quiet(self) -> Usage:
         before = self.read_usage()

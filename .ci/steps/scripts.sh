@@ -7,9 +7,10 @@ TYPED_PYTHON=(scripts/package.py scripts/bench-scaling.py scripts/runbooks.py sc
     scripts/contenders/program.py scripts/programs.py scripts/scenarios.py scripts/scenarios/*.py
     scripts/inline-reexports.py scripts/bench-large.py scripts/chart.py scripts/kubernetes.py scripts/count-costs.py
     scripts/compare-behaviour.py scripts/behaviour/*.py scripts/bad-days.py scripts/bad_days/*.py
-    scripts/runbook_tenants.py scripts/bench-fleet.py scripts/bench_server.py)
+    scripts/runbook_tenants.py scripts/bench-dns.py scripts/bench-fleet.py scripts/bench_server.py)
 SHELL_SCRIPTS=(.ci/run .ci/tools.sh .ci/steps/*.sh scripts/clients/*.sh scripts/packages/*.sh
     scripts/{check,etcd-member,etcd-tenants,fuzz,generators,oidc,proxies,released-binaries,run-tests,test-long,try-packages}.sh
+    scripts/dns-clients.sh
     scripts/behaviour/*.sh tests/behaviour/*.sh deploy/helm/check.sh deploy/prometheus/check.sh deploy/debian/p*)
 
 prepare() {

@@ -59,6 +59,8 @@ COMMANDS = {
     "render": Command("render", "keys.j2 --to NAME.txt", shows="NAME.txt"),
     "discover": Command("discover", "marker --watch", shows="NAME.out"),
     "discover-file": Command("discover", "marker --template services.j2 --to NAME.txt", shows="NAME.txt"),
+    # The fleet asks it, and writes the answers to the file.
+    "dns": Command("dns", "--listen 127.0.0.1:0", shows="NAME.txt"),
     "observe": Command("elect", "marker --observe -o ndjson", shows="NAME.out"),
     "elect": Command("elect", f"command {CLAIM} -- {LEAD}", election="command"),
     "lock": Command("lock", f"UNIQUE {CLAIM} -- cat", holds="_tenure/locks/UNIQUE/", ends_with=Loss.LOCKS),
@@ -79,6 +81,7 @@ ONLY_ROUTE = {
     "render": "direct",
     "discover": "direct",
     "discover-file": "proxied",
+    "dns": "direct",
     "status": "proxied",
     "top": "direct",
 }

@@ -17,6 +17,7 @@ from proxies import HOST, Port
 
 from bad_days.browser import CHROMIUM, serve_page
 from bad_days.commands import COMMANDS, ONLY_ROUTE, TTL, Command, Loss
+from bad_days.dns import keep_asking
 from bad_days.store import PASSWORD, ROOT, TOOLS, USER, Store, format_endpoints, read_recipe
 
 EVENTS = "events"
@@ -56,11 +57,14 @@ class Fleet:
         self.routes: dict[str, list[Port]] = {"direct": [*store.public_ports.values()], "proxied": [store.proxy_port]}
         self.clients: dict[str, Client] = {}
         self.pages: list[asyncio.Server] = []
+        self.resolvers: list[asyncio.Task[None]] = []
         self.numbers = itertools.count()
 
     def close(self) -> None:
         for page in self.pages:
             page.close()
+        for resolver in self.resolvers:
+            resolver.cancel()
 
     async def start(self, is_long: bool) -> None:
         home, libraries = self.store.directory, TOOLS / "behaviour" / self.version
@@ -119,6 +123,8 @@ class Fleet:
         if row.needs_terminal:
             command = ["env", "TERM=xterm", "script", "-qec", shlex.join(command), "/dev/null"]
         self.spawn(name, route, command)
+        if row.command == "dns":
+            self.resolvers.append(asyncio.create_task(keep_asking(self.store, name)))
         self.clients[name] = Client(
             name,
             process=name,

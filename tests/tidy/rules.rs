@@ -121,6 +121,7 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("similar", &["src/cli/"]),
     ("encoding_rs", &["src/cli/"]),
     ("granit_parser", &["src/server/schema/yaml.rs"]),
+    ("hickory_proto", &["src/cli/commands/services/dns/"]),
     ("minijinja", &["src/cli/commands/templates/jinja/"]),
     ("minijinja_contrib", &["src/cli/commands/templates/jinja/"]),
     ("jsonschema", &["src/server/schema/"]),

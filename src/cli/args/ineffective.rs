@@ -70,6 +70,7 @@ const READING_COMMANDS: &[&str] = &[
     "render",
     "export",
     "discover",
+    "dns",
     "status",
     "health",
     "doctor",

@@ -190,6 +190,8 @@ pub(crate) enum Command {
     Register(Box<Register>),
     /// List or watch a service's instances, or render them into a file
     Discover(Box<Discover>),
+    /// Answer DNS queries for the registered services
+    Dns(Dns),
     /// Show and change the members of the cluster
     #[command(subcommand)]
     Member(MemberCommand),

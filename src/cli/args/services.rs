@@ -1,10 +1,11 @@
-//! The arguments of `register` and `discover`.
+//! The arguments of `register`, `discover` and `dns`.
 
 use super::Delivery;
 use crate::node::config::parse;
 use crate::session::fence::Fence;
 use clap::Args;
 use std::ffi::OsString;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use tenure_client::internal::instance::{Address, InstanceName};
@@ -114,4 +115,28 @@ pub(crate) struct Discover {
     pub(crate) wait: Duration,
     #[command(flatten)]
     pub(crate) delivery: Delivery,
+}
+
+const DNS_HELP: &str = "\
+Each service that you may read gets A, AAAA and SRV records:
+
+  dig @127.0.0.1 -p 8600 web.service.tenure
+  dig @127.0.0.1 -p 8600 TAG.web.service.tenure
+  dig @127.0.0.1 -p 8600 _web._tcp.service.tenure SRV
+
+Anybody who can reach the port can query it. Other domains are refused. While the cluster is down, the answers stay as \
+they were.";
+
+#[derive(Debug, Args)]
+#[command(after_help = DNS_HELP)]
+pub(crate) struct Dns {
+    /// IP address and port to listen on, for UDP and TCP
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8600")]
+    pub(crate) listen: SocketAddr,
+    /// Domains to answer for, separated by commas. With `consul`, the names of Consul's services keep working
+    #[arg(long = "domain", value_name = "DOMAIN", default_value = "tenure", value_delimiter = ',')]
+    pub(crate) domains: Vec<String>,
+    /// How long clients may cache an answer
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse::duration)]
+    pub(crate) ttl: Duration,
 }

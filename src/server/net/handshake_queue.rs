@@ -32,6 +32,7 @@ impl HandshakeQueue {
                 self.turns.acquire().await
             }
         };
+        // The turn is held for one pass of the scheduler, which limits how many handshakes start in each pass.
         tokio::task::yield_now().await;
     }
 }

@@ -407,7 +407,7 @@ async fn documented_nginx_and_haproxy_templates_render_correctly() {
             .assert_exit_code(0)
             .stdout
     };
-    assert_eq!(templates.len(), 2);
+    assert_eq!(templates.len(), 4);
     assert_eq!(filled(templates[0]), "upstream web {\n    server 127.0.0.1:1 down;\n}\n");
     assert_eq!(filled(templates[1]), "backend web\n    balance roundrobin\n");
     bench.put("services/web/a", r#"{"address":"http://10.0.0.7:8080","meta":{"weight":"5"}}"#).await;
@@ -418,6 +418,9 @@ async fn documented_nginx_and_haproxy_templates_render_correctly() {
     let haproxy = "backend web\n    balance roundrobin\n    server a 10.0.0.7:8080 weight 5 check\n    \
                    server b [::1]:80 weight 1 check\n";
     assert_eq!(filled(templates[1]), haproxy);
+    let [prometheus, traefik] = [2, 3].map(|at| serde_saphyr::from_str::<Value>(&filled(templates[at])).unwrap());
+    assert_eq!(prometheus[1], json!({"targets": ["[::1]:80"], "labels": {"instance": "b"}}));
+    assert_eq!(traefik["http"]["services"]["web"]["loadBalancer"]["servers"][1]["url"], "http://[::1]:80");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -514,4 +517,56 @@ async fn discover_signals_a_process_and_keeps_the_file_if_too_few_instances() {
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "");
     run_tenure(bench.node.address(), &["discover", "--template", paths[0]]).assert_exit_code(2);
     run_tenure(bench.node.address(), &["discover", "web", "--to", paths[1]]).assert_exit_code(2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn register_warns_about_a_wildcard_address_and_a_repeated_label() {
+    let rig = Fixture::start().await;
+    let instance = rig.spawn_register(&["web/1", "0.0.0.0:80", "--meta", "tags=a", "--meta", "tags=b"]);
+    for text in ["cannot connect to 0.0.0.0", "--meta tags is repeated", "is registered"] {
+        instance.wait_for_output(text).await;
+    }
+}
+
+/// Asks over TCP for a service's A records, until the response has this code and this many of them.
+async fn wait_for_dns(address: &str, service: char, expected: (u8, u8)) {
+    let query = format!("\0\x22id\0\0\0\x01\0\0\0\0\0\0\x01{service}\x07service\x06tenure\0\0\x01\0\x01");
+    eventually(&format!("{service} gives {expected:?}"), TIMEOUT, async || {
+        let (mut stream, mut head) = (tokio::net::TcpStream::connect(address).await.unwrap(), [0; 10]);
+        stream.write_all(query.as_bytes()).await.unwrap();
+        stream.read_exact(&mut head).await.unwrap();
+        (head[5] & 0xF, head[9]) == expected
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dns_publishes_what_its_user_may_read_and_outlives_the_store() {
+    let (found, missing, refused) = ((0, 1), (3, 0), (5, 0));
+    let mut rig = Fixture::start().await;
+    let run = |line: &str| {
+        let words: Vec<_> = line.split(' ').chain(["--user", "root:password"]).collect();
+        run_tenure(rig.node.address(), &words).assert_exit_code(0);
+    };
+    run_tenure(rig.node.address(), &["user", "add", "root:password", "--role", "root"]).assert_exit_code(0);
+    rig.client.expect_status(200, "PUT /v1/auth", r#"{"enabled":true}"#).await;
+    ["role add dns --read services/", "role grant dns --read services/a/"].into_iter().for_each(run);
+    ["user add dns:password --role dns", "put services/b/1 10.0.0.2:80"].into_iter().for_each(run);
+    let dns = rig.spawn_command(&["dns", "--listen", "127.0.0.1:0", "--user", "dns:password"]);
+    dns.wait_for_output("\n").await;
+    let output = dns.read_output();
+    let address = output.split_whitespace().find(|word| word.starts_with("127.0.0.1:")).unwrap();
+    let _idle: Vec<_> = (0..220).map(|_| std::net::TcpStream::connect(address).unwrap()).collect();
+    wait_for_dns(address, 'b', found).await;
+
+    run("role revoke dns --read services/");
+    wait_for_dns(address, 'b', refused).await;
+    wait_for_dns(address, 'a', missing).await;
+    run("put services/a/1 10.0.0.1:80 --ttl 1s");
+    dns.wait_for_output("all instances of a have expired").await;
+    rig.node.stop().await;
+    dns.wait_for_output("not current").await;
+    wait_for_dns(address, 'a', found).await;
+    dns.send_signal(Signal::TERM);
+    assert_eq!(dns.wait_for_exit().await, 0);
 }

@@ -14,6 +14,8 @@ use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
 use check::HealthCheck;
 use rustix::process::Signal;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::time::Duration;
 use tenure_client::internal::register::{Event, Health, RegisterError, RegisterPlan, RegisteredKey, Registrar};
@@ -21,6 +23,7 @@ use tokio::sync::watch;
 
 pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(), CliError> {
     session.reject_curl("registering an instance")?;
+    warn_about_mistakes(args);
     let check = args.check.as_ref().map(|at| HealthCheck::from_args(args, at)).transpose()?;
     let plan = RegisterPlan {
         name: args.name.clone(),
@@ -39,6 +42,20 @@ pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(
     let outcome = run_while_registered(&mut registrar, args, check.as_ref()).await;
     registrar.deregister().await;
     if args.command.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
+}
+
+fn warn_about_mistakes(args: &Register) {
+    let host = args.address.as_ref().map_or("", |address| &address.host);
+    if host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
+        print_note(&format!("warning: other hosts cannot connect to {host}; register this host's own address instead"));
+    }
+    let mut seen = BTreeSet::new();
+    let repeated: BTreeSet<_> = args.meta.iter().map(|(name, _)| name).filter(|name| !seen.insert(*name)).collect();
+    for name in repeated {
+        print_note(&format!(
+            "warning: --meta {name} is repeated, and only the last counts; for a list, use {name}=a,b"
+        ));
+    }
 }
 
 /// Registers the instance, or with `only_look` only checks that the name is free and returns `None`. Also returns `None`

@@ -1,0 +1,24 @@
+# shellcheck shell=bash
+# Real resolvers find a service. For changes to `tenure dns` or to what a registration stores.
+
+DNS_DIR=$TOOLS/dns
+PATH=$PATH:$DNS_DIR/usr/bin:$DNS_DIR/usr/sbin:$DNS_DIR
+
+prepare() {
+    local program
+    for program in dig dnsmasq nginx haproxy prometheus; do
+        is_installed "$program" || unpack_packages "$DNS_DIR" bind9-dnsutils dnsmasq-base nginx haproxy prometheus || true
+        require_program "$program"
+    done
+    require_program ip iproute2
+    require_go
+    go -C tests/interop/programs/go build -buildvcs=false -o "$DNS_DIR/go-resolve" ./resolve
+    build_binary
+}
+
+check() {
+    gofmt -d tests/interop/programs/go/resolve | diff /dev/null -
+    go -C tests/interop/programs/go vet ./resolve
+    unshare --net --mount true || skip_step 'the whole step' 'it needs root, to create namespaces'
+    LD_LIBRARY_PATH=$DNS_DIR/usr/lib/$(uname -m)-linux-gnu scripts/dns-clients.sh
+}

@@ -1,0 +1,35 @@
+//! `dns`: answers DNS queries for the registered instances.
+//!
+//! `source` follows the store into the `registry`. `listen` receives a query, `zone` chooses its records from the registry,
+//! and `message` puts them into a response. Invariant: no query waits for the store, or causes a request to anybody.
+
+mod listen;
+mod message;
+mod records;
+mod registry;
+mod source;
+#[cfg(test)]
+mod tests;
+mod zone;
+
+use crate::args::Dns;
+use crate::env::TaskSet;
+use crate::exit::CliError;
+use crate::session::{Session, print_note};
+use crate::signals::Signals;
+use std::sync::Arc;
+use zone::Zone;
+
+pub(crate) async fn serve_dns(session: &mut Session, args: &Dns) -> Result<(), CliError> {
+    session.reject_curl("answering DNS queries")?;
+    let zone = Arc::new(Zone::new(&args.domains, args.ttl).map_err(CliError::Usage)?);
+    let (mut signals, tasks) = (Signals::listen_for_stop()?, TaskSet::new());
+    let _stop_tasks = tasks.stopping().drop_guard_ref();
+    let started = listen::start(args.listen, &zone, &tasks).await;
+    let address = started.map_err(|error| CliError::io(&format!("cannot listen on {}", args.listen), &error))?;
+    print_note(&format!("dns: answering for {} on {address}", args.domains.join(", ")));
+    tokio::select! {
+        error = Box::pin(source::follow_services(&session.client, &zone.registry)) => Err(error.into()),
+        _ = signals.next() => Ok(()),
+    }
+}

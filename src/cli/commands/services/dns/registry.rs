@@ -1,0 +1,190 @@
+//! The instances that are published, and those that are kept although they have expired.
+//!
+//! Invariant: a service is reported as missing only if a confirmed list would have included it. This module must not know
+//! queries, the store or a clock.
+
+use super::records::{InstanceRecords, RecordBuilder};
+use crate::output::escape_bytes;
+use crate::session::print_note;
+use hickory_proto::op::ResponseCode;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tenure_client::Instance;
+use tenure_client::internal::instance::{ROLLOUT_RECORD, SERVICES_PREFIX};
+
+/// Instances that are cut off at one moment expire over a third of their TTL. This covers a TTL of a minute.
+pub(super) const EXPIRED_TOGETHER_WITHIN: Duration = Duration::from_secs(20);
+/// How long they are kept if that leaves their service without an instance.
+pub(super) const KEPT_FOR: Duration = Duration::from_secs(300);
+const WARNINGS_REMEMBERED_MAX: usize = 10_000;
+const WARNING_CHARS_MAX: usize = 400;
+
+#[derive(Debug)]
+pub(super) struct Registry {
+    builder: RecordBuilder,
+    /// The key prefixes that the user may read, and whether each one's list has been confirmed. `None` at the start.
+    prefixes: Option<BTreeMap<String, bool>>,
+    services: BTreeMap<ServiceName, Service>,
+    warnings: Mutex<BTreeSet<String>>,
+}
+
+#[derive(Debug, Default)]
+struct Service {
+    /// By key.
+    live: BTreeMap<Vec<u8>, InstanceRecords>,
+    /// Those that have expired lately, and when. They are published while `live` is empty.
+    expired: BTreeMap<Vec<u8>, (Duration, InstanceRecords)>,
+}
+
+/// Sorts the spellings of one DNS name together, with the one in lower case last.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ServiceName {
+    lower_case: String,
+    exact: String,
+}
+
+impl ServiceName {
+    fn new(name: &str) -> Self {
+        Self { lower_case: name.to_ascii_lowercase(), exact: name.to_owned() }
+    }
+
+    fn from_key(key: &[u8]) -> Self {
+        Self::new(String::from_utf8_lossy(key).split('/').nth(1).unwrap_or_default())
+    }
+}
+
+fn is_under(key: &[u8], prefixes: &[String]) -> bool {
+    prefixes.iter().any(|prefix| key.starts_with(prefix.as_bytes()))
+}
+
+impl Registry {
+    pub(super) fn new(builder: RecordBuilder) -> Self {
+        Self { builder, prefixes: None, services: BTreeMap::new(), warnings: Mutex::default() }
+    }
+
+    /// Returns at least one instance, or the code that says why there is none. `name` must be in lower case.
+    pub(super) fn find_instances(&self, name: &str) -> Result<Vec<&InstanceRecords>, ResponseCode> {
+        // Different users may write `Web` and `web`, so their instances must not mix.
+        let mut spellings =
+            self.services.range(..=ServiceName::new(name)).rev().take_while(|(other, _)| other.lower_case == name);
+        let service = spellings.next().map(|(_, service)| service);
+        for (hidden, _) in spellings {
+            self.warn_once(&format!("leaving out the service {}: another differs only in letter case", hidden.exact));
+        }
+        match service {
+            Some(Service { live, .. }) if !live.is_empty() => Ok(live.values().collect()),
+            Some(Service { expired, .. }) => Ok(expired.values().map(|(_, records)| records).collect()),
+            None => Err(self.explain_absence(name)),
+        }
+    }
+
+    /// Whether the store has answered since the start.
+    pub(super) fn has_started(&self) -> bool {
+        self.prefixes.is_some()
+    }
+
+    pub(super) fn explain_absence(&self, name: &str) -> ResponseCode {
+        let Some(prefixes) = &self.prefixes else { return ResponseCode::ServFail };
+        let key = format!("{SERVICES_PREFIX}{name}/");
+        match prefixes.iter().find(|(prefix, _)| key.starts_with(*prefix)) {
+            Some((_, true)) => ResponseCode::NXDomain,
+            Some((_, false)) => ResponseCode::ServFail,
+            None => ResponseCode::Refused,
+        }
+    }
+
+    /// Stops publishing whatever lies outside these prefixes.
+    pub(super) fn set_readable(&mut self, prefixes: &[String]) {
+        let before = self.prefixes.take().unwrap_or_default();
+        self.prefixes =
+            Some(prefixes.iter().map(|prefix| (prefix.clone(), before.get(prefix) == Some(&true))).collect());
+        self.services.retain(|_, Service { live, expired }| {
+            live.retain(|key, _| is_under(key, prefixes));
+            expired.retain(|key, _| is_under(key, prefixes));
+            !live.is_empty() || !expired.is_empty()
+        });
+    }
+
+    /// Records that the lists under `prefixes` are current. Kept instances go only now, so they outlast an outage.
+    pub(super) fn confirm(&mut self, prefixes: &[String], now: Duration) {
+        self.prefixes.get_or_insert_default().extend(prefixes.iter().map(|prefix| (prefix.clone(), true)));
+        self.services.retain(|ServiceName { exact: name, .. }, service| {
+            if !service.live.is_empty() {
+                service.forget_earlier_expiries(now);
+                return true;
+            }
+            let is_kept = service.expired.values().any(|(at, _)| now < *at + KEPT_FOR);
+            if !is_kept {
+                print_note(&format!("dns: no instance of {name} has come back; dropping the expired ones"));
+            }
+            is_kept
+        });
+    }
+
+    /// Replaces everything under `prefixes`. An instance that is missing counts as expired: after a restore, all are
+    /// missing until they have registered again.
+    pub(super) fn replace(&mut self, prefixes: &[String], entries: &BTreeMap<Vec<u8>, Vec<u8>>, now: Duration) {
+        entries.iter().for_each(|(key, value)| self.put(key, value));
+        let known = self.services.values().flat_map(|service| service.live.keys());
+        let missing: Vec<_> =
+            known.filter(|key| is_under(key, prefixes) && !entries.contains_key(*key)).cloned().collect();
+        missing.iter().for_each(|key| self.expire(key, now));
+    }
+
+    pub(super) fn put(&mut self, key: &[u8], value: &[u8]) {
+        let records = match Instance::from_entry(key, value) {
+            Ok(instance) => self.builder.build(&instance, |warning| self.warn_once(&warning)),
+            Err(_) if key.ends_with(ROLLOUT_RECORD.as_bytes()) => None,
+            Err(why) => {
+                self.warn_once(&format!("leaving out {}: {why}", escape_bytes(key)));
+                None
+            }
+        };
+        let Some(records) = records else { return self.remove(key) };
+        let service = self.services.entry(ServiceName::from_key(key)).or_default();
+        service.expired.remove(key);
+        service.live.insert(key.to_vec(), records);
+    }
+
+    /// Removes an instance that has deregistered. If it was the last, the service has most likely been shut down, so the
+    /// expired ones go too.
+    pub(super) fn remove(&mut self, key: &[u8]) {
+        let name = ServiceName::from_key(key);
+        let Some(service) = self.services.get_mut(&name) else { return };
+        if service.live.remove(key).is_some() && service.live.is_empty() {
+            self.services.remove(&name);
+        }
+    }
+
+    pub(super) fn expire(&mut self, key: &[u8], now: Duration) {
+        let name = ServiceName::from_key(key);
+        let Some(service) = self.services.get_mut(&name) else { return };
+        let Some((key, records)) = service.live.remove_entry(key) else { return };
+        service.expired.insert(key, (now, records));
+        if service.live.is_empty() {
+            service.forget_earlier_expiries(now);
+            let (name, count, minutes) = (name.exact, service.expired.len(), KEPT_FOR.as_secs() / 60);
+            print_note(&format!(
+                "dns: all instances of {name} have expired; answering with the last {count} for {minutes} minutes, or \
+                 until one registers"
+            ));
+        }
+    }
+
+    pub(super) fn warn_once(&self, warning: &str) {
+        let (warning, mut warnings) = (format!("dns: warning: {warning:.WARNING_CHARS_MAX$}"), self.warnings.lock());
+        if warnings.len() == WARNINGS_REMEMBERED_MAX {
+            warnings.clear();
+        }
+        if warnings.insert(warning.clone()) {
+            print_note(&warning);
+        }
+    }
+}
+
+impl Service {
+    fn forget_earlier_expiries(&mut self, now: Duration) {
+        self.expired.retain(|_, (at, _)| now <= *at + EXPIRED_TOGETHER_WITHIN);
+    }
+}

@@ -1,0 +1,149 @@
+//! Keeps the registry up to date with the services that the user may read.
+//!
+//! Invariant: an outage changes nothing in the registry. This module must not know DNS.
+
+use super::registry::Registry;
+use crate::client::{Client, Error, Method, Request};
+use crate::commands::access::auth::WHOAMI;
+use crate::commands::keys::follow::RETRY_DELAY;
+use crate::env::{Clock as _, SystemClock};
+use crate::model::limits::WATCH_TARGETS_MAX;
+use crate::session::print_note;
+use futures_util::future::try_join_all;
+use parking_lot::RwLock;
+use serde::Deserialize;
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::time::Duration;
+use tenure_client::internal::follow::{Follower, Step};
+use tenure_client::internal::instance::SERVICES_PREFIX;
+use tokio::time::sleep;
+
+/// How often a user who may read only some services looks for new rights. A lost right ends the watch at once.
+const RIGHTS_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Caller {
+    rules: Vec<Rule>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Rule {
+    actions: Vec<String>,
+    prefix: Option<String>,
+}
+
+impl Caller {
+    /// Returns the readable prefixes that cover whole services, such as `services/web/` and `services/team-`.
+    fn list_service_prefixes(&self) -> Vec<String> {
+        let covers_services = |prefix: &String| {
+            prefix
+                .strip_prefix(SERVICES_PREFIX)
+                .is_some_and(|name| !name.strip_suffix('/').unwrap_or(name).contains('/'))
+        };
+        let readable = self.rules.iter().filter(|rule| rule.actions.iter().any(|action| action == "read"));
+        let mut prefixes: Vec<_> = readable.filter_map(|rule| rule.prefix.clone()).filter(covers_services).collect();
+        prefixes.sort();
+        prefixes.dedup_by(|longer, shorter| longer.starts_with(shorter.as_str()));
+        prefixes
+    }
+}
+
+struct Source<'a> {
+    client: &'a Client,
+    registry: &'a RwLock<Registry>,
+    clock: SystemClock,
+    is_in_outage: Cell<bool>,
+}
+
+/// Returns only an error that a retry cannot fix, such as a revoked token.
+pub(super) async fn follow_services(client: &Client, registry: &RwLock<Registry>) -> Error {
+    let source = Source { client, registry, clock: SystemClock::new(), is_in_outage: Cell::new(false) };
+    loop {
+        match source.follow_until_rights_change().await {
+            Err(error) if error.is_transient() || error.has_code("forbidden") => source.report_contact(Err(error)),
+            // A store that is set up anew lacks the namespace for a while.
+            Err(error) if error.has_code("namespace-not-found") && registry.read().has_started() => {
+                source.report_contact(Err(error))
+            }
+            Err(error) => return error,
+            Ok(()) => continue,
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+impl Source<'_> {
+    async fn follow_until_rights_change(&self) -> Result<(), Error> {
+        // Try all services first. If that is forbidden, follow the readable prefixes.
+        let Err(error) = Box::pin(self.follow(&[SERVICES_PREFIX.to_owned()])).await;
+        if !error.has_code("forbidden") {
+            return Err(error);
+        }
+
+        let caller = self.fetch_caller().await?;
+        let prefixes = Caller::deserialize(&caller).unwrap_or_default().list_service_prefixes();
+        self.registry.write().set_readable(&prefixes);
+        print_note(&match prefixes.as_slice() {
+            [] => format!("dns: warning: you may read no service's prefix; your role needs --read {SERVICES_PREFIX}"),
+            _ => format!("dns: publishing only what you may read: {}", prefixes.join(", ")),
+        });
+        let rights_change = async {
+            sleep(RIGHTS_INTERVAL).await;
+            while !self.fetch_caller().await.is_ok_and(|now| now != caller) {
+                sleep(RIGHTS_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            Err(error) = try_join_all(prefixes.chunks(WATCH_TARGETS_MAX).map(|some| self.follow(some))) => Err(error),
+            () = rights_change => Ok(()),
+        }
+    }
+
+    async fn fetch_caller(&self) -> Result<serde_json::Value, Error> {
+        match self.client.send(&Request::new(Method::Get, WHOAMI)).await {
+            // A guest who has been removed may not even ask this.
+            Err(error) if error.has_code("forbidden") => Ok(serde_json::Value::Null),
+            answer => answer?.json(),
+        }
+    }
+
+    async fn follow(&self, prefixes: &[String]) -> Result<Infallible, Error> {
+        let request = Request::new(Method::Get, "/v1/watch").flag("initial", true);
+        let request = prefixes.iter().fold(request, |request, prefix| request.append_param("prefix", prefix));
+        let mut follower = Follower::from_request(self.client.clone(), request, prefixes[0].as_bytes(), None);
+        loop {
+            let step = follower.next().await?;
+            self.apply_step(step, prefixes);
+        }
+    }
+
+    fn apply_step(&self, step: Step, prefixes: &[String]) {
+        let (mut registry, now) = (self.registry.write(), self.clock.monotonic());
+        match step {
+            Step::Listing(_, entries) => {
+                registry.replace(prefixes, &entries.into_iter().map(|entry| (entry.key, entry.value)).collect(), now);
+            }
+            Step::Changes(_, events) => events.iter().for_each(|event| match event.reason.as_deref() {
+                _ if event.is_put => registry.put(&event.key, &event.value),
+                Some("expired") => registry.expire(&event.key, now),
+                _ => registry.remove(&event.key),
+            }),
+            Step::Probed(contact) => {
+                if contact.is_ok() {
+                    registry.confirm(prefixes, now);
+                }
+                self.report_contact(contact);
+            }
+        }
+    }
+
+    fn report_contact(&self, contact: Result<(), Error>) {
+        match (self.is_in_outage.replace(contact.is_err()), contact) {
+            (false, Err(error)) => print_note(&format!("dns: not current; answering with what is known: {error}")),
+            (true, Ok(())) => print_note("dns: current again"),
+            _ => {}
+        }
+    }
+}

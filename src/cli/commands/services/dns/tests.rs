@@ -1,0 +1,198 @@
+//! Tests from the bytes of a query to those of its response, which hickory decodes.
+
+use super::message::{Transport, respond};
+use super::registry::{EXPIRED_TOGETHER_WITHIN, KEPT_FOR};
+use super::zone::Zone;
+use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
+use hickory_proto::rr::{Name, RData};
+use proptest::prelude::*;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn put(zone: &Zone, name: &str, value: &str) {
+    zone.registry.write().put(format!("services/{name}").as_bytes(), value.as_bytes());
+}
+
+fn confirm(zone: &Zone, now: Duration) {
+    zone.registry.write().confirm(&["services/".to_owned()], now);
+}
+
+/// The service `web` has `count` instances, from 10.0.0.0 on.
+fn build_zone(count: u16) -> Zone {
+    let zone = Zone::new(&["tenure".to_owned(), "Consul.".to_owned()], 30 * SECOND).unwrap();
+    (0..count).for_each(|n| put(&zone, &format!("web/{n}"), &format!("10.0.{}.{}:80", n / 256, n % 256)));
+    confirm(&zone, Duration::ZERO);
+    zone
+}
+
+fn build_query(question: &str) -> Message {
+    let ((name, kind), mut query) =
+        (question.split_once(' ').unwrap(), Message::new(7, MessageType::Query, OpCode::Query));
+    query.add_query(Query::query(Name::from_ascii(format!("{name}.")).unwrap(), kind.parse().unwrap()));
+    query
+}
+
+fn exchange(zone: &Zone, query: &Message) -> Message {
+    Message::from_vec(&respond(zone, &query.to_vec().unwrap(), Transport::Udp).unwrap()).unwrap()
+}
+
+/// Returns the sorted records, or else the response code.
+fn ask(zone: &Zone, question: &str) -> String {
+    let query = build_query(question);
+    let response = exchange(zone, &query);
+    assert!(
+        response.id == 7 && response.queries[0].name.eq_case(&query.queries[0].name) && !response.recursion_available
+    );
+    let is_known = matches!(response.response_code, ResponseCode::NoError | ResponseCode::NXDomain);
+    let has_soa = matches!(&response.authorities[..], [soa] if soa.ttl == 5 && matches!(soa.data, RData::SOA(_)));
+    assert_eq!((response.authoritative, has_soa), (is_known, is_known && response.answers.is_empty()), "{question}");
+    let mut records: Vec<_> = response.answers.iter().map(|record| record.data.to_string()).collect();
+    records.sort();
+    if records.is_empty() { format!("{:?}", response.response_code) } else { records.join(", ") }
+}
+
+#[test]
+fn names_select_instances() {
+    let zone = build_zone(0);
+    put(&zone, "web/1", r#"{"address":"http://10.0.0.1","meta":{"tags":"Blue, v1.4,a b","weight":"3"}}"#);
+    put(&zone, "web/2", r#"{"address":"10.0.0.1:81","meta":{"tags":["green"],"weight":70000}}"#);
+    put(&zone, "Web/1", "10.9.9.9:80");
+    put(&zone, "web/3", r#"{"Op":0,"Addr":"[::1]:80","Metadata":null}"#);
+    put(&zone, "web/4", r#"{"address":"named.example:80","meta":{"tags":"named"}}"#);
+    put(&zone, "web/5", "a..b:80");
+    put(&zone, "DB/1", "db.example:1");
+    put(&zone, "DB/2", "db.example:2");
+    put(&zone, "a.b/1", "10.0.0.9:80");
+    put(&zone, "worker/1", "{}");
+    for (questions, expected) in [
+        ("web.service.tenure A,wEb.SERVICE.Tenure A,web.service.consul A,web.service.dc1.consul A", "10.0.0.1"),
+        (
+            "blue.web.service.tenure A,v1.4.web.service.tenure A,_web._tcp.service.tenure A,0A000001.addr.tenure A",
+            "10.0.0.1",
+        ),
+        ("web.service.tenure AAAA,00000000000000000000000000000001.addr.tenure AAAA", "::1"),
+        (
+            "blue.web.service.tenure SRV,_web._blue.service.tenure SRV,_web._blue.consul SRV",
+            "1 3 80 0a000001.addr.tenure.",
+        ),
+        ("green.web.service.tenure SRV", "1 1 81 0a000001.addr.tenure."),
+        ("_db._tcp.service.tenure SRV", "1 1 1 db.example., 1 1 2 db.example."),
+        ("db.service.tenure A,db.service.tenure AAAA", "db.example."),
+        ("named.web.service.tenure A", "named.example."),
+        ("tenure SOA", "tenure. tenure. 1 3600 600 86400 5"),
+        (
+            "web.service.tenure MX,web.service.tenure CNAME,blue.web.service.tenure AAAA,0a000001.addr.tenure AAAA",
+            "NoError",
+        ),
+        (
+            "_db._tcp.tenure A,tenure A,service.tenure A,addr.tenure A,_tcp.service.tenure SRV,4.web.service.tenure A,dc1.consul A",
+            "NoError",
+        ),
+        ("none.service.tenure A,red.web.service.tenure A,worker.service.tenure A,a.b.service.tenure A", "NXDomain"),
+        ("web.tenure A,1.addr.tenure A,web.service.dc2.consul A", "NXDomain"),
+        ("example.com A,web.service.tenure.example A,xtenure A,tenure AXFR", "Refused"),
+    ] {
+        questions.split(',').for_each(|question| assert_eq!(ask(&zone, question), expected, "{question}"));
+    }
+}
+
+#[test]
+fn missing_list_or_right_is_not_nxdomain() {
+    let (zone, web) = (Zone::new(&["tenure".to_owned()], 5 * SECOND).unwrap(), ["services/web".to_owned()]);
+    let ask_both = || [ask(&zone, "web2.service.tenure A"), ask(&zone, "db.service.tenure A")];
+    assert_eq!(ask_both(), ["ServFail"; 2]);
+    put(&zone, "db/1", "10.0.0.1:1");
+    zone.registry.write().set_readable(&web);
+    assert_eq!(ask_both(), ["ServFail", "Refused"]);
+    zone.registry.write().confirm(&web, SECOND);
+    assert_eq!(ask_both(), ["NXDomain", "Refused"]);
+}
+
+#[test]
+fn instances_are_kept_only_if_all_expire_together() {
+    let (zone, end) = (build_zone(4), EXPIRED_TOGETHER_WITHIN + 2 * SECOND);
+    let expire = |number: u8, now| zone.registry.write().expire(format!("services/web/{number}").as_bytes(), now);
+    let list = || ask(&zone, "web.service.tenure A");
+    expire(0, SECOND);
+    expire(1, 2 * SECOND);
+    zone.registry.write().remove(b"services/web/2");
+    assert_eq!(list(), "10.0.0.3");
+    expire(3, end);
+    confirm(&zone, end + KEPT_FOR - SECOND);
+    assert_eq!(list(), "10.0.0.1, 10.0.0.3");
+    confirm(&zone, end + KEPT_FOR);
+    assert_eq!(list(), "NXDomain");
+
+    put(&zone, "web/1", "10.0.0.1:80");
+    zone.registry.write().replace(&["services/".to_owned()], &BTreeMap::new(), end + KEPT_FOR);
+    assert_eq!(list(), "10.0.0.1", "a new store has no instances at first");
+    put(&zone, "web/2", "10.0.0.2:80");
+    assert_eq!(list(), "10.0.0.2");
+    zone.registry.write().remove(b"services/web/2");
+    assert_eq!(list(), "NXDomain");
+}
+
+#[test]
+fn response_is_complete_or_full_and_flagged() {
+    for count in [1, 29, 30, 400, 1000, 4200] {
+        let zone = build_zone(count);
+        for (kind, record_bytes) in [("A", 16), ("SRV", 40)] {
+            for (transport, offered, limit) in [
+                (Transport::Udp, None, 512),
+                (Transport::Udp, Some(1232), 1232),
+                (Transport::Udp, Some(60_000), 8192),
+                (Transport::Tcp, Some(512), 65_535),
+            ] {
+                let mut query = build_query(&format!("web.service.tenure {kind}"));
+                query.edns = offered.map(|bytes| Edns::new().set_max_payload(bytes).clone());
+                let bytes = respond(&zone, &query.to_vec().unwrap(), transport).unwrap();
+                let (response, room) = (Message::from_vec(&bytes).unwrap(), limit - bytes.len());
+                let is_partial = response.answers.len() < count.into();
+                assert_eq!(response.truncation, is_partial && transport == Transport::Udp);
+                assert_eq!(response.edns.is_some(), offered.is_some());
+                let lacks_addresses = kind == "SRV" && response.additionals.len() < count.into();
+                assert!(room < record_bytes || !(is_partial || lacks_addresses), "{count} {kind} in {limit}");
+                for address in &response.additionals {
+                    let RData::A(ip) = address.data else { panic!("{address}") };
+                    assert_eq!(
+                        (address.name.to_ascii(), address.ttl),
+                        (format!("{:08x}.addr.tenure.", ip.to_bits()), 30)
+                    );
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn every_instance_comes_first_sometimes() {
+    let (zone, query) = (build_zone(3), build_query("web.service.tenure A"));
+    let first: BTreeSet<_> = (0..200).map(|_| exchange(&zone, &query).answers[0].data.to_string()).collect();
+    assert_eq!(first.len(), 3);
+}
+
+#[test]
+fn unusual_queries_get_their_codes() {
+    let (zone, mut query) = (build_zone(1), build_query("web.service.tenure A"));
+    assert_eq!(respond(&zone, &exchange(&zone, &query).to_vec().unwrap(), Transport::Udp), None);
+    query.metadata.op_code = OpCode::Update;
+    assert_eq!(exchange(&zone, &query).response_code, ResponseCode::NotImp);
+    query.set_edns(Edns::new().set_version(1).clone());
+    assert_eq!(u16::from(exchange(&zone, &query).response_code), u16::from(ResponseCode::BADVERS));
+    query.queries.clear();
+    assert_eq!(exchange(&zone, &query).response_code, ResponseCode::FormErr);
+}
+
+proptest! {
+    #[test]
+    fn damaged_query_gets_a_valid_response_or_none(changes in prop::collection::vec((0..53_usize, any::<u8>()), 0..4), length in 0..200_usize) {
+        let mut packet = build_query("_web._tcp.service.tenure SRV").set_edns(Edns::new()).to_vec().unwrap();
+        changes.into_iter().for_each(|(at, byte)| packet[at] = byte);
+        packet.truncate(length);
+        if let Some(response) = respond(&build_zone(2), &packet, Transport::Udp) {
+            prop_assert_eq!(&Message::from_vec(&response).unwrap().id.to_be_bytes(), &packet[..2]);
+        }
+    }
+}
