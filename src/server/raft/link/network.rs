@@ -48,7 +48,31 @@ use std::time::Duration;
 const VOTE_TIMEOUT_FACTOR: u32 = 8;
 
 /// The last entry that a member has acknowledged to this leader.
-type Acknowledged = Arc<Mutex<Option<LogId>>>;
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Acknowledgement {
+    last: Option<LogId>,
+    /// Whether the member has since reported a conflict at or before that entry.
+    is_disputed: bool,
+}
+
+type Acknowledged = Arc<Mutex<Acknowledgement>>;
+
+impl Acknowledgement {
+    fn record(&mut self, matching: Option<LogId>) {
+        *self = Self { last: self.last.max(matching), is_disputed: false };
+    }
+
+    /// Records that the member has accepted a heartbeat, which was sent in the state `before`.
+    ///
+    /// openraft ignores a late acknowledgement, such as one from before a restart with a damaged log. Its heartbeat names
+    /// the last entry that it does count on. If the member has that, its conflicts must get through, or it would never be
+    /// sent another entry.
+    fn settle_dispute(&mut self, before: Self, accepted: Option<LogId>) {
+        if before.is_disputed && *self == before {
+            *self = Self { last: accepted, is_disputed: false };
+        }
+    }
+}
 
 #[derive(Clone)]
 pub(crate) struct Network {
@@ -181,7 +205,7 @@ impl Client {
     fn start_heartbeat_call(&self, beat: AppendEntriesRequest<Types>) -> BoxFuture<'static, AppendResponse> {
         let (prev_log_id, begun, timeout) = (beat.prev_log_id, Types::now(), self.election_max);
         let (call, round_trip) = (self.call(&Call::Heartbeat(beat), timeout), self.call_metrics.round_trip.clone());
-        let acknowledged = self.acknowledged.clone();
+        let (acknowledged, before) = (self.acknowledged.clone(), *self.acknowledged.lock());
         Box::pin(async move {
             let answer = call.await?;
             // After a pause of this process, an old response must not pass for a new one.
@@ -190,12 +214,15 @@ impl Client {
             }
             round_trip.observe(begun.elapsed().as_secs_f64());
             match answer {
-                WireHeartbeatResponse::Success | WireHeartbeatResponse::PartialSuccess(_) => Ok(Ok(prev_log_id)),
+                WireHeartbeatResponse::Success | WireHeartbeatResponse::PartialSuccess(_) => {
+                    acknowledged.lock().settle_dispute(before, prev_log_id);
+                    Ok(Ok(prev_log_id))
+                }
                 WireHeartbeatResponse::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.into()))),
                 // A heartbeat names the last entry that the member has acknowledged.
                 WireHeartbeatResponse::Conflict => Err(lost_entries_error()),
                 WireHeartbeatResponse::LostToDamage => {
-                    *acknowledged.lock() = None;
+                    *acknowledged.lock() = Acknowledgement::default();
                     Ok(Err(AppendError::Conflict { log_id: prev_log_id.ok_or_else(lost_entries_error)?, hint: None }))
                 }
             }
@@ -217,12 +244,15 @@ type AppendResults<'s> = RaftStream<'s, AppendResponse>;
 /// Records an acknowledgement, and turns a conflict with an acknowledged entry into an error. openraft would count such
 /// a conflict as a sign of life.
 fn check_append_result(
-    acknowledged: &mut Option<LogId>,
+    acknowledged: &mut Acknowledgement,
     result: AppendResult<Types>,
 ) -> Result<AppendResult<Types>, RPCError<Types>> {
     match &result {
-        Ok(matching) => *acknowledged = (*acknowledged).max(*matching),
-        Err(AppendError::Conflict { log_id, .. }) if Some(*log_id) <= *acknowledged => return Err(lost_entries_error()),
+        Ok(matching) => acknowledged.record(*matching),
+        Err(AppendError::Conflict { log_id, .. }) if Some(*log_id) <= acknowledged.last => {
+            acknowledged.is_disputed = true;
+            return Err(lost_entries_error());
+        }
         Err(_) => {}
     }
     Ok(result)
@@ -386,8 +416,7 @@ impl NetSnapshot<Types> for Client {
 
             stored.note_sent_to(self.peer.id);
             let response = offer.send_remaining().await.map_err(map_transport_error)?;
-            let mut acknowledged = self.acknowledged.lock();
-            *acknowledged = last.max(*acknowledged);
+            self.acknowledged.lock().record(last);
             SnapshotResponse::from_wire(response).map_err(map_codec_error)
         };
 
@@ -410,12 +439,26 @@ mod tests {
 
     #[test]
     fn conflict_is_an_error_only_at_an_acknowledged_entry() {
-        let mut acknowledged = None;
+        let mut acknowledged = Acknowledgement::default();
         let mut is_passed_on = |result| check_append_result(&mut acknowledged, result).is_ok();
         let conflict = |index| Err(AppendError::Conflict { log_id: log_id(5, index), hint: None });
         assert!(is_passed_on(conflict(8)));
         assert!(is_passed_on(Ok(Some(log_id(5, 6)))));
         assert!(is_passed_on(conflict(7)));
         assert!(!is_passed_on(conflict(6)));
+    }
+
+    #[test]
+    fn only_a_heartbeat_after_the_conflict_takes_an_acknowledgement_back() {
+        let conflict = |index| Err(AppendError::Conflict { log_id: log_id(5, index), hint: None });
+        let undisputed = Acknowledgement { last: Some(log_id(5, 9)), is_disputed: false };
+        let mut acknowledged = undisputed;
+        for _ in 0..2 {
+            acknowledged.settle_dispute(undisputed, Some(log_id(5, 3)));
+            assert!(check_append_result(&mut acknowledged, conflict(6)).is_err());
+        }
+        acknowledged.settle_dispute(acknowledged, Some(log_id(5, 3)));
+        assert!(check_append_result(&mut acknowledged, conflict(6)).is_ok());
+        assert!(check_append_result(&mut acknowledged, conflict(3)).is_err());
     }
 }
