@@ -131,12 +131,16 @@ they were.";
 #[command(after_help = DNS_HELP)]
 pub(crate) struct Dns {
     /// IP address and port to listen on, for UDP and TCP
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8600")]
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8600", value_parser = parse_listen)]
     pub(crate) listen: SocketAddr,
     /// Domains to answer for, separated by commas. With `consul`, the names of Consul's services keep working
     #[arg(long = "domain", value_name = "DOMAIN", default_value = "tenure", value_delimiter = ',')]
     pub(crate) domains: Vec<String>,
-    /// How long clients may cache an answer
+    /// How long clients may cache an answer, in whole seconds up to 24h
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse::duration)]
     pub(crate) ttl: Duration,
+}
+
+fn parse_listen(text: &str) -> Result<SocketAddr, String> {
+    text.parse().map_err(|_| "expected an IP address and a port, such as 127.0.0.1:8600 or [::1]:8600".to_owned())
 }

@@ -143,6 +143,9 @@ impl Registry {
         };
         let Some(records) = records else { return self.remove(key) };
         let service = self.services.entry(ServiceName::from_key(key)).or_default();
+        if service.live.is_empty() && !service.expired.is_empty() {
+            print_note(&format!("dns: {} has registered; dropping the expired instances", escape_bytes(key)));
+        }
         service.expired.remove(key);
         service.live.insert(key.to_vec(), records);
     }
@@ -166,8 +169,8 @@ impl Registry {
             service.forget_earlier_expiries(now);
             let (name, count, minutes) = (name.exact, service.expired.len(), KEPT_FOR.as_secs() / 60);
             print_note(&format!(
-                "dns: all instances of {name} have expired; answering with the last {count} for {minutes} minutes, or \
-                 until one registers"
+                "dns: all instances of {name} have expired or vanished; answering with the last {count} for \
+                 {minutes} minutes, or until one registers"
             ));
         }
     }

@@ -13,6 +13,7 @@ use futures_util::future::try_join_all;
 use parking_lot::RwLock;
 use serde::Deserialize;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 use tenure_client::internal::follow::{Follower, Step};
@@ -63,12 +64,18 @@ pub(super) async fn follow_services(client: &Client, registry: &RwLock<Registry>
     loop {
         match source.follow_until_rights_change().await {
             Err(error) if error.is_transient() || error.has_code("forbidden") => source.report_contact(Err(error)),
-            // A store that is set up anew lacks the namespace for a while.
+            // A store that is set up anew lacks the namespace for a while. That counts as an empty list.
             Err(error) if error.has_code("namespace-not-found") && registry.read().has_started() => {
-                source.report_contact(Err(error))
+                let (all, now) = ([SERVICES_PREFIX.to_owned()], source.clock.monotonic());
+                registry.write().replace(&all, &BTreeMap::new(), now);
+                registry.write().confirm(&all, now);
+                source.report_contact(Err(error));
             }
             Err(error) => return error,
-            Ok(()) => continue,
+            Ok(()) => {
+                print_note("dns: your rights have changed; listing the services again");
+                continue;
+            }
         }
         sleep(RETRY_DELAY).await;
     }
