@@ -53,14 +53,14 @@ class Cluster:
         binary, ca = asked.etcd if is_etcd else asked.tenure, home / "tls/ca.crt"
         self.members = [stack.enter_context(run_server(Server(binary, home / name, is_etcd))) for name in "abc"]
         self.ports = [[f"127.0.0.1:{find_free_port()}" for _ in self.members] for _ in range(DRIVERS)]
-        self.login = [str(ca), "app", PASSWORD] if kind.endswith("-tls") else []
+        self.ca = str(ca) if kind.endswith("-tls") else ""
         self.headers: dict[str, str] = {}
 
         def run_tenure(arguments: str) -> None:
             command = [asked.tenure, f"--endpoints={self.members[0].client}", *arguments.split()]
             subprocess.run(command, cwd=home, check=True, capture_output=True)
 
-        if self.login:
+        if self.ca:
             run_tenure("cert init")
             run_tenure("cert issue --server n --san 127.0.0.1")
         for member, ports in zip(self.members, zip(*self.ports)):
@@ -70,13 +70,15 @@ class Cluster:
             else:
                 member.set_flag("listen-client", ",".join((member.client, *ports)))
                 member.set_flag("memory-limit", asked.memory_limit)
-            if self.login:
+            if self.ca:
                 member.command += [f"--tls-cert={home}/tls/n.crt", f"--tls-key={home}/tls/n.key", "--tls-mode=allow"]
         with ThreadPoolExecutor(len(self.members)) as threads:
             list(threads.map(Server.start, self.members))
-        if self.login:
+        if self.ca:
             run_tenure("role add app --read app/ --read services/ --write services/")
-            run_tenure(f"user add app:{PASSWORD} --role app")
+            # A user has at most 10,000 logins, and each Go client takes three.
+            for number in range(DRIVERS):
+                run_tenure(f"user add app{number}:{PASSWORD} --role app")
             run_tenure(f"auth enable --user root:{PASSWORD}")
             self.headers["Authorization"] = self.call("auth/authenticate", name="root", password=PASSWORD)["token"]
 
@@ -121,9 +123,9 @@ class Fleet:
         self.cluster, self.size = cluster, size
         self.drivers: list[subprocess.Popen[str]] = []
         for number, ports in enumerate(cluster.ports):
-            endpoints = ",".join(f"{'https' if cluster.login else 'http'}://{port}" for port in ports)
+            endpoints = ",".join(f"{'https' if cluster.ca else 'http'}://{port}" for port in ports)
             share = [str(size * bound // DRIVERS) for bound in (number, number + 1)]
-            command = [str(program), endpoints, *share, *cluster.login]
+            command = [str(program), endpoints, *share, *([cluster.ca, f"app{number}", PASSWORD] if cluster.ca else [])]
             self.drivers.append(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
             stack.callback(stack.enter_context(self.drivers[-1]).kill)
         self.read_lines()
