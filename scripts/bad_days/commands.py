@@ -59,7 +59,7 @@ COMMANDS = {
     "render": Command("render", "keys.j2 --to NAME.txt", shows="NAME.txt"),
     "discover": Command("discover", "marker --watch", shows="NAME.out"),
     "discover-file": Command("discover", "marker --template services.j2 --to NAME.txt", shows="NAME.txt"),
-    # The fleet asks it, and writes the answers to the file.
+    # It prints no state, so dns.py queries it and writes the answer to NAME.txt.
     "dns": Command("dns", "--listen 127.0.0.1:0", shows="NAME.txt"),
     "observe": Command("elect", "marker --observe -o ndjson", shows="NAME.out"),
     "elect": Command("elect", f"command {CLAIM} -- {LEAD}", election="command"),

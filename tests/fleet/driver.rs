@@ -36,7 +36,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let args: Vec<String> = std::env::args().collect();
     let mut endpoints: Vec<&str> = args[1].split(',').collect();
     for number in args[2].parse()?..args[3].parse()? {
-        // All orders occur, so that a dead member's clients spread over both others.
+        // The swaps go through all six orders of the endpoints, so a dead member's clients spread over both others.
         endpoints.swap(1, 2 * (number % 2));
         let mut builder = Tenure::builder(&endpoints.join(","));
         if let [ca, user, password] = &args[4..] {

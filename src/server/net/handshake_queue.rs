@@ -2,6 +2,7 @@
 //!
 //! When a member dies, all its clients connect to the others at once. If their handshakes all queued ahead of Raft's
 //! messages, the cluster would lose its leader, and the clients would answer that with still more connections.
+//! This module must not know sockets or certificates.
 
 use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore};

@@ -5,7 +5,7 @@
 use crate::model::limits::{CONNECTIONS_MAX, OPEN_FILES_RESERVED, PEER_CONNECTIONS_MAX};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// A lower limit on connections gets a warning. Only large fleets need more.
+/// A member warns if its open-file limit allows fewer connections than this. Only large fleets need more.
 const FEW_CONNECTIONS: usize = 16_000;
 
 /// The connection limits of the client port and the peer port.

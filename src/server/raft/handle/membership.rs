@@ -68,7 +68,7 @@ pub struct Membership {
     leadership: Arc<Leadership>,
     /// Held while this member makes a change.
     change_lock: tokio::sync::Mutex<()>,
-    /// Also held while a member that has just started updates its own URLs or key. An operator cannot know when that
+    /// Held while a member that has just started updates its own URLs or key. An operator cannot know when that
     /// happens, so other changes wait for it instead of being refused.
     update_lock: tokio::sync::Mutex<()>,
 }

@@ -52,7 +52,7 @@ pub(crate) struct Link {
     /// Raft's server metrics, which every request reads. The receiver is shared, because creating one per request would
     /// make all threads contend on one counter.
     pub(crate) server_metrics: WatchReceiverOf<Types, RaftServerMetrics<Types>>,
-    /// Wait on a clone of this for a change in `server_metrics`.
+    /// Signals a new vote, role, leader or membership in `server_metrics`. Its other fields change without a signal.
     pub(crate) server_changes: tokio::sync::watch::Receiver<()>,
     pub(crate) applier: Arc<Applier>,
     pub(crate) log: LogStore,

@@ -1,5 +1,5 @@
 //! Wakes tasks when Raft's vote, role, leader or membership changes. openraft's own channel also reports every contact with
-//! the leader, which would wake each of those tasks for every write.
+//! the leader, which would wake each of those tasks for every write. This module must not know what they do.
 
 use super::RaftNode;
 use crate::env::TaskSet;

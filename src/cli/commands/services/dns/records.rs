@@ -1,4 +1,5 @@
 //! Turns an instance into DNS records. They are encoded when it registers, so that a query only has to copy them.
+//! This module must not know queries or the store.
 
 use hickory_proto::ProtoError;
 use hickory_proto::rr::rdata::{CNAME, SRV};
@@ -114,6 +115,6 @@ pub(super) fn encode_body(data: RData, ttl: u32) -> Result<RecordBody, ProtoErro
     // A compressed name would point to a place in this buffer.
     encoder.set_name_encoding(NameEncoding::Uncompressed);
     Record::from_rdata(Name::root(), ttl, data).emit(&mut encoder)?;
-    // The root's name is one byte.
+    // Drop the placeholder name, which is encoded as one zero byte.
     Ok(bytes[1..].into())
 }

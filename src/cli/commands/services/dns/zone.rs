@@ -93,7 +93,7 @@ impl Zone {
                 }
                 encode_body(data, self.ttl).map(Answer::Single).map_err(|_| ResponseCode::ServFail)
             }
-            // The form of RFC 2782, with a tag in place of the protocol.
+            // `_web._tcp` selects all instances (RFC 2782), and `_web._blue` those with that tag.
             [service, tag] | [service, tag, "service"] if service.starts_with('_') && tag.starts_with('_') => {
                 match look_up_service(registry, &service[1..], if tag == "_tcp" { "" } else { &tag[1..] }, wanted)? {
                     // A resolver that has cached a CNAME would follow it for SRV records too.

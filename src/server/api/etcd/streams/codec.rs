@@ -1,5 +1,5 @@
 //! The codec of the two streams that every client keeps open: watches and renewals. Their messages are small, and tonic's
-//! own codec would keep 8 KiB for each direction.
+//! own codec would keep 8 KiB for each direction. This module must not know what the messages mean.
 
 use prost::Message;
 use std::marker::PhantomData;
