@@ -78,8 +78,8 @@ impl ServerProcess {
     pub fn wait_for_address(&mut self) -> SocketAddr {
         let port = eventually_blocking("the banner has an address", PROCESS_TIMEOUT, || {
             let (status, log) = (self.exit_status(), read_log(&self.log_path));
-            let rest = log.split_once("://127.0.0.1:").map(|(_, rest)| rest);
-            let port = rest.and_then(|rest| rest.split_once(|next: char| !next.is_ascii_digit())?.0.parse().ok());
+            // Lines before the banner may have other URLs, such as that of the peer port.
+            let port = log.split("://127.0.0.1:").find_map(|rest| rest.split_once("/v1")?.0.parse().ok());
             assert!(port.is_some() || status.is_none(), "the server ended at its start with {status:?}");
             port
         });

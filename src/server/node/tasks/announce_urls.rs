@@ -69,16 +69,24 @@ pub(in crate::node) async fn announce_urls(
             let accepted_by = tokio::select! {
                 by = submit_urls(&consensus, &identity, &wanted, &asker) => by,
                 // If this member has been elected, the others would try to forward the change to its old URL.
-                Ok(()) = leader_term.changed() => continue,
+                Ok(()) = leader_term.changed(), if !is_alone(&consensus) => continue,
             };
             if let Some(by) = accepted_by {
                 let (peer, client) = (&wanted.peer_url, &wanted.client_url);
                 tracing::info!(peer, client, by, "updated this member's URLs in the membership");
                 return;
             }
+            // The change is refused if this member has registered its key in the meantime.
+            if consensus.roster().get(id) != Some(known) {
+                continue;
+            }
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
+}
+
+fn is_alone(consensus: &Consensus) -> bool {
+    consensus.roster().list().len() == 1
 }
 
 /// Returns the URL that this member listens on, if it has moved there from the one in the membership. The two also
@@ -94,7 +102,7 @@ async fn find_new_peer_url(
     let is_reached = || consensus.state().leader.is_some_and(|leader| leader != consensus.state().id);
     let mut unreached_rounds = 0;
     while unreached_rounds < UNREACHED_ROUNDS {
-        if !advertised.peer_url.is_empty() || new == old || consensus.roster().list().len() == 1 || is_reached() {
+        if !advertised.peer_url.is_empty() || new == old || is_alone(consensus) || is_reached() {
             return None;
         }
         let has_leader = !consensus.state().is_leader
@@ -124,7 +132,7 @@ async fn submit_urls(
 ) -> Option<String> {
     let id = identity.node_id;
     let state = consensus.state();
-    let reaches_leader = state.is_leader || state.leader.is_some();
+    let reaches_leader = state.is_leader || state.leader.is_some() || is_alone(consensus);
     if reaches_leader && consensus.membership().add_joining(id, wanted.clone(), CHANGE_TIMEOUT).await.is_ok() {
         return Some("this member".to_owned());
     }

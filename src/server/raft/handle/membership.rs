@@ -24,7 +24,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The pause before a change that reached no leader is sent again.
+/// The pause before a change is tried again, if it reached no leader or met an uncommitted one.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How often a change polls the state of the members that it is waiting for.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -169,8 +169,9 @@ impl Membership {
             _ => {}
         }
 
-        // If the update takes longer, `try_lock` fails, and there is still time for the refusal to reach the caller.
-        let update_guard = tokio::time::timeout(timeout / 2, self.update_lock.lock()).await;
+        // If an earlier change takes longer than this, there is still time for the refusal to reach the caller.
+        let refuse_at = tokio::time::Instant::now() + timeout / 2;
+        let update_guard = tokio::time::timeout_at(refuse_at, self.update_lock.lock()).await;
         let Ok(_one_at_a_time) = self.change_lock.try_lock() else {
             return Err(Rejection::ChangeInProgress.into());
         };
@@ -181,6 +182,24 @@ impl Membership {
         if !is_update_after_start {
             drop(update_guard);
         }
+        // The learner was found alive just now, which would no longer be certain after a wait.
+        if matches!(change, Change::Promote { .. } | Change::Replace { .. }) {
+            return self.make_change(change, timeout).await;
+        }
+        loop {
+            // A change whose caller has gone holds no lock, but openraft refuses others until it is committed. A joint
+            // configuration is not waited for, because finishing it needs the lock.
+            match self.make_change(change.clone(), timeout).await {
+                Err(Failure::Rejected(Rejection::ChangeInProgress))
+                    if self.joint_target_voters().is_none() && tokio::time::Instant::now() < refuse_at => {}
+                settled => return settled,
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// The caller must hold `change_lock`.
+    async fn make_change(&self, change: Change, timeout: Duration) -> Result<MemberId, Failure> {
         match change {
             Change::Add { id, member } => self.add_learner(id, member).await,
             Change::TakeIn { id, member } => self.admit_joining_member(id, member).await,

@@ -433,6 +433,23 @@ async fn unreachable_member_is_retried_with_pauses_at_its_newest_address() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn membership_change_waits_for_one_that_was_abandoned() {
+    let cluster = Cluster::start(None).await;
+    let consensus = &cluster.nodes[&1].consensus;
+    let set_url = |url: &str| {
+        let change = Change::Update { id: 3, name: None, peer_url: None, client_url: Some(url.into()) };
+        consensus.membership().change(change, LONG)
+    };
+    for round in 0..20 {
+        drop(futures_util::FutureExt::now_or_never(set_url("http://abandoned")));
+        let url = format!("http://wanted-{round}");
+        set_url(&url).await.unwrap();
+        eventually("it is listed", LONG, async || consensus.roster().get(3).unwrap().client_url == url).await;
+    }
+    cluster.stop().await;
+}
+
 /// Otherwise the member would have to apply the whole log since the last snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lagging_member_gets_a_fresh_snapshot_if_the_log_has_grown() {
