@@ -76,9 +76,7 @@ class Cluster:
             list(threads.map(Server.start, self.members))
         if self.ca:
             run_tenure("role add app --read app/ --read services/ --write services/")
-            # A user has at most 10,000 logins, and each Go client takes three.
-            for number in range(DRIVERS):
-                run_tenure(f"user add app{number}:{PASSWORD} --role app")
+            run_tenure(f"user add app:{PASSWORD} --role app")
             run_tenure(f"auth enable --user root:{PASSWORD}")
             self.headers["Authorization"] = self.call("auth/authenticate", name="root", password=PASSWORD)["token"]
 
@@ -125,7 +123,7 @@ class Fleet:
         for number, ports in enumerate(cluster.ports):
             endpoints = ",".join(f"{'https' if cluster.ca else 'http'}://{port}" for port in ports)
             share = [str(size * bound // DRIVERS) for bound in (number, number + 1)]
-            command = [str(program), endpoints, *share, *([cluster.ca, f"app{number}", PASSWORD] if cluster.ca else [])]
+            command = [str(program), endpoints, *share, *([cluster.ca, "app", PASSWORD] if cluster.ca else [])]
             self.drivers.append(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
             stack.callback(stack.enter_context(self.drivers[-1]).kill)
         self.read_lines()

@@ -129,6 +129,23 @@ fn create_named_token(n: u8, user: &str, ttl_ms: Option<u64>) -> AuthCommand {
 }
 
 #[test]
+fn fleet_with_one_password_keeps_its_logins_from_level_7_on() {
+    let hash = |number: usize| TokenHash::new(std::array::from_fn(|at| number.to_be_bytes()[at % 8]));
+    for (level, kept) in [(6, 10_000), (7, 50_000)] {
+        let mut rig = new_rig_with_users();
+        apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level }).unwrap();
+        let since = current_view(&rig).credentials("ann").unwrap().since;
+        let logins = (0..=kept).map(|number| {
+            let login = AuthCommand::TokenIssue { hash: hash(number), user: "ann".into(), since, ttl_ms: 10_000 };
+            Proposal { caller: Caller::System, idempotency: None, command: Command::Auth(login) }
+        });
+        rig.apply(logins.collect());
+        let is_valid = |number| current_view(&rig).token(&hash(number)).is_some();
+        assert_eq!([0, 1, kept].map(is_valid), [false, true, true], "at level {level}");
+    }
+}
+
+#[test]
 fn grouped_auth_changes_are_atomic() {
     let mut rig = new_rig_with_users();
     let both = |role: &str| AuthCommand::All { changes: vec![add_user("bob"), grant_role("bob", role)] };

@@ -256,6 +256,9 @@ pub const AUTH_NAME_BYTES_MAX: usize = 256;
 /// At the total limit, it is refused.
 pub const AUTH_USER_TOKENS_MAX: usize = 10_000;
 pub const AUTH_TOKENS_MAX: usize = 100_000;
+/// From feature level 7 on, the per-user limit applies only once the namespace's tokens exceed it by this many, so that a
+/// fleet can share one password. The total limit is higher by the same number, so that other users lose no room.
+pub(crate) const AUTH_SPARE_TOKENS: usize = 40_000;
 /// Maximum named tokens, which need not expire, and maximum user and role changes in one atomic command.
 pub const AUTH_NAMED_TOKENS_MAX: usize = 10_000;
 pub const AUTH_CHANGES_MAX: usize = 8_192;

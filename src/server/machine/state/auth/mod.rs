@@ -15,7 +15,9 @@ mod roots;
 pub(in crate::machine) use image::PortableAuth;
 
 use super::hash::HashSum;
-use super::scalars::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, Numbers, OWNERS_FEATURE_LEVEL};
+use super::scalars::{
+    FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5, FEATURE_LEVEL_0_6, Numbers, OWNERS_FEATURE_LEVEL,
+};
 use crate::model::auth::{ACCOUNT_BYTES, ON_CALL};
 use crate::model::key::{COMPACT_KEY, union};
 use crate::model::log::AuthCommand;
@@ -303,7 +305,7 @@ impl AuthState {
             AuthCommand::RoleGrant { role, permission } => self.grant_permission(role, permission, sum),
             AuthCommand::RoleRevoke { role, range } => self.revoke_permission(role, range, sum),
             AuthCommand::TokenIssue { hash, user, since, ttl_ms } => {
-                self.issue_login_token(*hash, *ttl_ms, user, *since, now_ms, sum)?;
+                self.issue_login_token(*hash, *ttl_ms, user, *since, numbers, sum)?;
                 if numbers.feature_level >= FEATURE_LEVEL_0_3 {
                     self.record_login(user, now_ms, sum);
                 }
@@ -321,7 +323,7 @@ impl AuthState {
                 Ok(())
             }
             AuthCommand::TokensExpire => {
-                self.expire_login_tokens(now_ms, limits::AUTH_TOKENS_MAX, sum);
+                self.expire_login_tokens(now_ms, usize::MAX, sum);
                 Ok(())
             }
             AuthCommand::All { changes } => {
@@ -601,22 +603,25 @@ impl AuthState {
         ttl_ms: u64,
         name: &str,
         since: i64,
-        now_ms: u64,
+        numbers: Numbers,
         sum: &mut HashSum,
     ) -> Result<(), AuthRefusal> {
+        let now_ms = numbers.now_ms;
         let user = self.user(name).filter(|user| user.since == since).ok_or(AuthRefusal::OldRevision)?;
         if user.password.is_none() {
             return Err(AuthRefusal::Failed);
         }
         self.expire_login_tokens(now_ms, EXPIRED_PER_ISSUE, sum);
         let name: Arc<str> = name.into();
-        let mut had = self.list_user_tokens(&name);
-        let first = had.next().copied();
-        if let Some(first) = first.filter(|_| had.count() + 1 >= limits::AUTH_USER_TOKENS_MAX) {
+        let spare = if numbers.feature_level >= FEATURE_LEVEL_0_6 { limits::AUTH_SPARE_TOKENS } else { 0 };
+        let is_over_limit = self.tokens.len() >= limits::AUTH_USER_TOKENS_MAX + spare
+            && self.list_user_tokens(&name).nth(limits::AUTH_USER_TOKENS_MAX - 1).is_some();
+        let first_to_expire = self.list_user_tokens(&name).next().copied();
+        if is_over_limit && let Some(first) = first_to_expire {
             self.remove_login_token(&first, sum);
         }
-        if self.tokens.len() >= limits::AUTH_TOKENS_MAX {
-            return Err(too_many_error("the cluster", "tokens", limits::AUTH_TOKENS_MAX));
+        if self.tokens.len() >= limits::AUTH_TOKENS_MAX + spare {
+            return Err(too_many_error("the cluster", "tokens", limits::AUTH_TOKENS_MAX + spare));
         }
         let ends_ms = now_ms.saturating_add(ttl_ms);
         self.put_login_token(hash, LoginToken { user: name, revision: self.revision, ttl_ms, ends_ms }, sum);
