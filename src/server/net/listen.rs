@@ -11,13 +11,14 @@ use super::log_throttle::LogThrottle;
 use super::ping::ClientProbe;
 use super::proxies::{Proxies, read_proxy_header};
 use super::tls::ServerTls;
+use super::turns::{StreamExecutor, run_in_turns};
 use super::upgrade::Takeover;
 use crate::env::TaskSet;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CONNECTION, HeaderName, HeaderValue};
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use rustix::io::Errno;
 use socket2::{SockRef, TcpKeepalive};
@@ -208,6 +209,10 @@ impl Listener {
             force_close: cut,
         });
         let introductions = Arc::new(Semaphore::new(PENDING_PROXIED_MAX as usize));
+        let spawn = |connection: Pin<Box<dyn Future<Output = ()> + Send>>| match self.is_for_peers {
+            true => tasks.spawn("peer connection", connection),
+            false => tasks.spawn("connection", run_in_turns(connection)),
+        };
         let admit = async |Accepted { mut stream, from, port }, within| {
             let client = Client(from.ip().to_canonical());
             let disconnect =
@@ -216,7 +221,7 @@ impl Listener {
                 let Ok(introducing) = Arc::clone(&introductions).try_acquire_owned() else { return };
                 let (places, stop) = (Arc::clone(&places), stop.clone());
                 let (handler, shared) = (handler.clone(), Arc::clone(&shared));
-                tasks.spawn("connection", async move {
+                spawn(Box::pin(async move {
                     let Some(client) = read_proxied_client(&mut stream, client, &shared).await else { return };
                     let place = places.acquire(client.0, &stop, SLOT_WAIT).await;
                     drop(introducing);
@@ -228,16 +233,16 @@ impl Listener {
                             )))
                             .await;
                     }
-                });
+                }));
                 return;
             }
             if let Some(place) = places.acquire(client.0, &stop, within).await {
                 place.activity.disconnect.get_or_init(|| disconnect.clone());
                 let serving =
                     Box::pin(serve_connection(stream, client, port, place, handler.clone(), Arc::clone(&shared)));
-                tasks.spawn("connection", async move {
+                spawn(Box::pin(async move {
                     disconnect.run_until_cancelled(serving).await;
-                });
+                }));
             } else {
                 tracing::debug!("connection rejected: the connection limit is reached");
             }
@@ -320,7 +325,7 @@ fn to_tokio_stream(stream: std::net::TcpStream) -> io::Result<TcpStream> {
 }
 
 struct Shared {
-    builder: Builder<TokioExecutor>,
+    builder: Builder<StreamExecutor>,
     limits: Limits,
     tls: Option<ServerTls>,
     log_throttle: LogThrottle,
@@ -328,8 +333,8 @@ struct Shared {
     force_close: CancellationToken,
 }
 
-fn build_http_server(limits: &Limits, is_for_peers: bool) -> Builder<TokioExecutor> {
-    let mut builder = Builder::new(TokioExecutor::new());
+fn build_http_server(limits: &Limits, is_for_peers: bool) -> Builder<StreamExecutor> {
+    let mut builder = Builder::new(StreamExecutor { takes_turns: !is_for_peers });
     builder
         .http1()
         .timer(TokioTimer::new())

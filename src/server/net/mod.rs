@@ -20,6 +20,7 @@ mod ping;
 mod proxies;
 pub(crate) mod relay;
 pub mod tls;
+mod turns;
 mod upgrade;
 
 #[doc(hidden)]
@@ -34,6 +35,7 @@ pub use log_throttle::LogThrottle;
 pub(crate) use ping::ClientProbe;
 pub use proxies::Proxies;
 pub use tenure_dial::{DialTimeouts, Security, Wire, root_cause};
+pub(crate) use turns::run_in_turns;
 pub(crate) use upgrade::{UpgradeReply, Upgraded, accept_upgrade, is_upgrade_request, request_upgrade};
 
 /// A connection wrapped for hyper.

@@ -64,9 +64,9 @@ impl Acknowledgement {
 
     /// Records that the member has accepted a heartbeat, which was sent in the state `before`.
     ///
-    /// openraft ignores a late acknowledgement, such as one from before a restart with a damaged log. Its heartbeat names
-    /// the last entry that it does count on. If the member has that, its conflicts must get through, or it would never be
-    /// sent another entry.
+    /// openraft ignores late acknowledgements, so `last` can be ahead of openraft's matched entry, which is the one that a
+    /// heartbeat names. If the member accepts a heartbeat that was sent after the conflict, it still has that entry, and
+    /// `last` is lowered to it. Otherwise openraft would never hear of the conflict, and never send another entry.
     fn settle_dispute(&mut self, before: Self, accepted: Option<LogId>) {
         if before.is_disputed && *self == before {
             *self = Self { last: accepted, is_disputed: false };
@@ -219,7 +219,7 @@ impl Client {
                     Ok(Ok(prev_log_id))
                 }
                 WireHeartbeatResponse::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.into()))),
-                // A heartbeat names the last entry that the member has acknowledged.
+                // A heartbeat names openraft's matched entry, which the member has acknowledged.
                 WireHeartbeatResponse::Conflict => Err(lost_entries_error()),
                 WireHeartbeatResponse::LostToDamage => {
                     *acknowledged.lock() = Acknowledgement::default();

@@ -120,7 +120,8 @@ impl GrpcHandler {
         });
         let session =
             Session { shared: side, caller, address: client_ip(request.extensions()), trail, new_watches: follow };
-        self.state.tasks.spawn("etcd watch stream", serve_watch_stream(session, request, followed));
+        let serving = Box::pin(serve_watch_stream(session, request, followed));
+        self.state.tasks.spawn("etcd watch stream", crate::net::run_in_turns(serving));
         Ok(())
     }
 }
