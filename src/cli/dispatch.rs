@@ -13,15 +13,15 @@ use crate::output::{errors, hints};
 use crate::runtime::block_on;
 use crate::session::precedence;
 use crate::session::{Session, print_note};
-use crate::{args, bench, commands, completion, exit, guard, server_flags, temp_dir};
+use crate::{args, bench, commands, completion, exit, server_flags, temp_dir, warden};
 use clap::FromArgMatches as _;
 use std::process::ExitCode;
 
 /// Parses the process's arguments, runs the command and returns its exit code.
 #[must_use]
 pub fn run() -> ExitCode {
-    if let Some(arguments) = guard::arguments_if_guard() {
-        return guard::run(&arguments);
+    if let Some(arguments) = warden::arguments_if_guard() {
+        return warden::run(&arguments);
     }
     if let Some(code) = run_if_companion() {
         return code;
@@ -57,7 +57,7 @@ fn run_if_companion() -> Option<ExitCode> {
     let outcome = match std::env::args_os().nth(1)?.to_str()? {
         temp_dir::CLEANER_ARGUMENT => block_on(async { temp_dir::run_cleaner() }),
         revoker::REVOKER_ARGUMENT => block_on(revoker::run_revoker()),
-        guard::WITNESS_ARGUMENT => block_on(guard::run_witness()),
+        warden::WITNESS_ARGUMENT => block_on(warden::run_witness()),
         _ => return None,
     };
     Some(if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })

@@ -15,7 +15,6 @@ mod completion;
 mod dispatch;
 mod exit;
 mod formats;
-mod guard;
 mod output;
 mod parse_time;
 mod runtime;
@@ -23,6 +22,7 @@ mod server_flags;
 mod session;
 mod signals;
 mod temp_dir;
+mod warden;
 
 /// The command line.
 pub mod cli {

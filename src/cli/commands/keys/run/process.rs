@@ -8,9 +8,9 @@ use super::environment::Environment;
 use crate::args::RunArgs;
 use crate::commands::rolling::{Program, Setback, Version};
 use crate::exit::{CliError, DONE, WRAPPER_FAILED};
-use crate::guard::{CommandEnd, GuardedCommand, NO_DEADLINE};
 use crate::session::print_note;
 use crate::signals::{Signals, signal_exit_code};
+use crate::warden::{CommandEnd, GuardedCommand, NO_DEADLINE};
 use rustix::process::Signal;
 
 pub(super) struct Process<'a> {

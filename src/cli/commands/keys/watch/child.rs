@@ -3,8 +3,8 @@
 use crate::args::{RunMode, Watch};
 use crate::client::WatchEvent;
 use crate::exit::CliError;
-use crate::guard::{CommandEnd, GuardedCommand};
 use crate::signals::enable_for_children;
+use crate::warden::{CommandEnd, GuardedCommand};
 use rustix::process::Signal;
 use std::ffi::{OsStr, OsString};
 use std::future::Future;
