@@ -20,7 +20,7 @@ use std::process::ExitCode;
 /// Parses the process's arguments, runs the command and returns its exit code.
 #[must_use]
 pub fn run() -> ExitCode {
-    if let Some(arguments) = warden::arguments_if_guard() {
+    if let Some(arguments) = warden::arguments_if_warden() {
         return warden::run(&arguments);
     }
     if let Some(code) = run_if_companion() {

@@ -17,17 +17,17 @@ pub(crate) struct Pair {
     pub(crate) value: Vec<u8>,
     /// The entry's line number in the file.
     pub(crate) line: usize,
-    /// Other fields of the entry, such as `content_type`.
+    /// Other fields of the entry, as the file gives them.
     pub(super) fields: Map<String, Value>,
     /// The content type that keeps the value from being misread. Only `apply` stores it.
-    pub(crate) mark: Option<&'static str>,
+    pub(crate) content_type: Option<&'static str>,
     /// Where the name of each map around the value ends, counted from the key's end. `None` if the format has no maps.
     pub(crate) folders: Option<Vec<usize>>,
 }
 
 impl Pair {
     pub(super) fn new(line: usize, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
-        Self { key: key.into(), value: value.into(), line, fields: Map::new(), mark: None, folders: None }
+        Self { key: key.into(), value: value.into(), line, fields: Map::new(), content_type: None, folders: None }
     }
 
     pub(super) fn with_field(mut self, field: &str, value: Option<impl Into<Value>>) -> Self {

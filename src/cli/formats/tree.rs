@@ -60,7 +60,8 @@ impl Flattener<'_> {
             check_key_length(line, &key)?;
             self.key_bytes += key.len() as u64;
             check_total_key_bytes(line, self.key_bytes)?;
-            let (mark, folders) = (choose_type_mark(&value), folder_ends.iter().map(|end| key.len() - end).collect());
+            let (content_type, folders) =
+                (choose_type_mark(&value), folder_ends.iter().map(|end| key.len() - end).collect());
             let pair = match value {
                 Tree::Text(value) => Pair::new(line, key, value),
                 Tree::Literal(null) if null == "null" => {
@@ -85,7 +86,7 @@ impl Flattener<'_> {
                     Pair::new(line, key, json).with_field("content_type", Some("application/json"))
                 }
             };
-            self.converted.pairs.push(Pair { mark, folders: Some(folders), ..pair });
+            self.converted.pairs.push(Pair { content_type, folders: Some(folders), ..pair });
         }
         Ok(())
     }

@@ -1,12 +1,12 @@
 //! Runs a command that depends on a claim. The command ends when this process does, for whatever reason, and before the
 //! claim expires.
 //!
-//! A guard process (`process`) sits in between, as the command's parent. It reads the command's deadline from a socket
+//! A warden process (`process`) sits in between, as the command's parent. It reads the command's deadline from a socket
 //! whose other end only this process has. So it acts in time even if this process is paused, and notices its exit even
-//! after SIGKILL. The guard is transparent: the command has the same terminal, process group and files as without it.
+//! after SIGKILL. The warden is transparent: the command has the same terminal, process group and files as without it.
 //!
 //! Invariant: an interrupted command counts as ended only when its whole process tree has. A command is interrupted if
-//! a signal killed it, or if a signal reached the wrapper or the guard while it ran. Only Linux guarantees that
+//! a signal killed it, or if a signal reached the wrapper or the warden while it ran. Only Linux guarantees that
 //! every process of the tree is found; see `tracker`.
 
 mod process;
@@ -19,7 +19,7 @@ use super::exit::{CliError, WRAPPER_FAILED, status_to_exit_code};
 use super::signals::Signals;
 use crate::companion::{self, current_binary_path};
 use crate::session::destination;
-use protocol::{Channel, GUARD_ARGUMENT, GUARD_PROCESS_NAME, NEW_GROUP, Order, Report};
+use protocol::{Channel, NEW_GROUP, Order, Report, WARDEN_ARGUMENT, WARDEN_PROCESS_NAME};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use rustix::process::{Signal, getpgrp};
 use std::ffi::OsString;
@@ -32,21 +32,21 @@ use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
-pub(crate) use process::{arguments_if_guard, run};
+pub(crate) use process::{arguments_if_warden, run};
 pub(crate) use witness::{WITNESS_ARGUMENT, run_witness};
 
 /// The deadline for a command that depends only on this process: a hundred years, which still fits as a number of
 /// milliseconds.
 pub(crate) const NO_DEADLINE: Duration = Duration::from_secs(100 * 31_557_600);
 
-/// A command and its guard. If this is dropped, the guard stops the command.
+/// A command and its warden. If this is dropped, the warden stops the command.
 #[derive(Debug)]
-pub(crate) struct GuardedCommand {
-    guard: Child,
+pub(crate) struct WrappedCommand {
+    warden: Child,
     channel: Channel,
     /// Kept here so that `wait_for_exit` is cancel safe.
     last_report: Option<Report>,
-    /// Signals since the start, if the command shares our process group. Those sent to the group bypass the guard.
+    /// Signals since the start, if the command shares our process group. Those sent to the group bypass the warden.
     signals: Option<Signals>,
     /// Present if the command shares our process group.
     witness: Option<Child>,
@@ -56,10 +56,10 @@ pub(crate) struct GuardedCommand {
 #[derive(Debug)]
 pub(crate) enum CommandEnd {
     Exited(ExitStatus),
-    /// The guard stopped the command at its deadline.
+    /// The warden stopped the command at its deadline.
     Stopped,
-    /// The guard was killed, so the command may still be running.
-    GuardKilled,
+    /// The warden was killed, so the command may still be running.
+    WardenKilled,
 }
 
 impl CommandEnd {
@@ -73,7 +73,7 @@ impl CommandEnd {
         let message = match self {
             Self::Exited(status) => return Ok(status),
             Self::Stopped => "the command was stopped by its guard process",
-            Self::GuardKilled => "the command's guard process was killed: the command may still be running",
+            Self::WardenKilled => "the command's guard process was killed: the command may still be running",
         };
         Err(CliError::new(WRAPPER_FAILED, message))
     }
@@ -88,7 +88,7 @@ pub(crate) fn map_to_wrapper_failure(outcome: Result<(), CliError>) -> Result<()
     }
 }
 
-impl GuardedCommand {
+impl WrappedCommand {
     /// Starts a command in our process group, without a shell. `grace` is the time between SIGTERM and SIGKILL.
     pub(crate) fn start(
         words: &[OsString],
@@ -97,12 +97,12 @@ impl GuardedCommand {
         gone_by: Duration,
     ) -> std::io::Result<Self> {
         let signals = Some(Signals::listen().map_err(std::io::Error::other)?);
-        let mut guard = build_guard_command(words, getpgrp().as_raw_pid(), grace)?;
-        guard.envs(environment.iter().map(|(name, value)| (*name, value)));
+        let mut warden = build_warden_command(words, getpgrp().as_raw_pid(), grace)?;
+        warden.envs(environment.iter().map(|(name, value)| (*name, value)));
         let (to_witness, theirs) = UnixStream::pair()?;
         let witness = companion::build_command("signal-witness", WITNESS_ARGUMENT)?;
         let witness = Some(Command::from(witness).stdin(OwnedFd::from(theirs)).spawn()?);
-        Ok(Self { signals, witness, ..Self::spawn(guard, &[std::io::stdin().as_fd(), to_witness.as_fd()], gone_by)? })
+        Ok(Self { signals, witness, ..Self::spawn(warden, &[std::io::stdin().as_fd(), to_witness.as_fd()], gone_by)? })
     }
 
     /// Starts a command in a new process group, which gets forwarded signals as a whole, and waits until it runs.
@@ -114,14 +114,14 @@ impl GuardedCommand {
         grace: Duration,
     ) -> Result<Self, CliError> {
         let failed = |error| CliError::io("start the command", &error);
-        let mut guard = build_guard_command(words, NEW_GROUP, grace).map_err(failed)?;
+        let mut warden = build_warden_command(words, NEW_GROUP, grace).map_err(failed)?;
         for (name, value) in environment {
             match value {
-                Some(value) => guard.env(name, value),
-                None => guard.env_remove(name),
+                Some(value) => warden.env(name, value),
+                None => warden.env_remove(name),
             };
         }
-        let mut command = Self::spawn(guard, &[stdin.as_fd()], NO_DEADLINE).map_err(failed)?;
+        let mut command = Self::spawn(warden, &[stdin.as_fd()], NO_DEADLINE).map_err(failed)?;
         command.last_report = command.channel.receive().await;
         if let Some(Report::NotStarted { .. }) = command.last_report {
             command.wait_for_exit().await?;
@@ -130,27 +130,27 @@ impl GuardedCommand {
     }
 
     /// `fds` are the command's standard input, and the socket to the witness if there is one.
-    fn spawn(mut guard: Command, fds: &[BorrowedFd<'_>], gone_by: Duration) -> std::io::Result<Self> {
+    fn spawn(mut warden: Command, fds: &[BorrowedFd<'_>], gone_by: Duration) -> std::io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
-        // The guard gets its own process group, so that signals from the terminal or to the command's group do not
+        // The warden gets its own process group, so that signals from the terminal or to the command's group do not
         // reach it.
-        let guard = guard.process_group(NEW_GROUP).stdin(OwnedFd::from(theirs)).spawn()?;
-        // The guard's standard input is the socket, so the command's standard input is passed over it.
+        let warden = warden.process_group(NEW_GROUP).stdin(OwnedFd::from(theirs)).spawn()?;
+        // The warden's standard input is the socket, so the command's standard input is passed over it.
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
         let mut beside = SendAncillaryBuffer::new(&mut space);
         beside.push(SendAncillaryMessage::ScmRights(fds));
         sendmsg(&socket, &[IoSlice::new(b"\n")], &mut beside, SendFlags::empty())?;
-        let started = Self { guard, channel: Channel::new(socket)?, last_report: None, signals: None, witness: None };
+        let started = Self { warden, channel: Channel::new(socket)?, last_report: None, signals: None, witness: None };
         started.set_deadline(gone_by);
         Ok(started)
     }
 
-    /// Sets the command's deadline, in `host_time`. The guard enforces the last one it received.
+    /// Sets the command's deadline, in `host_time`. The warden enforces the last one it received.
     pub(crate) fn set_deadline(&self, at: Duration) {
         self.channel.send(&Order::GoneBy(at));
     }
 
-    /// Asks the guard to forward a signal to the command, unless the command has received it too.
+    /// Asks the warden to forward a signal to the command, unless the command has received it too.
     pub(crate) fn forward_signal(&self, signal: Signal) {
         self.forward_signal_after(signal, Duration::ZERO);
     }
@@ -187,7 +187,7 @@ impl GuardedCommand {
             let Some(report) = self.channel.receive().await else { break };
             self.last_report = Some(report);
         }
-        let status = self.guard.wait().await.map_err(|error| CliError::io("wait for the command", &error))?;
+        let status = self.warden.wait().await.map_err(|error| CliError::io("wait for the command", &error))?;
         if let Some(witness) = &mut self.witness {
             witness.kill().await.ok();
         }
@@ -195,9 +195,9 @@ impl GuardedCommand {
             Some(Report::Exited(status)) => Ok(CommandEnd::Exited(ExitStatus::from_raw(status))),
             Some(Report::Stopped) => Ok(CommandEnd::Stopped),
             Some(Report::NotStarted { message, code }) => Err(CliError::new(code, message)),
-            // A guard dies of other signals only before it starts the command.
+            // A warden dies of other signals only before it starts the command.
             None if status.signal() != Some(Signal::KILL.as_raw()) => Ok(CommandEnd::Exited(status)),
-            None | Some(Report::Started | Report::LeftProcesses) => Ok(CommandEnd::GuardKilled),
+            None | Some(Report::Started | Report::LeftProcesses) => Ok(CommandEnd::WardenKilled),
         }
     }
 
@@ -207,11 +207,11 @@ impl GuardedCommand {
     }
 }
 
-fn build_guard_command(words: &[OsString], group: i32, grace: Duration) -> std::io::Result<Command> {
+fn build_warden_command(words: &[OsString], group: i32, grace: Duration) -> std::io::Result<Command> {
     let mut command = Command::new(current_binary_path()?);
     command
-        .arg0(GUARD_PROCESS_NAME)
-        .arg(GUARD_ARGUMENT)
+        .arg0(WARDEN_PROCESS_NAME)
+        .arg(WARDEN_ARGUMENT)
         .arg(group.to_string())
         .arg(grace.as_millis().to_string())
         .args(words);

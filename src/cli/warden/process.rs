@@ -1,10 +1,10 @@
-//! The guard: a second instance of this program that is the parent of one command. It starts the command, forwards
+//! The warden: a second instance of this program that is the parent of one command. It starts the command, forwards
 //! signals and exits with it. It stops the command when the deadline passes or the wrapper is gone.
 //!
 //! Users do not run it. A special first argument selects it before normal argument parsing, so it appears in neither
 //! help nor completions.
 
-use super::protocol::{Channel, GUARD_ARGUMENT, NEW_GROUP, Order, Report};
+use super::protocol::{Channel, NEW_GROUP, Order, Report, WARDEN_ARGUMENT};
 use super::tracker::Tracker;
 use super::tree;
 use super::witness::{Received, Witness};
@@ -28,29 +28,29 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
-/// Timers stop while the machine is suspended, so the guard looks at the clock this often.
+/// Timers stop while the machine is suspended, so the warden looks at the clock this often.
 const WAKE_INTERVAL: Duration = Duration::from_millis(250);
 /// Further signals are dropped while this many wait to be forwarded.
 const QUEUED_SIGNALS_MAX: usize = 256;
 
-/// Returns the guard's arguments if this process was started as a guard.
-pub(crate) fn arguments_if_guard() -> Option<Vec<OsString>> {
+/// Returns the warden's arguments if this process was started as a warden.
+pub(crate) fn arguments_if_warden() -> Option<Vec<OsString>> {
     let mut arguments = std::env::args_os().skip(1);
-    (arguments.next()? == GUARD_ARGUMENT).then(|| arguments.collect())
+    (arguments.next()? == WARDEN_ARGUMENT).then(|| arguments.collect())
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    match runtime.and_then(|runtime| runtime.block_on(run_guard(arguments))) {
+    match runtime.and_then(|runtime| runtime.block_on(run_warden(arguments))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            print_note(&format!("error: {GUARD_ARGUMENT} is for internal use only: {error}"));
+            print_note(&format!("error: {WARDEN_ARGUMENT} is for internal use only: {error}"));
             ExitCode::from(USAGE)
         }
     }
 }
 
-async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
+async fn run_warden(arguments: &[OsString]) -> std::io::Result<()> {
     let (Some(group), Some(grace_ms), Some(program)) =
         (parse_argument(arguments, 0), parse_argument(arguments, 1), arguments.get(2))
     else {
@@ -63,12 +63,12 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
     let witness = Witness::connect(fds.next().map(|socket| Channel::new(socket.into())).transpose()?).await;
     #[cfg(target_os = "linux")]
     {
-        let name = std::ffi::CString::new(super::protocol::GUARD_PROCESS_NAME)?;
-        // If a sandbox denies these calls, the guard has a different name, and orphaned descendants are not stopped.
+        let name = std::ffi::CString::new(super::protocol::WARDEN_PROCESS_NAME)?;
+        // If a sandbox denies these calls, the warden has a different name, and orphaned descendants are not stopped.
         rustix::thread::set_name(&name).ok();
         rustix::process::set_child_subreaper(Some(rustix::process::getpid())).ok();
     }
-    // From here on, only SIGKILL can end the guard before the command has exited.
+    // From here on, only SIGKILL can end the warden before the command has exited.
     let signals = Signals::listen().map_err(std::io::Error::other)?;
     let children = signal(SignalKind::child())?;
     let mut channel = Channel::new(socket)?;
@@ -81,7 +81,7 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
                 channel.send(&Report::Started);
                 let (command, leads_group) = (Pid::from_child(&child), group == NEW_GROUP);
                 let tracker = cfg!(not(target_os = "linux")).then(|| Tracker::new(leads_group.then_some(command)));
-                let guard = Guard {
+                let warden = Warden {
                     command,
                     shared_group: Pid::from_raw(group),
                     grace,
@@ -90,7 +90,7 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
                     status: None,
                     tracker,
                 };
-                guard.supervise(&mut channel, witness, gone_by).await
+                warden.supervise(&mut channel, witness, gone_by).await
             }
             Err(error) => {
                 let error = CliError::from_spawn_error(program, &error);
@@ -103,7 +103,7 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
     Ok(())
 }
 
-/// The system discards Ctrl-Z for a process group that no shell could resume. It would take the guard for such a shell,
+/// The system discards Ctrl-Z for a process group that no shell could resume. It would take the warden for such a shell,
 /// as long as that is in the same session. It would then also send SIGHUP to a paused wrapper when the command ends.
 fn leave_session(command_group: i32) {
     let Some(group) = Pid::from_raw(command_group) else { return };
@@ -117,7 +117,7 @@ fn parse_argument<T: FromStr>(arguments: &[OsString], at: usize) -> Option<T> {
     arguments.get(at)?.to_str()?.parse().ok()
 }
 
-/// Receives the file descriptors that `GuardedCommand::spawn` sends.
+/// Receives the file descriptors that `WrappedCommand::spawn` sends.
 fn receive_fds(socket: &UnixStream) -> std::io::Result<Vec<OwnedFd>> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
     let mut beside = RecvAncillaryBuffer::new(&mut space);
@@ -129,7 +129,7 @@ fn receive_fds(socket: &UnixStream) -> std::io::Result<Vec<OwnedFd>> {
     Ok(fds.flatten().map(|fd| fcntl_setfd(&fd, FdFlags::CLOEXEC).map(|()| fd)).collect::<Result<_, _>>()?)
 }
 
-struct Guard {
+struct Warden {
     command: Pid,
     /// The wrapper's process group, or `None` if the command leads its own.
     shared_group: Option<Pid>,
@@ -142,7 +142,7 @@ struct Guard {
     tracker: Option<Tracker>,
 }
 
-impl Guard {
+impl Warden {
     /// Returns when the whole process tree has ended. The exception is a command that exits without an interruption:
     /// a daemon that it started runs on.
     async fn supervise(mut self, channel: &mut Channel, witness: Witness, mut gone_by: Duration) -> Report {

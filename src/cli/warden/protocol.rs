@@ -1,4 +1,4 @@
-//! The messages between a wrapper and its guard, each one line of JSON.
+//! The messages between a wrapper and its warden, each one line of JSON.
 //!
 //! Both ends are the same binary, so the format has no versions. It must not know what the command's claim is.
 
@@ -9,15 +9,15 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 
-/// The guard's name in `ps`. It differs from ours, so that after every `tenure` is killed by name the guard can still
+/// The warden's name in `ps`. It differs from ours, so that after every `tenure` is killed by name the warden can still
 /// stop the command.
-pub(super) const GUARD_PROCESS_NAME: &str = "command-guard";
-/// The first argument that starts a guard. It is not a command that users would type.
-pub(super) const GUARD_ARGUMENT: &str = "__guard";
+pub(super) const WARDEN_PROCESS_NAME: &str = "command-guard";
+/// The first argument that starts a warden. It is not a command that users would type.
+pub(super) const WARDEN_ARGUMENT: &str = "__guard";
 /// The process group id that asks for a new group.
 pub(super) const NEW_GROUP: i32 = 0;
 
-/// A message from the wrapper to the guard.
+/// A message from the wrapper to the warden.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {
     /// The command must have ended by this `host_time`.
@@ -30,7 +30,7 @@ pub(super) enum Order {
     Detach,
 }
 
-/// A message from the guard to the wrapper.
+/// A message from the warden to the wrapper.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Report {
     Started,

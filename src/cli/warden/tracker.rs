@@ -1,7 +1,7 @@
 //! Finds the processes of a command on systems that have no subreaper, such as macOS.
 //!
 //! There, a process whose parent exits is adopted by process 1 and stops being our descendant. So the tracker remembers
-//! the descendants that `ps` has shown, and the guard refreshes it before sending any signal. A process that is
+//! the descendants that `ps` has shown, and the warden refreshes it before sending any signal. A process that is
 //! orphaned before it was seen is found only if the command has its own process group and the process is still in it.
 
 use crate::env::host_time;
@@ -97,12 +97,12 @@ impl Tracker {
         }
     }
 
-    fn update(&self, all: Vec<Process>, guard: Pid) {
+    fn update(&self, all: Vec<Process>, warden: Pid) {
         let group = self.group.get().filter(|group| all.iter().any(|process| process.group == Some(*group)));
         self.group.set(group);
         let known = self.known.take();
         let (mut found, mut others): (Vec<_>, Vec<_>) = all.into_iter().partition(|process| {
-            process.parent == Some(guard)
+            process.parent == Some(warden)
                 || (group.is_some() && process.group == group)
                 || known.iter().any(|seen| seen.pid == process.pid && seen.started == process.started)
         });
@@ -115,7 +115,7 @@ impl Tracker {
     }
 }
 
-/// Lists all running processes. It blocks, so the guard cannot reap `ps` by accident while it waits for its children.
+/// Lists all running processes. It blocks, so the warden cannot reap `ps` by accident while it waits for its children.
 fn list_processes() -> io::Result<Vec<Process>> {
     let mut ps = Command::new("/bin/ps");
     ps.args(["-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "state=", "-o", "lstart="]);
@@ -144,11 +144,11 @@ fn parse_process(line: &str) -> Option<Process> {
 mod tests {
     use super::*;
 
-    const GUARD: i32 = 10;
+    const WARDEN: i32 = 10;
 
     fn update(tracker: &Tracker, lines: &[&str]) -> Vec<i32> {
         let all = lines.iter().copied().filter_map(parse_process).collect();
-        tracker.update(all, Pid::from_raw(GUARD).unwrap());
+        tracker.update(all, Pid::from_raw(WARDEN).unwrap());
         tracker.known.borrow().iter().map(|process| process.pid.as_raw_pid()).collect()
     }
 

@@ -2,7 +2,7 @@
 //! In the second case the command has the signal already, and forwarding would deliver it twice.
 //!
 //! A signal does not say where it was sent. So a companion, the witness, stays in the group and records the signals that
-//! it gets. The guard asks it before it forwards one.
+//! it gets. The warden asks it before it forwards one.
 //!
 //! Invariant: without an answer from the witness, the signal is forwarded.
 
@@ -48,7 +48,7 @@ pub(crate) async fn run_witness() -> Result<(), CliError> {
     }
 }
 
-/// A signal that the wrapper or the guard has received.
+/// A signal that the wrapper or the warden has received.
 pub(super) struct Received {
     pub(super) signal: Signal,
     pub(super) is_from_wrapper: bool,
@@ -56,14 +56,14 @@ pub(super) struct Received {
     pub(super) delay: Duration,
 }
 
-/// A signal that the witness got. It cancels one copy from the wrapper and one from the guard, so it is recorded twice.
+/// A signal that the witness got. It cancels one copy from the wrapper and one from the warden, so it is recorded twice.
 struct Sighting {
     signal: i32,
     is_for_wrapper: bool,
     at: Duration,
 }
 
-/// The guard's connection to the witness.
+/// The warden's connection to the witness.
 pub(super) struct Witness {
     /// `None` if the command has its own process group.
     channel: Option<Channel>,
@@ -111,7 +111,7 @@ impl Witness {
     }
 
     async fn has_seen(&mut self, received: &Received) -> bool {
-        // The guard is outside the group, so its signal was sent to each process. systemd then includes the command, but
+        // The warden is outside the group, so its signal was sent to each process. systemd then includes the command, but
         // `killall` and `start-stop-daemon` do not.
         if !received.is_from_wrapper && std::env::var_os(SYSTEMD_UNIT_VARIABLE).is_none() {
             return false;

@@ -112,7 +112,7 @@ fn group_table_row(group: &Value) -> Vec<String> {
     row
 }
 
-/// Lists the members that have a replica, and marks learners and unreachable replicas.
+/// Lists the members that have a replica, and labels learners and unreachable replicas.
 fn format_replicas(group: &Value) -> String {
     let format_replica = |replica: &Value| {
         let member = format_cell(&replica["member"]);

@@ -73,7 +73,7 @@ impl OwnMember {
     }
 }
 
-/// Lists the checks that a verbose health response marks as failed.
+/// Lists the checks that a verbose health response reports as failed.
 pub(super) fn list_failed_checks(response: &str) -> Option<String> {
     let failed: Vec<&str> = response.lines().filter_map(|line| line.strip_prefix("[-]")).collect();
     (!failed.is_empty()).then(|| failed.join(", "))

@@ -73,12 +73,12 @@ pub(crate) async fn apply(session: &mut Session, args: &Apply, global: &Global) 
         answer => answer.map_err(explain_failed_apply)?,
     };
     if args.check
-        && let Some(without_marks) = plan_without_marks(session, args, prefix, &sources, &body, &answer).await?
+        && let Some(without_types) = plan_without_types(session, args, prefix, &sources, &body, &answer).await?
     {
         print_note(
             "note: the keys were stored without the files' types. The next apply adds them: --dry-run shows where",
         );
-        answer = without_marks;
+        answer = without_types;
     }
     let secrets = approval.secrets.find_touched_secrets(session, &trial, &answer).await?;
     plan::describe_promotion(&mut answer, &sources)?;
@@ -139,10 +139,10 @@ async fn warn_about_slashes(
     Ok(())
 }
 
-/// Asks for the plan again, without the content types that mark strings and nulls, and returns it if it is empty. Release
+/// Asks for the plan again, without the content types of strings and nulls, and returns it if it is empty. Release
 /// 0.4.0 stored no such types, and `--check` must still pass for its keys. The first plan cannot show that only types
 /// differ, because it leaves secret values out.
-async fn plan_without_marks(
+async fn plan_without_types(
     session: &Session,
     args: &Apply,
     prefix: &[u8],
@@ -151,11 +151,11 @@ async fn plan_without_marks(
     answer: &Answer,
 ) -> Result<Option<Answer>, CliError> {
     let mut keys = sources.keys.clone();
-    let remove_mark = |entry: &mut Entry| {
+    let remove_type = |entry: &mut Entry| {
         let value = entry.value_bytes();
         entry.content_type.take_if(|content_type| is_type_mark(content_type, &value))
     };
-    if answer.json::<Plan>()?.items.is_empty() || keys.values_mut().filter_map(remove_mark).count() == 0 {
+    if answer.json::<Plan>()?.items.is_empty() || keys.values_mut().filter_map(remove_type).count() == 0 {
         return Ok(None);
     }
     let mut body = body.clone();

@@ -84,12 +84,13 @@ fn format_inline(entry: &Entry, is_terminal: bool) -> Option<String> {
     if value.len() > INLINE_VALUE_BYTES_MAX || value.trim_ascii_end().contains(&b'\n') {
         return None;
     }
-    let mark = entry.content_type.as_deref().filter(|content_type| is_type_mark(content_type, &value));
-    if mark.is_some() && value.is_empty() {
+    let added_type = entry.content_type.as_deref().filter(|content_type| is_type_mark(content_type, &value));
+    if added_type.is_some() && value.is_empty() {
         return Some("null".to_owned());
     }
-    let needs_quotes =
-        value.is_empty() || mark.is_some_and(|mark| mark.starts_with("text/")) || value.trim_ascii() != value;
+    let needs_quotes = value.is_empty()
+        || added_type.is_some_and(|added_type| added_type.starts_with("text/"))
+        || value.trim_ascii() != value;
     Some(if needs_quotes { format!("\"{}\"", escape_bytes(&value)) } else { escape_bytes(&value) })
 }
 

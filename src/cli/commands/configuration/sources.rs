@@ -225,7 +225,7 @@ fn read_file(
         }
         let to_setting = |pair: Pair| {
             let mut entry = parse(&pair.to_ndjson(), pair.line)?;
-            entry.content_type = entry.content_type.or(pair.mark.map(str::to_owned));
+            entry.content_type = entry.content_type.or(pair.content_type.map(str::to_owned));
             Ok(Setting { entry, folders: pair.folders, may_be_item: !form.is_export() })
         };
         converted.pairs.into_iter().map(to_setting).collect::<Result<_, CliError>>()?

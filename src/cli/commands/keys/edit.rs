@@ -154,7 +154,7 @@ async fn save_if_unchanged(
     Ok(saved["revision"].as_i64().unwrap_or(0))
 }
 
-/// `apply` marks a null, or a word such as `True`, as YAML. Text that replaces it loses that mark, or `We are #1` would
+/// `apply` stores a null, or a word such as `True`, as YAML. Text that replaces it loses that type, or `We are #1` would
 /// end at the comment. The console does the same in `chooseContentType`.
 fn choose_content_type<'a>(base: &'a OriginalValue, text: &[u8]) -> Option<&'a str> {
     let content_type = base.content_type.as_deref()?;

@@ -99,7 +99,7 @@ impl Record {
     }
 
     /// Ends the rollout of a change. The failures of other changes stay, for whoever asks what became of those.
-    fn mark_good(&mut self, change: Change) {
+    fn set_good(&mut self, change: Change) {
         // Never lower the good revision. A new instance reports an older one if compaction hides the latest delete.
         if self.find_good(change.source).is_none_or(|good| good.revision < change.revision) {
             self.good.retain(|good| good.source != change.source);
@@ -138,7 +138,7 @@ impl View {
         self.peers.iter().find(|peer| peer.process == Some(process))
     }
 
-    /// Marks a change as good, and closes the attempts whose instances have not come back by now.
+    /// Records a change as good, and closes the attempts whose instances have not come back by now.
     pub(super) fn finish_rollout(&mut self, change: Change) {
         let is_gone = |attempt: &Attempt| self.peers.iter().all(|peer| peer.process != Some(attempt.process));
         let vanished =
@@ -146,7 +146,7 @@ impl View {
         for attempt in Vec::from_iter(vanished.cloned()) {
             self.record.add(Attempt { outcome: Outcome::Died(VANISHED.to_owned()), ..attempt });
         }
-        self.record.mark_good(change);
+        self.record.set_good(change);
     }
 
     /// A vanished attempt is not written down as failed at once, because its instance may only be cut off.

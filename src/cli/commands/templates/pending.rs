@@ -28,7 +28,7 @@ impl<'a> PendingReload<'a> {
     pub(super) fn load(file: &'a Path) -> Self {
         let pending = Self { file, sibling: find_hidden_sibling(file, "", ".before-reload") };
         if std::fs::read(&pending.sibling).is_ok_and(|former| pending.save_copy(&former).is_ok()) {
-            pending.mark_file();
+            pending.set_due_attribute();
             std::fs::remove_file(&pending.sibling).ok();
         }
         std::fs::remove_file(pending.sibling.with_added_extension("part")).ok();
@@ -40,7 +40,7 @@ impl<'a> PendingReload<'a> {
     }
 
     pub(super) fn is_due(&self) -> bool {
-        self.find_copies().next().is_some() || self.is_file_marked()
+        self.find_copies().next().is_some() || self.has_due_attribute()
     }
 
     /// The contents are empty if there was no file.
@@ -57,13 +57,13 @@ impl<'a> PendingReload<'a> {
     }
 
     /// Does nothing on a file system without extended attributes.
-    pub(super) fn mark_file(&self) {
+    pub(super) fn set_due_attribute(&self) {
         setxattr(self.file, DUE_ATTRIBUTE, b"1", XattrFlags::empty()).ok();
     }
 
     /// If this fails, the next start merely reloads once more.
     pub(super) fn clear(&self) {
-        if self.is_file_marked() {
+        if self.has_due_attribute() {
             removexattr(self.file, DUE_ATTRIBUTE).ok();
         }
         for copy in self.find_copies() {
@@ -71,7 +71,7 @@ impl<'a> PendingReload<'a> {
         }
     }
 
-    fn is_file_marked(&self) -> bool {
+    fn has_due_attribute(&self) -> bool {
         getxattr(self.file, DUE_ATTRIBUTE, &mut [0_u8][..]).is_ok()
     }
 

@@ -10,7 +10,7 @@ use crate::exit::CliError;
 use crate::output::units::format_duration_ms;
 use crate::session::print_note;
 use crate::signals::Signals;
-use crate::warden::{GuardedCommand, NO_DEADLINE};
+use crate::warden::{NO_DEADLINE, WrappedCommand};
 use rustix::process::{Pid, Signal, getpgrp, kill_process, test_kill_process};
 use rustix::stdio::dup2_stdin;
 use rustix::termios::tcgetpgrp;
@@ -79,7 +79,7 @@ impl<'a> Target<'a> {
         }
         new_file.commit(self.label)?;
         if has_reader {
-            self.pending.mark_file();
+            self.pending.set_due_attribute();
         }
         self.is_reload_due.set(true);
         Ok(())
@@ -143,17 +143,17 @@ impl<'a> Target<'a> {
 }
 
 /// Only the terminal's foreground process group may read it, as sudo does for a password. So the command joins our
-/// group if that is the one. In either group, its guard stops its whole process tree.
-async fn start_command(words: &[OsString]) -> Result<GuardedCommand, CliError> {
+/// group if that is the one. In either group, its warden stops its whole process tree.
+async fn start_command(words: &[OsString]) -> Result<WrappedCommand, CliError> {
     let null = File::open("/dev/null").map_err(|error| CliError::io("/dev/null", &error))?;
     if !File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal) == Ok(getpgrp())) {
-        return GuardedCommand::start_in_new_group(words, std::iter::empty(), null.into(), GRACE).await;
+        return WrappedCommand::start_in_new_group(words, std::iter::empty(), null.into(), GRACE).await;
     }
     let start = || {
         // The command inherits our standard input, and must not use it up.
         let stdin = std::io::stdin().as_fd().try_clone_to_owned()?;
         dup2_stdin(&null)?;
-        let started = GuardedCommand::start(words, &[], GRACE, NO_DEADLINE);
+        let started = WrappedCommand::start(words, &[], GRACE, NO_DEADLINE);
         dup2_stdin(stdin)?;
         started
     };

@@ -1,4 +1,4 @@
-//! `member drain`, which marks members and then follows autopilot's progress.
+//! `member drain`, which starts the drains and then follows autopilot's progress.
 //!
 //! This module must not know which steps a drain takes.
 
@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) async fn drain_members(session: &mut Session, args: &MemberDrain) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    let (mut status, mut marked) = (Value::Null, Vec::new());
+    let (mut status, mut accepted) = (Value::Null, Vec::new());
     for member in &args.members {
         let method = if args.cancel { Method::Delete } else { Method::Post };
         let request = Request::for_named_resource(method, MEMBERS, member, "/drain");
@@ -27,21 +27,21 @@ pub(super) async fn drain_members(session: &mut Session, args: &MemberDrain) -> 
             Ok(None) => {}
             Ok(Some(answer)) => {
                 status = answer.json()?;
-                marked.push(member.as_str());
+                accepted.push(member.as_str());
             }
             Err(CliError::Client(error)) if args.ignore_missing && error.has_code("member-not-found") => {
                 print_note(&format!("skipped {member}, which is not a member"));
             }
-            Err(error) => return Err(explain_refusal(error, if args.cancel { &[] } else { &marked })),
+            Err(error) => return Err(explain_refusal(error, if args.cancel { &[] } else { &accepted })),
         }
     }
-    if !args.cancel && !marked.is_empty() {
-        status = wait_until_drained(session, &marked, status, args.wait).await?;
+    if !args.cancel && !accepted.is_empty() {
+        status = wait_until_drained(session, &accepted, status, args.wait).await?;
     }
     if mode != Mode::Human {
-        return if marked.is_empty() { Ok(()) } else { session.out.print_json(&status) };
+        return if accepted.is_empty() { Ok(()) } else { session.out.print_json(&status) };
     }
-    marked.iter().try_for_each(|member| {
+    accepted.iter().try_for_each(|member| {
         session.out.print_line(match args {
             MemberDrain { cancel: true, .. } => format!("{member} is no longer being drained"),
             MemberDrain { remove: true, .. } => {

@@ -1,7 +1,7 @@
 //! Acquires a claim and holds it while a command runs.
 //!
 //! Invariants: if the claim is about to expire, the command gets SIGTERM one grace period before that moment and SIGKILL
-//! just before it, so it has exited before another client can hold the claim. Its `guard` enforces this even if this
+//! just before it, so it has exited before another client can hold the claim. Its `warden` enforces this even if this
 //! process cannot. Writes that arrive after the whole host was paused must be rejected by fencing.
 
 use super::mistaken_name::MistakenName;
@@ -13,7 +13,7 @@ use crate::output::units::format_duration_ms;
 use crate::output::{Mode, Printer};
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
-use crate::warden::{CommandEnd, GuardedCommand, map_to_wrapper_failure};
+use crate::warden::{CommandEnd, WrappedCommand, map_to_wrapper_failure};
 use std::convert::Infallible;
 use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
@@ -58,8 +58,8 @@ struct HoldPlan {
 enum HoldOutcome {
     Exited(u8),
     Lost,
-    /// The guard is gone, and the command may still be running.
-    GuardKilled,
+    /// The warden is gone, and the command may still be running.
+    WardenKilled,
 }
 
 impl From<CommandEnd> for HoldOutcome {
@@ -67,7 +67,7 @@ impl From<CommandEnd> for HoldOutcome {
         match end {
             CommandEnd::Exited(status) => Self::Exited(status_to_exit_code(status)),
             CommandEnd::Stopped => Self::Lost,
-            CommandEnd::GuardKilled => Self::GuardKilled,
+            CommandEnd::WardenKilled => Self::WardenKilled,
         }
     }
 }
@@ -173,7 +173,7 @@ async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan, warning: Optio
                 return Err(CliError::new(WRAPPER_FAILED, message));
             }
             // Do not release the claim, so that no other client starts before its TTL expires.
-            Ok(HoldOutcome::GuardKilled) => {
+            Ok(HoldOutcome::WardenKilled) => {
                 let message = format!(
                     "the command's guard process was killed: the command may still be running, and {} is lost",
                     plan.claim
@@ -336,7 +336,7 @@ async fn run_command_while_held(
         ("TENURE_LEASE", held.lease().to_owned()),
         ("TENURE_FENCE", held.fence()),
     ];
-    let command = GuardedCommand::start(&plan.command_line, &environment, plan.grace, command_deadline(held));
+    let command = WrappedCommand::start(&plan.command_line, &environment, plan.grace, command_deadline(held));
     let mut command = command.map_err(|error| CliError::io("start the command", &error))?;
     loop {
         // The deadline advances with each renewal.
@@ -356,8 +356,8 @@ async fn run_command_while_held(
     }
 }
 
-/// Waits for the command to exit. Its guard already has the deadline and stops it.
-async fn wait_for_command_stop(plan: &HoldPlan, command: &mut GuardedCommand) -> Result<HoldOutcome, CliError> {
+/// Waits for the command to exit. Its warden already has the deadline and stops it.
+async fn wait_for_command_stop(plan: &HoldPlan, command: &mut WrappedCommand) -> Result<HoldOutcome, CliError> {
     print_note(&format!("{} is lost or about to expire: stopping the command", plan.claim));
     // The command may have just exited on its own.
     command.wait_for_exit().await.map(HoldOutcome::from)

@@ -6,7 +6,7 @@ use crate::client::{Client, Error, Method, Request, bytes_to_json_field};
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
 use crate::signals::Signals;
-use crate::warden::{GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
+use crate::warden::{NO_DEADLINE, WrappedCommand, map_to_wrapper_failure};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use tenure_client::internal::lease::{HoldEvent, HoldPlan, Lease, grant_request, revoke_best_effort};
@@ -37,7 +37,7 @@ async fn run_command_with_lease(client: &Client, args: &LeaseHold) -> Result<(),
     let outcome = async {
         kept.put_keys().await?;
         let environment = [("TENURE_LEASE", known.id.clone())];
-        let command = GuardedCommand::start(&args.command, &environment, args.grace, NO_DEADLINE);
+        let command = WrappedCommand::start(&args.command, &environment, args.grace, NO_DEADLINE);
         let mut command = command.map_err(|error| CliError::io("start the command", &error))?;
         tokio::select! {
             end = command.wait_forwarding_signals(&mut signals) => end?.into_result(),

@@ -10,7 +10,7 @@ use crate::commands::rolling::{Program, Setback, Version};
 use crate::exit::{CliError, DONE, WRAPPER_FAILED};
 use crate::session::print_note;
 use crate::signals::{Signals, signal_exit_code};
-use crate::warden::{CommandEnd, GuardedCommand, NO_DEADLINE};
+use crate::warden::{CommandEnd, NO_DEADLINE, WrappedCommand};
 use rustix::process::Signal;
 
 pub(super) struct Process<'a> {
@@ -18,7 +18,7 @@ pub(super) struct Process<'a> {
     cache: Option<&'a Cache<'a>>,
     signals: Signals,
     /// The command with its variables, while it runs.
-    running: Option<(GuardedCommand, Environment)>,
+    running: Option<(WrappedCommand, Environment)>,
 }
 
 fn is_stop_signal(signal: Signal) -> bool {
@@ -31,7 +31,7 @@ impl<'a> Process<'a> {
     }
 
     /// Stops the command and all that it started. Fails if it must not be started again.
-    async fn stop_for_restart(&mut self, mut command: GuardedCommand) -> Result<(), CliError> {
+    async fn stop_for_restart(&mut self, mut command: WrappedCommand) -> Result<(), CliError> {
         command.stop(Signal::TERM);
         let mut stop_signal = None;
         let end = loop {
@@ -44,7 +44,7 @@ impl<'a> Process<'a> {
             }
         };
         match (end, stop_signal) {
-            (end @ CommandEnd::GuardKilled, _) => end.into_result(),
+            (end @ CommandEnd::WardenKilled, _) => end.into_result(),
             (_, Some(signal)) => Err(CliError::SilentExit(signal_exit_code(signal))),
             (_, None) => Ok(()),
         }
@@ -71,7 +71,7 @@ impl Program<Environment> for Process<'_> {
             self.stop_for_restart(command).await.map_err(Setback::Stopped)?;
         }
         environment.warnings().for_each(|warning| print_note(&format!("run: {warning}")));
-        let command = GuardedCommand::start(&self.args.command, &environment.to_pairs(), self.args.grace, NO_DEADLINE);
+        let command = WrappedCommand::start(&self.args.command, &environment.to_pairs(), self.args.grace, NO_DEADLINE);
         let failed = |error| Setback::from_error(CliError::new(WRAPPER_FAILED, format!("start the command: {error}")));
         self.running = Some((command.map_err(failed)?, environment.clone()));
         Ok(())

@@ -4,7 +4,7 @@ use crate::args::{RunMode, Watch};
 use crate::client::WatchEvent;
 use crate::exit::CliError;
 use crate::signals::enable_for_children;
-use crate::warden::{CommandEnd, GuardedCommand};
+use crate::warden::{CommandEnd, WrappedCommand};
 use rustix::process::Signal;
 use std::ffi::{OsStr, OsString};
 use std::future::Future;
@@ -19,7 +19,7 @@ use tokio::net::unix::pipe;
 const VARIABLE_BYTES_MAX: usize = 100_000;
 
 pub(super) struct Running {
-    child: GuardedCommand,
+    child: WrappedCommand,
     /// Writes the event to the child's standard input.
     stdin_writer: Option<Pin<Box<dyn Future<Output = ()>>>>,
 }
@@ -39,7 +39,7 @@ impl Running {
         }
         let (writer, stdin) = open_stdin(event.is_some()).map_err(|error| CliError::io("start the command", &error))?;
         let environment = event.into_iter().flat_map(event_env_vars);
-        let child = GuardedCommand::start_in_new_group(&args.command, environment, stdin, args.grace).await?;
+        let child = WrappedCommand::start_in_new_group(&args.command, environment, stdin, args.grace).await?;
         let feed = writer.zip(event).map(|(mut stdin, event)| {
             let line = event.line.clone();
             let feed = async move {

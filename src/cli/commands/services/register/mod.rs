@@ -11,7 +11,7 @@ use crate::exit::{CliError, HELD};
 use crate::model::quote;
 use crate::session::{Session, print_note};
 use crate::signals::{Signals, signal_exit_code};
-use crate::warden::{CommandEnd, GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
+use crate::warden::{CommandEnd, NO_DEADLINE, WrappedCommand, map_to_wrapper_failure};
 use check::HealthCheck;
 use rustix::process::Signal;
 use std::collections::BTreeSet;
@@ -89,7 +89,7 @@ async fn run_while_registered(
     let (health, watched) = watch::channel(if check.is_some() { Health::Starting } else { Health::Passing });
     let mut command = None;
     if !args.command.is_empty() {
-        let started = GuardedCommand::start(&args.command, &[], args.grace, NO_DEADLINE);
+        let started = WrappedCommand::start(&args.command, &[], args.grace, NO_DEADLINE);
         command = Some(started.map_err(|error| CliError::io("start the command", &error))?);
     }
     let mut kept = pin!(registrar.keep_registered(here, watched));
@@ -114,7 +114,7 @@ async fn run_while_registered(
     }
 }
 
-async fn wait_for_optional_command(command: Option<&mut GuardedCommand>) -> Result<CommandEnd, CliError> {
+async fn wait_for_optional_command(command: Option<&mut WrappedCommand>) -> Result<CommandEnd, CliError> {
     match command {
         Some(command) => command.wait_for_exit().await,
         None => std::future::pending().await,
