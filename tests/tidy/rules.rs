@@ -63,7 +63,7 @@ const PARTS: &[(&str, &[&str])] = &[
             "image",
             "dry_run",
             "trim",
-            "scrub",
+            "erase",
             "repair",
             "new_history",
             "namespaces",

@@ -1,8 +1,9 @@
-//! Takes a request through the guard, the router and the handler, and adds the headers that every response carries.
+//! Takes a request through the access check, the router and the handler, and adds the headers that every response
+//! carries.
 
+use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, Scope};
 use super::access::credentials::Credentials;
 use super::access::credentials::client_ip;
-use super::access::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, Scope};
 use super::access::token_expiry::TokenLimits;
 use super::access::{browser, resolve_namespace};
 use super::body::Body;
@@ -510,7 +511,7 @@ fn relay_error_response(
     response.map(axum::body::Body::new)
 }
 
-/// Finds the namespace that a request names, and asks the guard about it.
+/// Finds the namespace that a request names, and runs the access check on it.
 async fn identify_caller(
     parts: &Parts,
     operation: Operation,
@@ -532,9 +533,9 @@ async fn identify_caller(
         let problem = format!("{} applies to the whole cluster and is not served at a namespace's address", uri.path());
         return Err(Problem::new(Code::NoSuchRoute, problem));
     }
-    let guard =
-        Guard { protocol: Protocol::Rest, required_access: right, namespace: named, headers, extensions, trail };
-    guard.identify_and_authorize(state).await.map_err(|unidentified| match unidentified {
+    let check =
+        AccessCheck { protocol: Protocol::Rest, required_access: right, namespace: named, headers, extensions, trail };
+    check.identify_and_authorize(state).await.map_err(|unidentified| match unidentified {
         IdentifyError::Namespace(failure) => failure.into(),
         IdentifyError::MalformedCredentials(refusal) => Failure::from(refusal).into(),
         IdentifyError::Entry(failure) => {

@@ -3,7 +3,7 @@
 //! Invariants: a handler decodes the request, calls one service method and encodes the result. Every failure goes
 //! through `status`. Unknown parameters and JSON fields are refused, never ignored. A failed write says whether it may
 //! have been applied. Each REST operation is one row in `routes`, and every protocol identifies the caller through
-//! `guard`. It must not know raft, the state machine or storage.
+//! `access::check`. It must not know raft, the state machine or storage.
 
 mod accept;
 mod access;

@@ -2,7 +2,7 @@
 //!
 //! It must not know the table or any handler, because handlers read these descriptions.
 
-use super::access::guard::{RequiredAccess, Scope};
+use super::access::check::{RequiredAccess, Scope};
 use crate::service::Admits;
 use crate::telemetry::totals::RequestTotals;
 
@@ -24,7 +24,7 @@ pub(crate) enum Effect {
     Reads,
     /// A GET that answers with a stream. It has no HEAD, which would cost as much and could not give a length.
     Streams,
-    /// Writes to the store, so `Tenure-Fence` can guard it.
+    /// Writes to the store, so `Tenure-Fence` applies to it.
     Writes,
     /// Changes something that no fence is checked for, such as accounts, members or a lease's deadline.
     WritesUnfenced,

@@ -3,7 +3,7 @@
 //! Invariants: a row does not compile without its effect, right, reach and handler. Tests compare the table with
 //! openapi.yaml in both directions.
 
-use super::access::guard::Scope;
+use super::access::check::Scope;
 use super::call::{Call, Outcome};
 use super::operation::{Effect, OperationDef, Route};
 use super::ops::{self, health, metrics, openapi};

@@ -17,7 +17,7 @@ use super::names::{
     ENCRYPTED_SUFFIX, cluster_folder, parse_name_numbers, strip_encryption_suffix, with_encryption_suffix,
 };
 use crate::model::Revision;
-use crate::model::backup_periods::{GroupCoverage, IdleMark, Period};
+use crate::model::backup_periods::{GroupCoverage, IdleNotice, Period};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -68,7 +68,7 @@ pub struct Catalog {
     pub(super) upload_markers: Vec<String>,
     pub(super) markers: Markers,
     /// Set only by those who need to know the newest restorable time, because it takes further requests.
-    pub(super) idle_mark: Option<IdleMark>,
+    pub(super) idle_notice: Option<IdleNotice>,
 }
 
 /// The ids of the clusters that have a folder in `place`.
@@ -324,7 +324,7 @@ impl Catalog {
 
     /// Returns a log time up to which the group is known to have no entry after `index`, or 0.
     fn find_idle_time_ms(&self, index: u64) -> u64 {
-        self.idle_mark.filter(|mark| mark.index <= index).map_or(0, |mark| mark.until_ms)
+        self.idle_notice.filter(|notice| notice.index <= index).map_or(0, |notice| notice.until_ms)
     }
 
     /// Returns the newest image from which the state at `at_ms` can be built, or the latest state if that is `None`.

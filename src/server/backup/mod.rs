@@ -11,7 +11,7 @@
 mod catalog;
 mod encryption;
 mod error;
-mod idle_marks;
+mod idle_notices;
 mod inspect;
 mod key_action;
 mod location;

@@ -5,7 +5,7 @@
 use super::catalog::{Catalog, Image, list_cluster_ids};
 use super::encryption::Seal;
 use super::error::BackupError;
-use super::idle_marks;
+use super::idle_notices;
 use super::inspect::{ImageDetails, inspect_images_in};
 use super::location::Place;
 use super::rebuild::summary::RestoreSummary;
@@ -39,9 +39,9 @@ impl Survey {
     ) -> Result<Self, BackupError> {
         let mut others = fetch_other_catalogs(place, timeline, known).await?;
         if !others.is_empty() {
-            let (_, marks) = idle_marks::fetch(place, &timeline.idle_folder()).await?;
+            let (_, notices) = idle_notices::fetch(place, &timeline.idle_folder()).await?;
             for (group, catalog) in others.iter_mut().chain([(&GROUP_0, &mut group_0)]) {
-                catalog.idle_mark = marks.get(group).copied();
+                catalog.idle_notice = notices.get(group).copied();
             }
         }
         Ok(Self { timeline, group_0, others })

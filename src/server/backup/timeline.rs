@@ -6,7 +6,7 @@
 
 use super::catalog::Catalog;
 use super::error::BackupError;
-use super::idle_marks;
+use super::idle_notices;
 use super::location::Place;
 use super::names::cluster_folder;
 use crate::env::format_timestamp;
@@ -45,8 +45,8 @@ impl Timeline {
 
     /// Returns a group's catalog, which also knows how long the group has been idle.
     pub(super) async fn fetch_catalog(self, place: &Place, group: GroupId) -> Result<Catalog, BackupError> {
-        let idle_mark = idle_marks::fetch(place, &self.idle_folder()).await?.1.remove(&group);
-        Ok(Catalog { idle_mark, ..Catalog::fetch(place, &self.group_folder(group)).await? })
+        let idle_notice = idle_notices::fetch(place, &self.idle_folder()).await?.1.remove(&group);
+        Ok(Catalog { idle_notice, ..Catalog::fetch(place, &self.group_folder(group)).await? })
     }
 
     /// Returns the newest timeline after this one that a restore can choose.

@@ -6,7 +6,7 @@ use crate::backup::{
 };
 use crate::env::{Clock, TaskSet};
 use crate::model::KeyValue;
-use crate::model::backup_periods::IdleMarks;
+use crate::model::backup_periods::IdleNotices;
 use crate::model::group::GROUP_0;
 use crate::node::backups::Restored;
 use crate::node::restore::{Outcome, Plan, RestoreError};
@@ -63,7 +63,7 @@ impl Shipper {
             tasks,
             on_alarm: Box::new(move |alarm| told(alarm.map(|alarm| alarm.text))),
             on_chain_start: Box::new(|_| ()),
-            idle_marks: watch::channel(IdleMarks::new()).1,
+            idle_notices: watch::channel(IdleNotices::new()).1,
             audit: AuditState::default(),
         };
         Box::pin(shipper.run()).await;

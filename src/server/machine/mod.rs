@@ -18,13 +18,13 @@
 
 mod apply;
 mod dry_run;
+mod erase;
 mod error;
 mod image;
 mod namespaces;
 mod new_history;
 mod read;
 mod repair;
-mod scrub;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -9,7 +9,7 @@
 //! Invariants: no reply and no hash depends on how far trimming has got. Only one step runs at a time.
 
 use crate::machine::read::Reader;
-use crate::machine::state::index::Place;
+use crate::machine::state::index::VersionRef;
 use crate::machine::state::root::Root;
 use crate::machine::state::values::ValueCache;
 use crate::machine::writer::Machine;
@@ -50,7 +50,7 @@ impl fmt::Debug for TrimCandidates {
 pub struct Trimmed {
     values: Arc<ValueCache>,
     /// Versions that are no longer indexed: those that this step removed, and those that earlier writes removed.
-    dead: [Vec<Place>; 2],
+    dead: [Vec<VersionRef>; 2],
     /// The previous root. Data that only it refers to is freed when this struct is dropped.
     _previous_root: Option<Arc<Root>>,
 }
@@ -138,7 +138,7 @@ impl Machine {
 
     /// Removes the versions that a key's write at `main` superseded, now that it is compacted. That is usually one
     /// version, so a step over a hot key's records takes no longer than any other.
-    fn trim_key(&mut self, key: &[u8], main: Revision, dead: &mut Vec<Place>) {
+    fn trim_key(&mut self, key: &[u8], main: Revision, dead: &mut Vec<VersionRef>) {
         let compacted = self.root.numbers.compacted;
         let index = &mut self.root.index;
         let Some(record) = index.get(key).cloned() else { return };

@@ -1,7 +1,7 @@
 //! The single writer. It owns the working state and publishes it after every batch.
 
 use crate::machine::read::{ReadSource, Reader};
-use crate::machine::state::index::Place;
+use crate::machine::state::index::VersionRef;
 use crate::machine::state::root::{PublishedRoot, Root};
 use crate::machine::state::values::ValueCache;
 use crate::model::log::SchemaCheck;
@@ -73,7 +73,7 @@ pub struct Machine {
     pub(super) rejected_usage_bytes: u64,
     pub(super) content_types: ContentTypes,
     /// Versions that writes removed from the index, and that are not yet marked dead in the block store.
-    pub(super) dead_versions: Vec<Place>,
+    pub(super) dead_versions: Vec<VersionRef>,
 }
 
 impl fmt::Debug for Machine {

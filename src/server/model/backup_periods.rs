@@ -62,12 +62,12 @@ impl Periods {
 
 /// Says that a group had no entry after `index` up to the log time `until_ms`. A backup with that entry reaches that time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct IdleMark {
+pub(crate) struct IdleNotice {
     pub(crate) until_ms: u64,
     pub(crate) index: u64,
 }
 
-pub(crate) type IdleMarks = BTreeMap<GroupId, IdleMark>;
+pub(crate) type IdleNotices = BTreeMap<GroupId, IdleNotice>;
 
 /// What the backup of one Raft group can restore.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -102,7 +102,7 @@ async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Resu
     let monitor = ports.monitor.with_tls(files.tls.as_ref().map(PortTls::to_server_tls));
     let records = start::load_member_records(&node)?;
     let supervisor = SystemdNotifier::start(tasks).await;
-    let mut peers = start::open_peer_port(&node, ports.peer, records.identity, records.mark)?;
+    let mut peers = start::open_peer_port(&node, ports.peer, records.identity, records.marker)?;
     let joined = start::wait_for_cluster(&node, &peers, &listener, &supervisor).await?;
     let raft = start::start_raft(&node, &peers, joined).await?;
 

@@ -4,7 +4,7 @@
 //! of subschema and value that the validator may visit, and stops when the budget is used up.
 
 use super::findings::Finding;
-use super::outline::{Link, NodeId, Outline};
+use super::graph::{Link, NodeId, SchemaGraph};
 use super::pattern::Pattern;
 use crate::model::limits::{CHECK_STEPS_MAX, LOOKAROUND_TEXT_BYTES_MAX};
 use serde_json::Value;
@@ -20,17 +20,17 @@ const ERROR_BYTES: usize = 256;
 pub(super) const TOO_COMPLEX: &str = "takes too long to check: simplify the schema, or let it cover less";
 
 /// Returns why the document must not be validated, if that would take too long.
-pub(super) fn bound_validation(outline: &Outline, json: &Value) -> Result<(), Finding> {
-    Budget { outline, steps_left: CHECK_STEPS_MAX, has_errors: false }.visit(0, json, Visit::ROOT)
+pub(super) fn bound_validation(graph: &SchemaGraph, json: &Value) -> Result<(), Finding> {
+    Budget { graph, steps_left: CHECK_STEPS_MAX, has_errors: false }.visit(0, json, Visit::ROOT)
 }
 
 /// Whether all possible errors fit in memory. Each error in a branch of a union holds a copy of its value.
-pub(super) fn can_list_errors(outline: &Outline, json: &Value) -> bool {
-    Budget { outline, steps_left: 4 * CHECK_STEPS_MAX, has_errors: true }.visit(0, json, Visit::ROOT).is_ok()
+pub(super) fn can_list_errors(graph: &SchemaGraph, json: &Value) -> bool {
+    Budget { graph, steps_left: 4 * CHECK_STEPS_MAX, has_errors: true }.visit(0, json, Visit::ROOT).is_ok()
 }
 
 struct Budget<'a> {
-    outline: &'a Outline,
+    graph: &'a SchemaGraph,
     steps_left: usize,
     /// Whether the memory of errors is counted too.
     has_errors: bool,
@@ -69,7 +69,7 @@ impl Budget<'_> {
         if outer.depth == DEPTH_MAX {
             return Err(Finding::new(Vec::new(), "is nested too deeply to check"));
         }
-        let node = &self.outline.nodes[id];
+        let node = &self.graph.nodes[id];
         let visit = Visit { depth: outer.depth + 1, times: outer.times << u8::from(node.has_unevaluated), ..outer };
         let mut bytes = node.allowed.len() + if node.is_scanning { measure_bytes(value) } else { 0 };
         if self.has_errors {
@@ -95,7 +95,7 @@ impl Budget<'_> {
     }
 
     fn visit_property(&mut self, parent: NodeId, name: &str, value: &Value, visit: Visit) -> Result<(), Finding> {
-        let node = &self.outline.nodes[parent];
+        let node = &self.graph.nodes[parent];
         self.spend((1 + node.pattern_properties.len()) * (1 + name.len() / BYTES_PER_STEP), visit)?;
         node.pattern_properties.iter().try_for_each(|(pattern, _)| self.try_pattern(pattern, name, visit))?;
         node.property_names.iter().try_for_each(|id| self.visit(*id, &name.into(), visit))?;

@@ -9,8 +9,8 @@
 use super::cost::TOO_COMPLEX;
 use super::findings::{Finding, Path};
 use super::formats::{COPIED_BYTES_MAX, Format, YamlOptions};
+use super::graph::{Field, SchemaGraph};
 use super::names::split_key;
-use super::outline::{Field, Outline};
 use super::scalars::Scalar;
 use crate::model::KeyValue;
 use crate::model::key::rules::Scope;
@@ -21,18 +21,18 @@ use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct Document<'a> {
-    pub(super) outline: &'a Outline,
+    pub(super) graph: &'a SchemaGraph,
     pub(super) scope: &'a Scope,
-    root: Place<'a>,
+    root: KeyNode<'a>,
 }
 
 /// A key, a folder of keys, or both.
 #[derive(Default)]
-struct Place<'a> {
+struct KeyNode<'a> {
     entry: Option<&'a KeyValue>,
     /// Two keys differ only in their slashes, as `a/b` and `a//b` do.
     is_duplicate: bool,
-    children: BTreeMap<String, Place<'a>>,
+    children: BTreeMap<String, KeyNode<'a>>,
 }
 
 /// The key that holds a place of the document.
@@ -54,22 +54,22 @@ pub(super) struct Reading {
 }
 
 impl<'a> Document<'a> {
-    pub(super) fn new(outline: &'a Outline, scope: &'a Scope, entries: &'a [KeyValue]) -> Self {
-        let (mut root, mut steps_left) = (Place::default(), CHECK_STEPS_MAX);
+    pub(super) fn new(graph: &'a SchemaGraph, scope: &'a Scope, entries: &'a [KeyValue]) -> Self {
+        let (mut root, mut steps_left) = (KeyNode::default(), CHECK_STEPS_MAX);
         for entry in entries {
             let key = String::from_utf8_lossy(scope.strip_from(&entry.key).unwrap_or_default());
-            let names = split_key(outline, &key, &mut steps_left).into_iter().filter(|name| !name.is_empty());
-            let place = names.fold(&mut root, |place, name| place.children.entry(name.to_owned()).or_default());
-            place.is_duplicate |= place.entry.replace(entry).is_some();
+            let names = split_key(graph, &key, &mut steps_left).into_iter().filter(|name| !name.is_empty());
+            let node = names.fold(&mut root, |node, name| node.children.entry(name.to_owned()).or_default());
+            node.is_duplicate |= node.entry.replace(entry).is_some();
         }
-        Self { outline, scope, root }
+        Self { graph, scope, root }
     }
 
     /// Builds the document. The ambiguous values at the paths in `flipped` are read the other way.
     pub(super) fn read(&self, flipped: &BTreeSet<Path>, steps_max: usize) -> Reading {
         let (path, reading, copied_bytes_left) = (Vec::new(), Reading::default(), COPIED_BYTES_MAX);
         let mut reader = Reader { flipped, path, steps: 0, steps_max, copied_bytes_left, reading };
-        let json = reader.read_place(&self.root, &self.outline.root_field());
+        let json = reader.read_node(&self.root, &self.graph.root_field());
         if reader.steps > steps_max {
             reader.report(TOO_COMPLEX);
         }
@@ -78,12 +78,12 @@ impl<'a> Document<'a> {
 
     /// Returns `None` for a folder, and for a key that does not exist.
     pub(super) fn find_holder(&self, path: &[String]) -> Option<Holder<'a>> {
-        let (mut place, mut depth) = (&self.root, 0);
-        while !place.children.is_empty() {
-            place = place.children.get(path.get(depth)?.as_str())?;
+        let (mut node, mut depth) = (&self.root, 0);
+        while !node.children.is_empty() {
+            node = node.children.get(path.get(depth)?.as_str())?;
             depth += 1;
         }
-        Some(Holder { entry: place.entry?, depth })
+        Some(Holder { entry: node.entry?, depth })
     }
 }
 
@@ -101,16 +101,16 @@ impl Reader<'_> {
         self.reading.findings.push(Finding::new(self.path.clone(), reason));
     }
 
-    fn read_place(&mut self, place: &Place<'_>, field: &Field<'_>) -> Value {
-        if place.is_duplicate {
+    fn read_node(&mut self, node: &KeyNode<'_>, field: &Field<'_>) -> Value {
+        if node.is_duplicate {
             self.report("is set by two keys that differ only in their slashes");
         }
-        if let Some(entry) = place.entry {
+        if let Some(entry) = node.entry {
             let value = self.read_value(entry, field);
             if value.as_ref().is_ok_and(|value| !value.is_string()) {
                 self.reading.typed_keys.insert(entry.key.clone());
             }
-            if place.children.is_empty() {
+            if node.children.is_empty() {
                 let value = value.inspect_err(|reason| self.report(reason));
                 return value.unwrap_or_else(|_| String::from_utf8_lossy(&entry.value).into());
             }
@@ -120,14 +120,14 @@ impl Reader<'_> {
             }
         }
         let (mut members, steps_per_child) = (Map::new(), field.count_steps());
-        for (name, child) in &place.children {
+        for (name, child) in &node.children {
             if self.steps > self.steps_max {
                 break;
             }
             let field = field.find_child(name);
             self.steps += steps_per_child + field.count_steps();
             self.path.push(name.clone());
-            let value = self.read_place(child, &field);
+            let value = self.read_node(child, &field);
             members.extend(self.path.pop().map(|name| (name, value)));
         }
         members.into()

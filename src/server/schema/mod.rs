@@ -1,6 +1,6 @@
 //! Checks a tree of keys against a JSON Schema (rank 1).
 //!
-//! The `jsonschema` crate decides what is valid. `outline` tells which subschemas apply where, `document` uses that to
+//! The `jsonschema` crate decides what is valid. `graph` tells which subschemas apply where, `document` uses that to
 //! turn keys into JSON (with `names`, `scalars` and `yaml`), `cost` bounds the validator's work, and `findings` and
 //! `violation` word its errors.
 //!
@@ -12,12 +12,12 @@ mod cost;
 mod document;
 mod findings;
 mod formats;
+mod graph;
 mod lint;
 pub(crate) mod literals;
 mod names;
-mod outline;
 mod pattern;
-mod read_outline;
+mod read_graph;
 pub(crate) mod scalars;
 #[cfg(test)]
 mod tests;
@@ -25,7 +25,7 @@ pub(crate) mod tree;
 mod violation;
 pub(crate) mod yaml;
 
-pub(crate) use outline::FieldDescription;
+pub(crate) use graph::FieldDescription;
 pub use violation::Violations;
 
 use crate::model::KeyValue;
@@ -34,8 +34,8 @@ use crate::model::limits::{CHECK_STEPS_MAX, CHECKED_BYTES_MAX, CHECKED_KEYS_MAX,
 use bytes::Bytes;
 use document::{Document, Reading};
 use findings::{Finding, Flaw};
+use graph::SchemaGraph;
 use jsonschema::{ValidationError, Validator};
-use outline::Outline;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ const REREADS_MAX: usize = 3;
 /// A compiled schema.
 #[derive(Debug)]
 pub struct Schema {
-    outline: Outline,
+    graph: SchemaGraph,
     validator: Validator,
     warnings: BTreeSet<String>,
 }
@@ -67,8 +67,8 @@ impl Schema {
             return Err(format!("it has {bytes} bytes without white space, and the limit is {SCHEMA_BYTES_MAX}"));
         }
         let json: Value = serde_json::from_slice(source).map_err(|error| format!("it is not JSON: {error}"))?;
-        // The outline enforces the limits, so it comes first.
-        let outline = read_outline::read_outline(&json)?;
+        // The graph enforces the limits, so it comes first.
+        let graph = read_graph::read_graph(&json)?;
         let options = jsonschema::options().offline().with_pattern_options(pattern::bounded_options());
         // pydantic allows times without an offset and fractions of a second, which the standard's formats refuse.
         let options = options
@@ -78,7 +78,7 @@ impl Schema {
         let validator = options.build(&json).map_err(explain_invalid_schema)?;
         let mut warnings = BTreeSet::new();
         lint::find_typos(&json, &mut warnings);
-        Ok(Self { outline, validator, warnings })
+        Ok(Self { graph, validator, warnings })
     }
 
     /// Returns a sentence for each probable typo in the schema.
@@ -96,7 +96,7 @@ impl Schema {
             violations.add(&scope, &scope.0, format!("is too large to check: one schema can cover {limits}"));
             return violations;
         }
-        let document = Document::new(&self.outline, &scope, entries);
+        let document = Document::new(&self.graph, &scope, entries);
         for finding in self.read_and_validate(&document, CHECK_STEPS_MAX).findings {
             violations.add_finding(&document, &finding, can_show);
         }
@@ -107,14 +107,14 @@ impl Schema {
     #[must_use]
     pub fn read_document(&self, scope: &Bytes, entries: &[KeyValue]) -> PrefixDocument {
         let scope = Scope(scope.clone());
-        let reading = self.read_and_validate(&Document::new(&self.outline, &scope, entries), usize::MAX);
+        let reading = self.read_and_validate(&Document::new(&self.graph, &scope, entries), usize::MAX);
         PrefixDocument { json: reading.json, typed_keys: reading.typed_keys }
     }
 
     /// Returns the names on the path of a key below the schema's scope. Joined with slashes, they give the key.
     #[must_use]
     pub fn split_key<'k>(&self, rest: &'k str) -> Vec<&'k str> {
-        names::split_key(&self.outline, rest, &mut { CHECK_STEPS_MAX })
+        names::split_key(&self.graph, rest, &mut { CHECK_STEPS_MAX })
     }
 
     fn read_and_validate(&self, document: &Document<'_>, steps_max: usize) -> Reading {
@@ -139,14 +139,14 @@ impl Schema {
     }
 
     fn validate(&self, json: &Value) -> Vec<Finding> {
-        if let Err(finding) = cost::bound_validation(&self.outline, json) {
+        if let Err(finding) = cost::bound_validation(&self.graph, json) {
             return vec![finding];
         }
         if self.validator.is_valid(json) {
             return Vec::new();
         }
         let mut findings = Vec::new();
-        if cost::can_list_errors(&self.outline, json) {
+        if cost::can_list_errors(&self.graph, json) {
             findings = findings::from_errors(&self.validator.iter_errors(json).collect::<Vec<_>>());
         }
         if findings.is_empty() {
@@ -158,7 +158,7 @@ impl Schema {
     /// Whether `writeOnly` applies to the key `rest` below the schema's scope, or to a part of its value.
     pub(crate) fn is_secret(&self, rest: &[u8]) -> bool {
         let rest = String::from_utf8_lossy(rest);
-        self.outline.is_secret(names::split_plainly(&rest)) || self.outline.is_secret(self.list_names(&rest))
+        self.graph.is_secret(names::split_plainly(&rest)) || self.graph.is_secret(self.list_names(&rest))
     }
 
     pub(crate) fn has_secrets(&self) -> bool {
@@ -166,7 +166,7 @@ impl Schema {
     }
 
     pub(crate) fn describe_field(&self, rest: &[u8]) -> FieldDescription {
-        self.outline.find_field(self.list_names(&String::from_utf8_lossy(rest))).describe()
+        self.graph.find_field(self.list_names(&String::from_utf8_lossy(rest))).describe()
     }
 
     fn list_names<'k>(&self, rest: &'k str) -> impl Iterator<Item = &'k str> {
@@ -175,7 +175,7 @@ impl Schema {
 
     /// A rough size in memory, for a cache.
     pub(crate) fn estimate_bytes(&self) -> usize {
-        self.outline.nodes.len() * 1024 + self.outline.pattern_bytes
+        self.graph.nodes.len() * 1024 + self.graph.pattern_bytes
     }
 }
 

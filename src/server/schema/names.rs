@@ -3,7 +3,7 @@
 //! Invariant: joining the names with slashes gives the key. This module must not know any value.
 
 use super::cost::BYTES_PER_STEP;
-use super::outline::{Field, Outline};
+use super::graph::{Field, SchemaGraph};
 use jsonschema::JsonType;
 
 /// As in the clients, deeper keys keep their remaining slashes.
@@ -18,8 +18,8 @@ pub(super) fn split_plainly(key: &str) -> impl Iterator<Item = &str> {
 
 /// Splits a key as the schema needs it. Two slashes in a row give an empty name. `steps_left` bounds the work of looking
 /// at the schema: once it is 0, the rest is split at every slash.
-pub(super) fn split_key<'k>(outline: &Outline, key: &'k str, steps_left: &mut usize) -> Vec<&'k str> {
-    let (mut names, mut rest, mut field) = (Vec::new(), key, outline.root_field());
+pub(super) fn split_key<'k>(graph: &SchemaGraph, key: &'k str, steps_left: &mut usize) -> Vec<&'k str> {
+    let (mut names, mut rest, mut field) = (Vec::new(), key, graph.root_field());
     while let Some(slash) = rest.find('/').filter(|_| names.len() + 1 < DEPTH_MAX) {
         *steps_left = steps_left.saturating_sub(field.count_steps() * (1 + rest.len() / BYTES_PER_STEP));
         let longer = if *steps_left > 0 { measure_name_with_slash(&field, rest, slash) } else { None };

@@ -196,7 +196,7 @@ fn ordinary_patterns_and_white_space_are_within_the_limits() {
 }
 
 #[test]
-fn schema_decides_among_the_readings_of_a_marked_value() {
+fn schema_decides_among_the_readings_of_a_hinted_value() {
     let numbers = json!({"additionalProperties": {"const": 493}});
     let schema = json!({"properties": {"s": {"type": "string"}, "n": {"type": ["integer", "null"]}, "m": numbers}});
     let table = [

@@ -101,14 +101,14 @@ impl Violation {
         Finding { path, flaw, value }: &Finding,
         can_show: &mut dyn FnMut(&Bytes) -> bool,
     ) -> Self {
-        let (outline, scope) = (document.outline, to_text(&document.scope.0));
+        let (graph, scope) = (document.graph, to_text(&document.scope.0));
         let (key, depth, is_shown) = match document.find_holder(path) {
             Some(Holder { entry, depth }) => {
-                (to_text(&entry.key), depth, !outline.is_secret(&path[..depth]) && can_show(&entry.key))
+                (to_text(&entry.key), depth, !graph.is_secret(&path[..depth]) && can_show(&entry.key))
             }
             None => (format!("{scope}{}", path.join("/")), path.len(), false),
         };
-        let (mut pointer, mut field) = (String::new(), outline.find_field(&path[..depth]));
+        let (mut pointer, mut field) = (String::new(), graph.find_field(&path[..depth]));
         for name in &path[depth..] {
             let types = field.list_types();
             let is_position =
@@ -129,7 +129,7 @@ impl Violation {
         };
         if let (Flaw::UnknownName, Some((name, parent))) = (flaw, path.split_last())
             && let Some(close) =
-                find_closest_name(name, outline.find_field(parent).list_names().filter(|known| known != name))
+                find_closest_name(name, graph.find_field(parent).list_names().filter(|known| known != name))
         {
             let folder = if pointer.is_empty() { key.strip_suffix(name.as_str()).unwrap_or_default() } else { "" };
             reason.push_str(&format!(". Did you mean {folder}{close}?"));
@@ -138,7 +138,7 @@ impl Violation {
         let takes_null =
             matches!(flaw, Flaw::Expected { options, .. } if options.iter().any(|option| option == "null"));
         if takes_null && is_shown && pointer.is_empty() && value.as_deref() == Some("\"\"") {
-            // `import` stores a file's null as an empty value without a mark.
+            // `import` stores a file's null as an empty value without a type hint.
             reason.push_str(". For null, use `tenure apply`, or store the text \"null\"");
         }
         Self { key, path: pointer, reason, scope }

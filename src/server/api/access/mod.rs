@@ -2,8 +2,8 @@
 //! know what an operation does.
 
 pub(super) mod browser;
+pub(super) mod check;
 pub(super) mod credentials;
-pub(super) mod guard;
 pub(super) mod resolve_namespace;
 pub(super) mod session_cookie;
 pub(super) mod token_expiry;

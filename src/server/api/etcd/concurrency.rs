@@ -186,14 +186,14 @@ impl GrpcHandler {
     ) -> Result<(pb::ResponseHeader, QueueEntry), Status> {
         let request = QueueRequest { name, lease: Some(lease).filter(|id| *id != 0), ttl_ms: SESSION_TTL_MS, value };
         let continuation = Continuation::from_request(metadata.as_ref(), self.service());
-        let mut place = continuation.claim_place();
-        let entered = self.service().queue().enter_or_resume(context, request, &mut place);
+        let mut saved = continuation.saved_claim();
+        let entered = self.service().queue().enter_or_resume(context, request, &mut saved);
         let entered = match parse_grpc_timeout(metadata).map(|wait| continuation.remaining_wait(wait)) {
             Some(wait) => tokio::time::timeout(wait, entered).await.map_err(|_| unknown_status(DEADLINE_EXCEEDED))?,
             None => entered.await,
         };
         let answer = entered.map_err(|failure| {
-            let moved = place.and_then(|place| self.to_moved_status(&failure, Progress::Claim(place)));
+            let moved = saved.and_then(|saved| self.to_moved_status(&failure, Progress::Claim(saved)));
             moved.unwrap_or_else(|| self.failure_to_unknown_status(&failure))
         })?;
         Ok((header_to_proto(&answer.header), answer.body))

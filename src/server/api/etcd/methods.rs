@@ -2,7 +2,7 @@
 //!
 //! Invariant: a method without a row is for root only, and fails a test.
 
-use crate::api::access::guard::{RequiredAccess, Scope};
+use crate::api::access::check::{RequiredAccess, Scope};
 use crate::api::operation::TrafficKind;
 use crate::api::routes::Operation;
 use crate::service::Admits::{self, Anybody, Backups, Operators, OperatorsHere, Root, RootHere, Users};

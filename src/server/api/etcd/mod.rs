@@ -32,7 +32,7 @@ pub(super) use audit::ByGateway;
 pub(super) use call_metrics::read_method_totals;
 
 use super::State;
-use super::access::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
+use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
 use super::access::resolve_namespace;
 use super::access::token_expiry::{TokenEnd, TokenLimits};
 use super::relay::{Continuation, Relay, Relayed, RepeatableRequest, resume_after_moves};
@@ -213,7 +213,7 @@ impl Etcd {
         })
     }
 
-    /// Asks the guard about a call, and notes the caller in the request's extensions.
+    /// Runs the access check on a call, and notes the caller in the request's extensions.
     async fn identify_caller(&self, request: &mut Request, right: RequiredAccess) -> Result<AuthorizedCall, Status> {
         let (path, headers, extensions) = (request.uri().path(), request.headers(), request.extensions());
         // Health checks are served even when the port is over its limits on connections or requests.
@@ -223,9 +223,15 @@ impl Etcd {
         let named = resolve_namespace::resolve_namespace(request.uri(), headers, extensions, &self.handler.state);
         let named = named.map_err(|problem| Status::invalid_argument(format!("etcdserver: {}", problem.detail())))?;
         let (named, trail) = (named.as_deref(), extensions.get::<Arc<Trail>>().map(Arc::as_ref));
-        let guard =
-            Guard { protocol: Protocol::Etcd, required_access: right, namespace: named, headers, extensions, trail };
-        let checked = guard.identify_and_authorize(&self.handler.state).await;
+        let check = AccessCheck {
+            protocol: Protocol::Etcd,
+            required_access: right,
+            namespace: named,
+            headers,
+            extensions,
+            trail,
+        };
+        let checked = check.identify_and_authorize(&self.handler.state).await;
         let failure = match checked {
             Ok(IdentifiedCaller { permission: Ok(()), caller, service, token_limits, counted }) => {
                 request.extensions_mut().insert(Identity(Ok(caller)));
@@ -370,7 +376,7 @@ fn refusal_to_status(request: &Request, failure: &Failure) -> Status {
     if is_repeated { etcd_error_to_status(errors::OVERLOADED) } else { failure_to_status(failure) }
 }
 
-/// A call that has passed the guard.
+/// A call that has passed the access check.
 struct AuthorizedCall {
     handler: GrpcHandler,
     token_limits: TokenLimits,

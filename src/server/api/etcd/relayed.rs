@@ -6,7 +6,7 @@ use super::errors::{asks_for_leader, failure_to_status, status_to_trailers, to_r
 use super::methods::WATCH;
 use super::status_response;
 use crate::api::State;
-use crate::api::access::guard::{Protocol, RequiredAccess};
+use crate::api::access::check::{Protocol, RequiredAccess};
 use crate::api::relay::{Relay, Route};
 use crate::model::{Failure, Outcome, Why};
 use axum::body::Body;

@@ -5,7 +5,7 @@
 //! This module must not know how a handler uses its progress.
 
 use crate::service::Service;
-use crate::service::claims::ClaimPlace;
+use crate::service::claims::SavedClaim;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub(in crate::api) struct Continuation {
 pub(in crate::api) enum Progress {
     /// The stream needs only its request to go on.
     Stream,
-    Claim(ClaimPlace),
+    Claim(SavedClaim),
     Import(ImportProgress),
     /// The renewals in this many bytes of a keep-alive stream have been answered.
     Renewals {
@@ -76,8 +76,8 @@ impl Continuation {
         wait.saturating_sub(Duration::from_millis(self.elapsed_ms))
     }
 
-    pub(in crate::api) fn claim_place(&self) -> Option<ClaimPlace> {
-        if let Some(Progress::Claim(place)) = self.progress { Some(place) } else { None }
+    pub(in crate::api) fn saved_claim(&self) -> Option<SavedClaim> {
+        if let Some(Progress::Claim(saved)) = self.progress { Some(saved) } else { None }
     }
 
     /// How many bytes of the request's body this attempt leaves out.

@@ -1,12 +1,12 @@
 //! Decides whether a request is answered here, or by a member of another group.
 //!
-//! Invariant: a request that cannot be routed stays here, where the guard refuses it as usual. It must not check
+//! Invariant: a request that cannot be routed stays here, where the access check refuses it as usual. It must not check
 //! credentials: it only reads which namespace they claim.
 
 use super::Relayed;
 use crate::api::State;
+use crate::api::access::check::{Protocol, RequiredAccess, Scope};
 use crate::api::access::credentials::{Credentials, find_certified_name};
-use crate::api::access::guard::{Protocol, RequiredAccess, Scope};
 use crate::api::access::resolve_namespace;
 use crate::model::group::GroupId;
 use crate::model::namespace::{DEFAULT_NAME, USER_NAMESPACE_HEADER};
@@ -88,13 +88,13 @@ impl Route<'_> {
             Credentials::Nothing if find_certified_name(&parts.extensions, state.options.client_naming).is_none() => {
                 None
             }
-            // A password or a certificate does not say which namespace its user is in, so a header does. The guard
-            // reads that header only for REST.
+            // A password or a certificate does not say which namespace its user is in, so a header does. The access
+            // check reads that header only for REST.
             _ if may_be_namespace_user && self.protocol == Protocol::Rest => parts.headers.get(USER_NAMESPACE_HEADER),
             _ => None,
         };
 
-        // This mirrors the guard: a named namespace counts only for an operation on a namespace, and then takes
+        // This mirrors the access check: a named namespace counts only for an operation on a namespace, and then takes
         // precedence over the user's own.
         let named = named.or(self.namespace_in_path).filter(|_| scope == Scope::Namespace);
         match named.or_else(|| home?.to_str().ok()) {

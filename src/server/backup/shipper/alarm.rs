@@ -63,7 +63,7 @@ pub(super) struct AlarmState {
     pub(super) image: FailureStreak,
     pub(super) part: FailureStreak,
     pub(super) key: FailureStreak,
-    pub(super) idle_marks: FailureStreak,
+    pub(super) idle_notices: FailureStreak,
     /// What happened to the key object, and when the alarm for it ends.
     pub(super) key_event: Option<(String, Duration)>,
     pub(super) weak_key: Option<String>,
@@ -111,7 +111,7 @@ impl AlarmState {
             let text = format!("the key object is missing or cannot be read: {}", failures.error);
             return Some(BackupTrouble::Key.with_text(text));
         }
-        if let Some(failures) = self.idle_marks.persistent_failures() {
+        if let Some(failures) = self.idle_notices.persistent_failures() {
             let text = format!("the backups of idle groups seem to end early: {}", failures.error);
             return Some(self.classify_failed_upload().with_text(text));
         }

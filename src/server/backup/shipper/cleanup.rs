@@ -41,7 +41,7 @@ impl GroupShipper {
         let to_name = |segment: &Segment| work.full_object_name(&segment.object_name(), segment.is_sealed);
         self.delete_objects(work, &catalog.redundant_segments, to_name).await;
         self.delete_objects(work, &merged, to_name).await;
-        self.delete_old_idle_marks(work).await;
+        self.delete_old_idle_notices(work).await;
     }
 
     fn has_time_left(&self, work: &TermState, begun: Duration) -> bool {

@@ -4,8 +4,8 @@
 
 use super::{GroupShipper, RETRY_MAX, TermState};
 use crate::backup::error::BackupError;
-use crate::backup::idle_marks;
-use crate::model::backup_periods::IdleMarks;
+use crate::backup::idle_notices;
+use crate::model::backup_periods::IdleNotices;
 use crate::model::group::GROUP_0;
 use std::time::Duration;
 
@@ -24,18 +24,18 @@ impl GroupShipper {
         drop(tokio::time::timeout(IDLE_CHECK_INTERVAL.saturating_sub(pause), next_entry).await);
     }
 
-    pub(super) async fn ship_idle_marks(&self, work: &TermState) {
-        let (mut collected, mut stored) = (self.idle_marks.clone(), None);
+    pub(super) async fn ship_idle_notices(&self, work: &TermState) {
+        let (mut collected, mut stored) = (self.idle_notices.clone(), None);
         collected.mark_changed();
         while self.group == GROUP_0 && collected.changed().await.is_ok() {
-            let marks = collected.borrow_and_update().clone();
-            if marks.is_empty() {
+            let notices = collected.borrow_and_update().clone();
+            if notices.is_empty() {
                 continue;
             }
-            let uploaded = self.upload_idle_marks(work, stored.take(), marks).await;
-            self.record_attempt(&mut self.audit.alarms.lock().idle_marks, uploaded.as_ref().err());
+            let uploaded = self.upload_idle_notices(work, stored.take(), notices).await;
+            self.record_attempt(&mut self.audit.alarms.lock().idle_notices, uploaded.as_ref().err());
             stored = uploaded.ok().flatten();
-            // The upload failed, or an earlier leader took the number. Retry without waiting for the marks to change.
+            // The upload failed, or an earlier leader took the number. Retry without waiting for the notices to change.
             if stored.is_none() {
                 tokio::time::sleep(RETRY_MAX).await;
                 collected.mark_changed();
@@ -44,36 +44,38 @@ impl GroupShipper {
     }
 
     /// `stored` is the number and the content of the newest object, if this leader knows them. Returns the same.
-    async fn upload_idle_marks(
+    async fn upload_idle_notices(
         &self,
         work: &TermState,
-        stored: Option<(u64, IdleMarks)>,
-        marks: IdleMarks,
-    ) -> Result<Option<(u64, IdleMarks)>, BackupError> {
+        stored: Option<(u64, IdleNotices)>,
+        notices: IdleNotices,
+    ) -> Result<Option<(u64, IdleNotices)>, BackupError> {
         let (number, before) = match stored {
             Some(stored) => stored,
-            None => idle_marks::fetch(&self.place, &work.timeline.idle_folder()).await?,
+            None => idle_notices::fetch(&self.place, &work.timeline.idle_folder()).await?,
         };
-        // A group that has stalled keeps its last mark, so that no moment ceases to be restorable.
+        // A group that has stalled keeps its last notice, so that no moment ceases to be restorable.
         let mut all = before.clone();
-        for (group, mark) in marks {
-            all.entry(group).and_modify(|known| *known = mark.max(*known)).or_insert(mark);
+        for (group, notice) in notices {
+            all.entry(group).and_modify(|known| *known = notice.max(*known)).or_insert(notice);
         }
         if all == before {
             return Ok(Some((number, all)));
         }
         let number = number.saturating_add(1);
-        Ok(idle_marks::put(&self.place, &work.timeline.idle_folder(), number, &all).await?.then_some((number, all)))
+        Ok(idle_notices::put(&self.place, &work.timeline.idle_folder(), number, &all).await?.then_some((number, all)))
     }
 
-    pub(super) async fn delete_old_idle_marks(&self, work: &TermState) {
-        if self.group != GROUP_0 || self.idle_marks.borrow().is_empty() {
+    pub(super) async fn delete_old_idle_notices(&self, work: &TermState) {
+        if self.group != GROUP_0 || self.idle_notices.borrow().is_empty() {
             return;
         }
-        let Ok(mut numbers) = idle_marks::list_numbers(&self.place, &work.timeline.idle_folder()).await else { return };
+        let Ok(mut numbers) = idle_notices::list_numbers(&self.place, &work.timeline.idle_folder()).await else {
+            return;
+        };
         // The newest object stays. Without it, the backups of idle groups would seem to end at their last write.
         numbers.pop_last();
-        let to_name = |number: &u64| idle_marks::object_name(&work.timeline.idle_folder(), *number);
+        let to_name = |number: &u64| idle_notices::object_name(&work.timeline.idle_folder(), *number);
         self.delete_objects(work, &Vec::from_iter(numbers), to_name).await;
     }
 }

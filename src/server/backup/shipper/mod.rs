@@ -30,7 +30,7 @@ use super::rebuild;
 use super::segment::{HistoryDigest, SegmentContent};
 use super::timeline::Timeline;
 use crate::env::{Clock, TaskSet, block_in_place_if};
-use crate::model::backup_periods::IdleMarks;
+use crate::model::backup_periods::IdleNotices;
 use crate::model::backup_policy::BackupAlarm;
 use crate::model::group::GroupId;
 use crate::raft::{Consensus, Progress, is_restore, log_time};
@@ -93,8 +93,8 @@ pub(crate) struct GroupShipper {
     pub(crate) on_alarm: Box<dyn Fn(Option<BackupAlarm>) + Send + Sync>,
     /// Gets the log time since which the group's backup has no gap.
     pub(crate) on_chain_start: Box<dyn Fn(u64) + Send + Sync>,
-    /// The marks of the groups that have uploaded their whole log. Only group 0 uploads them.
-    pub(crate) idle_marks: watch::Receiver<IdleMarks>,
+    /// The idle notices of the groups that have uploaded their whole log. Only group 0 uploads them.
+    pub(crate) idle_notices: watch::Receiver<IdleNotices>,
     pub(crate) audit: AuditState,
 }
 
@@ -232,7 +232,7 @@ impl GroupShipper {
                     self.find_breaks_in_shipped_log(work, &found),
                     Box::pin(self.run_image_loop(work)),
                     self.keep_key_object_present(work),
-                    Box::pin(self.ship_idle_marks(work))
+                    Box::pin(self.ship_idle_notices(work))
                 )
             };
             tokio::select! {

@@ -7,7 +7,7 @@ use crate::machine::error::MachineError;
 use crate::machine::read::authority::{Authorized, AuthorizedOp};
 use crate::machine::read::{ReadSource, build_event};
 use crate::machine::state::hash::HashSum;
-use crate::machine::state::index::{History, KeyRecord, Place};
+use crate::machine::state::index::{History, KeyRecord, VersionRef};
 use crate::machine::state::leases::{AttachedKeys, Leases};
 use crate::machine::state::messages;
 use crate::machine::state::root::Root;
@@ -36,7 +36,7 @@ pub(super) struct OpenTxn<'m> {
     first_change: usize,
     pub(super) superseded_bytes: u64,
     /// Compacted versions that were removed from the index when their keys were written.
-    dead_versions: Vec<Place>,
+    dead_versions: Vec<VersionRef>,
     /// Something other than a delete was written.
     pub(super) has_grown: bool,
 }
@@ -50,7 +50,7 @@ struct IndexChange {
 
 /// The version that a write superseded.
 pub(super) struct SupersededVersion {
-    pub(super) place: Option<Place>,
+    pub(super) place: Option<VersionRef>,
     pub(super) bytes: u64,
 }
 

@@ -72,7 +72,7 @@ pub(in crate::machine) fn is_within(spans: &[RangeInclusive<Place>], place: Plac
 }
 
 fn outline_key(root: &Root, key: &KeyRecord, lost: &LostRecords, is_covered: impl Fn(Place) -> bool) -> Vec<Outline> {
-    let is_wanted = |at: &index::Place| {
+    let is_wanted = |at: &index::VersionRef| {
         is_covered((at.main, at.sub)) && key.is_version_retained(at.main, at.sub, root.numbers.compacted)
     };
     let find_value = || lost.get(&(key.head.main, key.head.sub))?.value.clone();

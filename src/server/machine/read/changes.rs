@@ -9,7 +9,7 @@ use super::ReadSource;
 use super::authority::Authorized;
 use crate::machine::error::MachineError;
 use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
-use crate::machine::state::index::{Direction, KeyRecord, Place};
+use crate::machine::state::index::{Direction, KeyRecord, VersionRef};
 use crate::model::{Changed, ChangesOp, ChangesPage, HistoryItem, Revision, Stamp, limits};
 use crate::storage::record;
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ type FoundChanges<'a> = BTreeMap<record::Place, FoundChange<'a>>;
 
 struct FoundChange<'a> {
     key: &'a KeyRecord,
-    place: Place,
+    place: VersionRef,
     /// What the page needs of the stored record, if the search has already read it.
     stored: Option<(record::RecordKind, Stamp)>,
 }

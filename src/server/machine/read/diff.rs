@@ -4,7 +4,7 @@ use super::ReadSource;
 use super::authority::Authorized;
 use crate::machine::error::MachineError;
 use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
-use crate::machine::state::index::{Direction, KeyRecord, Place};
+use crate::machine::state::index::{Direction, KeyRecord, VersionRef};
 use crate::model::{DiffOp, DiffPage, Difference, KeyRange, KeyValue, Stamp};
 use bytes::Bytes;
 
@@ -48,7 +48,7 @@ impl ReadSource<'_> {
         Ok(page)
     }
 
-    fn read_live_version(&self, key: &KeyRecord, place: Option<Place>) -> Result<Option<KeyValue>, MachineError> {
+    fn read_live_version(&self, key: &KeyRecord, place: Option<VersionRef>) -> Result<Option<KeyValue>, MachineError> {
         let live = place.filter(|place| !place.tombstone);
         live.map(|place| self.read_key_value(key, place, false)).transpose()
     }

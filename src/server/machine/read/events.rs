@@ -2,7 +2,7 @@
 
 use super::{ReadSource, record_into_key_value};
 use crate::machine::error::MachineError;
-use crate::machine::state::index::Place;
+use crate::machine::state::index::VersionRef;
 use crate::model::event::PrevRef;
 use crate::model::{Event, EventKind, EventPage, KeyValue, Rejection, Revision, RevisionEvents};
 use crate::storage::record::{Record, RecordKind};
@@ -66,12 +66,12 @@ impl ReadSource<'_> {
 }
 
 /// Builds the watch event for a record, given the version before it.
-pub(crate) fn build_event(record: &Record, before: Option<Place>) -> Event {
+pub(crate) fn build_event(record: &Record, before: Option<VersionRef>) -> Event {
     record_into_event(record.clone(), before)
 }
 
 /// Like `build_event`, but consumes the record.
-fn record_into_event(record: Record, before: Option<Place>) -> Event {
+fn record_into_event(record: Record, before: Option<VersionRef>) -> Event {
     let prev = before.filter(|place| !place.tombstone).map(|place| PrevRef { main: place.main, sub: place.sub });
     match record.kind {
         RecordKind::Put => Event { kind: EventKind::Put, kv: record_into_key_value(record), prev },

@@ -3,7 +3,7 @@
 use super::ReadSource;
 use super::authority::Authorized;
 use crate::machine::error::MachineError;
-use crate::machine::state::index::{KeyRecord, Place};
+use crate::machine::state::index::{KeyRecord, VersionRef};
 use crate::model::{HistoryItem, HistoryOp, HistoryPage, Stamp};
 use crate::storage::record::RecordKind;
 
@@ -13,7 +13,7 @@ impl ReadSource<'_> {
         let op = op.get();
         let compacted = self.root.numbers.compacted;
         let Some(key) = self.root.index.get(&op.key) else { return Ok(None) };
-        let is_readable = |place: &Place| key.is_version_retained(place.main, place.sub, compacted);
+        let is_readable = |place: &VersionRef| key.is_version_retained(place.main, place.sub, compacted);
         if !key.versions().any(|place| is_readable(&place)) {
             return Ok(None);
         }
@@ -40,7 +40,7 @@ impl ReadSource<'_> {
     pub(super) fn read_history_item(
         &self,
         key: &KeyRecord,
-        place: Place,
+        place: VersionRef,
         keys_only: bool,
     ) -> Result<HistoryItem, MachineError> {
         let record = self.fetch_record(place)?;
@@ -50,7 +50,7 @@ impl ReadSource<'_> {
     pub(super) fn build_history_item(
         &self,
         key: &KeyRecord,
-        place: Place,
+        place: VersionRef,
         kind: RecordKind,
         stamp: Stamp,
         keys_only: bool,

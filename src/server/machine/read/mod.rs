@@ -32,7 +32,7 @@ pub(crate) use usage::LimitUsage;
 pub use view::{Credentials, LeaseInfo, NamedTokenInfo, Reader, Stats, TokenInfo, TokenLife, UserInfo, View};
 
 use crate::machine::error::MachineError;
-use crate::machine::state::index::{KeyRecord, Place};
+use crate::machine::state::index::{KeyRecord, VersionRef};
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::Numbers;
 use crate::model::{Fault, KeyValue, Rejection, Revision};
@@ -90,8 +90,8 @@ impl ReadSource<'_> {
 
     /// Reads the record of an indexed version. It cannot be missing, because a root's records are not removed while the
     /// root is held.
-    pub(crate) fn fetch_record(&self, place: Place) -> Result<Arc<Record>, Fault> {
-        let Place { main, sub, .. } = place;
+    pub(crate) fn fetch_record(&self, place: VersionRef) -> Result<Arc<Record>, Fault> {
+        let VersionRef { main, sub, .. } = place;
         if let Ok(at) = self.pending.binary_search_by_key(&(main, sub), |record| record.place()) {
             return Ok(self.pending[at].clone());
         }
@@ -106,7 +106,7 @@ impl ReadSource<'_> {
     pub(crate) fn read_key_value(
         &self,
         key: &KeyRecord,
-        place: Place,
+        place: VersionRef,
         keys_only: bool,
     ) -> Result<KeyValue, MachineError> {
         if key.head.place() != place {

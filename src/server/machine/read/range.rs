@@ -3,7 +3,7 @@
 use super::ReadSource;
 use super::authority::Authorized;
 use crate::machine::error::MachineError;
-use crate::machine::state::index::{Direction, KeyRecord, Place};
+use crate::machine::state::index::{Direction, KeyRecord, VersionRef};
 use crate::machine::state::root::Root;
 use crate::machine::state::scalars::Numbers;
 use crate::model::{KeyRange, KeyValue, RangeOp, RangeReply, RangeSort, Revision, SortOrder};
@@ -18,7 +18,7 @@ pub(super) const ENTRY_OVERHEAD_BYTES: usize = 64;
 #[derive(Clone, Copy)]
 pub(crate) struct LiveKey<'a> {
     pub(crate) key: &'a Arc<KeyRecord>,
-    pub(crate) place: Place,
+    pub(crate) place: VersionRef,
 }
 
 /// Returns the keys of a range that exist at `revision`, in ascending or descending order.

@@ -7,7 +7,7 @@
 //! Invariant: everything cached is in the block store, or will be once the current batch is appended. Losing it costs
 //! time but never changes a reply.
 
-use super::index::{Direction, Index, KeyRecord, Place};
+use super::index::{Direction, Index, KeyRecord, VersionRef};
 use crate::model::{KeyRange, Revision};
 use crate::storage::blocks::BlockStore;
 use bytes::Bytes;
@@ -219,7 +219,7 @@ impl ValueCache {
         self.superseded.get(&(main, sub))
     }
 
-    pub(crate) fn remove_superseded(&self, place: Place) {
+    pub(crate) fn remove_superseded(&self, place: VersionRef) {
         self.superseded.remove(&(place.main, place.sub));
     }
 

@@ -6,7 +6,7 @@ use crate::model::namespace::DEFAULT_NAME;
 
 pub(crate) const SEPARATOR: char = '\0';
 /// No namespace has it in its name.
-const ACCOUNT_MARK: char = '#';
+const ACCOUNT_SEPARATOR: char = '#';
 
 /// Returns a user or role name qualified with its namespace.
 pub(crate) fn qualify_name(name: &str, namespace: &str) -> String {
@@ -16,13 +16,13 @@ pub(crate) fn qualify_name(name: &str, namespace: &str) -> String {
 /// Adds to the qualified name of a user of the cluster the auth revision that created the account, so that a later user
 /// of that name owns none of its leases. From feature level 6 on.
 pub(crate) fn add_account_revision(qualified: &str, created: i64) -> String {
-    format!("{qualified}{ACCOUNT_MARK}{created}")
+    format!("{qualified}{ACCOUNT_SEPARATOR}{created}")
 }
 
 /// Reverses `add_account_revision`. Any other name is returned as it is.
 pub(crate) fn strip_account_revision(stored: &str) -> &str {
     let is_qualified = |name: &str| name.strip_suffix(DEFAULT_NAME).is_some_and(|name| name.ends_with(SEPARATOR));
-    stored.rsplit_once(ACCOUNT_MARK).map(|(name, _)| name).filter(|name| is_qualified(name)).unwrap_or(stored)
+    stored.rsplit_once(ACCOUNT_SEPARATOR).map(|(name, _)| name).filter(|name| is_qualified(name)).unwrap_or(stored)
 }
 
 /// Whether a lease with this owner belongs to `name`. A lease from before feature level 6 names no account revision.

@@ -6,20 +6,20 @@
 
 use super::identity::DataDir;
 use super::permissions::{
-    AUTOPILOT_MARK, DEPARTED_MARK, IDENTITY_SUM_FILE, KEY_COPY_FILE, KEY_FILE, PEERS_FILE, RESTORE_MARK,
+    AUTOPILOT_MARKER, DEPARTED_MARKER, IDENTITY_SUM_FILE, KEY_COPY_FILE, KEY_FILE, PEERS_FILE, RESTORE_MARKER,
 };
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
 pub(in crate::node) fn mark_departed(root: &Path) -> io::Result<()> {
-    File::create(root.join(DEPARTED_MARK))?;
+    File::create(root.join(DEPARTED_MARKER))?;
     File::open(root)?.sync_all()
 }
 
 /// Empties a directory that has the marker. Returns whether it had.
 pub(in crate::node) fn clear_if_departed(data: &DataDir) -> io::Result<bool> {
-    let marker = data.root.join(DEPARTED_MARK);
+    let marker = data.root.join(DEPARTED_MARKER);
     if !marker.try_exists()? {
         return Ok(false);
     }
@@ -30,7 +30,7 @@ pub(in crate::node) fn clear_if_departed(data: &DataDir) -> io::Result<bool> {
         }
         File::open(dir)?.sync_all()?;
     }
-    for file in ["IDENTITY", IDENTITY_SUM_FILE, KEY_FILE, KEY_COPY_FILE, PEERS_FILE, RESTORE_MARK, AUTOPILOT_MARK]
+    for file in ["IDENTITY", IDENTITY_SUM_FILE, KEY_FILE, KEY_COPY_FILE, PEERS_FILE, RESTORE_MARKER, AUTOPILOT_MARKER]
         .map(|file| data.root.join(file))
     {
         if file.try_exists()? {

@@ -1,6 +1,6 @@
 //! The data directory: its identity, its keys, its permissions and the stores in it. It must not know the network.
 
-pub(super) mod autopilot_mark;
+pub(super) mod autopilot_marker;
 pub(super) mod departure;
 pub(super) mod etcd_dir;
 pub mod identity;

@@ -12,9 +12,9 @@ pub(super) const KEY_FILE: &str = "peer.key";
 pub(super) const KEY_COPY_FILE: &str = "peer.key.copy";
 pub(super) const IDENTITY_SUM_FILE: &str = "IDENTITY.crc";
 pub(super) const PEERS_FILE: &str = "peers";
-pub(in crate::node) const RESTORE_MARK: &str = "RESTORED";
-pub(super) const DEPARTED_MARK: &str = "DEPARTED";
-pub(super) const AUTOPILOT_MARK: &str = "AUTOPILOT";
+pub(in crate::node) const RESTORE_MARKER: &str = "RESTORED";
+pub(super) const DEPARTED_MARKER: &str = "DEPARTED";
+pub(super) const AUTOPILOT_MARKER: &str = "AUTOPILOT";
 pub(in crate::node) const GROUPS_DIR: &str = "group";
 
 const GROUP_AND_WORLD_BITS: u32 = 0o077;
@@ -28,9 +28,9 @@ const FILES: [&str; 11] = [
     KEY_COPY_FILE,
     IDENTITY_SUM_FILE,
     PEERS_FILE,
-    RESTORE_MARK,
-    DEPARTED_MARK,
-    AUTOPILOT_MARK,
+    RESTORE_MARKER,
+    DEPARTED_MARKER,
+    AUTOPILOT_MARKER,
 ];
 /// What `mkfs` leaves in the root of a volume.
 const LOST_AND_FOUND: &str = "lost+found";

@@ -355,7 +355,7 @@ async fn choose_cluster_id(
     if reception.identity_if_in_cluster().is_none() {
         // If these members have lost their disks, they would form an empty store in place of their old cluster.
         if !others.is_empty() {
-            // A lone founder need not wait, because `wrong_cluster::Guard` can stop its store for as long as it is
+            // A lone founder need not wait, because `wrong_cluster::Detector` can stop its store for as long as it is
             // alone and has no users. A store formed with others can be stopped only while it is very new.
             wait_while_expected_elsewhere(reception, asker).await;
         }

@@ -98,7 +98,7 @@ pub(in crate::node) fn load_out_of_service_reason(
 }
 
 /// Raises an alarm or stops serving when another cluster expects one of its members at this address.
-pub(in crate::node) struct Guard {
+pub(in crate::node) struct Detector {
     pub(in crate::node) reception: JoinHandler,
     pub(in crate::node) consensus: Consensus,
     pub(in crate::node) service: Service,
@@ -111,7 +111,7 @@ pub(in crate::node) struct Guard {
     pub(in crate::node) disconnect: CancellationToken,
 }
 
-impl Guard {
+impl Detector {
     pub(in crate::node) async fn run(self) {
         let (mut visits, mut is_alarmed) = (self.reception.watch_expectations(), false);
         let started = self.clock.monotonic();

@@ -35,7 +35,7 @@ const FULL_LISTING_INTERVAL: Duration = Duration::from_secs(60);
 const END_TOLERANCE_MS: u64 = 10_000;
 
 #[derive(Debug)]
-pub(in crate::node) struct PlaceReader {
+pub(in crate::node) struct LocationReader {
     place: Place,
     key_file: Option<PathBuf>,
     key_id: OnceLock<String>,
@@ -64,7 +64,7 @@ impl Drop for ScratchGuard<'_> {
     }
 }
 
-impl PlaceReader {
+impl LocationReader {
     /// Also removes the files that a crash during a dry run left behind.
     pub(in crate::node) fn new(
         place: Place,
@@ -132,7 +132,7 @@ impl PlaceReader {
     }
 }
 
-impl BackupReader for PlaceReader {
+impl BackupReader for LocationReader {
     fn settings(&self) -> &BackupSettings {
         &self.settings
     }

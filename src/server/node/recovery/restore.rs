@@ -8,7 +8,7 @@
 //! whose restore was killed.
 
 use super::namespace_auth::{NamespaceAuth, protect_namespace};
-use super::restore_marker::{Mark, Origin};
+use super::restore_marker::{Origin, RestoreMarker};
 use crate::backup::RestorePoint;
 use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
 use crate::machine::recovery::UncertainWrite;
@@ -17,7 +17,7 @@ use crate::model::group::autopilot::AutopilotSettings;
 use crate::model::log::LeasePolicy;
 use crate::model::{Fault, LogPosition, Revision, codec, limits};
 use crate::node::data_dir::identity::{DataDir, Identity, IdentityError};
-use crate::node::data_dir::permissions::RESTORE_MARK;
+use crate::node::data_dir::permissions::RESTORE_MARKER;
 use crate::raft::{Member, Seed, seed_cluster_with_policy};
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::engine::Engine;
@@ -294,7 +294,7 @@ impl TargetDir {
             is_auth_enabled: state.reader().view().auth_status().0,
             voters,
         };
-        Mark::new(origin).save(&self.data).map_err(|error| RestoreError::Io(error.to_string()))
+        RestoreMarker::new(origin).save(&self.data).map_err(|error| RestoreError::Io(error.to_string()))
     }
 
     pub(super) fn write_state(
@@ -339,7 +339,7 @@ impl Drop for TargetDir {
         for dir in [self.data.wal(), self.data.snapshot(), self.data.state()] {
             drop(std::fs::remove_dir_all(dir));
         }
-        for file in [RESTORE_MARK, "LOCK"] {
+        for file in [RESTORE_MARKER, "LOCK"] {
             drop(std::fs::remove_file(self.data.root.join(file)));
         }
         if !self.existed_before {

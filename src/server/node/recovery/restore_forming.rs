@@ -8,7 +8,7 @@
 //! itself to one cluster only, so at most one cluster can elect a leader. Without that flag a member starts alone if it
 //! must, and `watch_for_split` keeps asking. This module must not know what is on disk.
 
-use super::restore_marker::{Contact, Mark, Origin, Phase};
+use super::restore_marker::{Contact, Origin, Phase, RestoreMarker};
 use crate::node::config::Forming;
 use crate::node::data_dir::identity::Identity;
 use crate::node::data_dir::member_key::Met;
@@ -154,19 +154,21 @@ pub(in crate::node) async fn found_or_join_restored_cluster(
     reception: &JoinHandler,
     asker: &FormingClient,
 ) -> Result<(), NodeError> {
-    let Some(mut mark) = reception.restore_mark().filter(Mark::is_undecided) else { return Ok(()) };
+    let Some(mut marker) = reception.restore_marker().filter(RestoreMarker::is_undecided) else { return Ok(()) };
     let (name, tls) = (reception.own_card().name, &asker.settings.tls);
-    mark.awaited = list_contacts(&mark, forming, &name)?;
+    marker.awaited = list_contacts(&marker, forming, &name)?;
     let are_peers_verified = asker.secret.is_some() || tls.is_by_authority;
-    let rules = FoundingRules { origin: &mark.origin, name: &name, key: tls.key().hash(), are_peers_verified };
+    let rules = FoundingRules { origin: &marker.origin, name: &name, key: tls.key().hash(), are_peers_verified };
     let (began, mut progress, mut is_founding) = (asker.clock.monotonic(), WaitLogger::new(asker), false);
-    mark.phase = loop {
-        let survey = survey_peers(&mark.awaited, reception, asker).await;
+    marker.phase = loop {
+        let survey = survey_peers(&marker.awaited, reception, asker).await;
         let decision = rules.decide_to_found_or_join(&survey, asker.clock.monotonic().saturating_sub(began));
         let was_founding = std::mem::replace(&mut is_founding, matches!(decision, Decision::FoundCluster(_)));
         reception.set_founding(is_founding);
         match decision {
-            Decision::FoundCluster(present) if was_founding => break plan_founding(&mark, &present, reception, asker),
+            Decision::FoundCluster(present) if was_founding => {
+                break plan_founding(&marker, &present, reception, asker);
+            }
             Decision::FoundCluster(_) => continue,
             Decision::Join(peer) => match request_to_join(peer, reception, asker).await? {
                 JoinOutcome::Accepted { identity, met } => break Phase::Joining { identity, met },
@@ -177,20 +179,20 @@ pub(in crate::node) async fn found_or_join_restored_cluster(
                 return Err(setting_error(format!(
                     "{other} was restored from another backup or with other options: {other} from {}, this member from {}\nhint: empty this data directory, and restore the same backup with the same options as for {other}",
                     report.label,
-                    mark.origin.label,
+                    marker.origin.label,
                     other = report.card.name,
                 )));
             }
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     };
-    reception.save_and_apply_mark(mark).await
+    reception.save_and_apply_marker(marker).await
 }
 
-fn list_contacts(mark: &Mark, forming: &Forming, name: &str) -> Result<Vec<Contact>, NodeError> {
-    let voters = &mark.origin.voters;
+fn list_contacts(marker: &RestoreMarker, forming: &Forming, name: &str) -> Result<Vec<Contact>, NodeError> {
+    let voters = &marker.origin.voters;
     match forming {
-        _ if mark.voter_url(name).is_some() => Ok(list_other_members(voters, name)),
+        _ if marker.voter_url(name).is_some() => Ok(list_other_members(voters, name)),
         _ if !voters.is_empty() => {
             let names: Vec<&str> = voters.iter().map(|(name, _)| name.as_str()).collect();
             Err(setting_error(format!(
@@ -207,7 +209,7 @@ fn list_contacts(mark: &Mark, forming: &Forming, name: &str) -> Result<Vec<Conta
     }
 }
 
-fn plan_founding(mark: &Mark, present: &[&Peer], reception: &JoinHandler, asker: &FormingClient) -> Phase {
+fn plan_founding(marker: &RestoreMarker, present: &[&Peer], reception: &JoinHandler, asker: &FormingClient) -> Phase {
     let own = reception.own_card();
     let mut voters: BTreeMap<MemberId, Member> =
         [(own.node_id, own.to_member(Some(asker.settings.tls.key().hash())))].into();
@@ -216,15 +218,15 @@ fn plan_founding(mark: &Mark, present: &[&Peer], reception: &JoinHandler, asker:
             .iter()
             .map(|Peer { report, key, .. }| (report.card.restored_member_id(*key), report.card.to_member(Some(*key)))),
     );
-    for (name, url) in &mark.origin.voters {
+    for (name, url) in &marker.origin.voters {
         if voters.values().all(|voter| voter.name != *name) {
             let expected = Member { name: name.clone(), peer_url: url.clone(), ..Member::default() };
             voters.insert(Identity::fresh(&*asker.entropy).node_id, expected);
         }
     }
     let names = voters.values().map(|voter| voter.name.as_str()).collect::<Vec<_>>().join(", ");
-    tracing::info!(backup = mark.origin.label, voters = names, "creating the restored cluster");
-    if voters.len() <= mark.awaited.len() {
+    tracing::info!(backup = marker.origin.label, voters = names, "creating the restored cluster");
+    if voters.len() <= marker.awaited.len() {
         tracing::warn!(
             "starting without some of the members listed in the settings. If they were restored too and cannot reach \
              this one, they form a second cluster. Restoring with --initial-cluster prevents this"
@@ -292,23 +294,23 @@ pub(in crate::node) async fn watch_for_split(
     service: Service,
 ) {
     let (began, mut twin_heard_at) = (asker.clock.monotonic(), None);
-    while let Some(mut mark) = reception.restore_mark() {
-        let Survey { peers, .. } = survey_peers(&mark.awaited, &reception, &asker).await;
-        let (own, members, before) = (reception.identity(), consensus.roster().list(), mark.awaited.len());
+    while let Some(mut marker) = reception.restore_marker() {
+        let Survey { peers, .. } = survey_peers(&marker.awaited, &reception, &asker).await;
+        let (own, members, before) = (reception.identity(), consensus.roster().list(), marker.awaited.len());
         let is_ours = |Report { card, stage, .. }: &Report| {
             card.cluster_id == own.cluster_id && matches!(stage, Stage::Serving | Stage::Other)
         };
-        mark.awaited.retain(|contact| !peers.iter().any(|peer| peer.contact == *contact && is_ours(&peer.report)));
-        if !mark.origin.voters.is_empty() && members.contains_key(&own.node_id) {
+        marker.awaited.retain(|contact| !peers.iter().any(|peer| peer.contact == *contact && is_ours(&peer.report)));
+        if !marker.origin.voters.is_empty() && members.contains_key(&own.node_id) {
             // A named voter that is no longer in the membership has been removed.
-            mark.awaited.retain(|contact| members.values().any(|member| contact.name.as_ref() == Some(&member.name)));
+            marker.awaited.retain(|contact| members.values().any(|member| contact.name.as_ref() == Some(&member.name)));
         }
         let is_overdue = asker.clock.monotonic().saturating_sub(began) > LATE_JOIN_WINDOW;
-        if is_overdue && mark.origin.voters.is_empty() && twin_heard_at.is_none() {
-            mark.awaited.clear();
+        if is_overdue && marker.origin.voters.is_empty() && twin_heard_at.is_none() {
+            marker.awaited.clear();
         }
-        if mark.awaited.len() < before
-            && let Err(error) = reception.save_and_apply_mark(mark).await
+        if marker.awaited.len() < before
+            && let Err(error) = reception.save_and_apply_marker(marker).await
         {
             tracing::warn!(%error, "could not save which members have joined");
         }

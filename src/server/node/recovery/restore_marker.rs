@@ -7,7 +7,7 @@
 use crate::model::codec;
 use crate::node::data_dir::identity::{DataDir, Identity};
 use crate::node::data_dir::member_key::Met;
-use crate::node::data_dir::permissions::RESTORE_MARK;
+use crate::node::data_dir::permissions::RESTORE_MARKER;
 use crate::node::data_dir::stores;
 use crate::node::error::{NodeError, io_error, setting_error};
 use crate::node::join::secret::{Proof, Secret};
@@ -68,37 +68,37 @@ pub(in crate::node) enum Phase {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(in crate::node) struct Mark {
+pub(in crate::node) struct RestoreMarker {
     pub(in crate::node) origin: Origin,
     pub(in crate::node) phase: Phase,
     /// Members that have not been seen in this member's cluster yet.
     pub(super) awaited: Vec<Contact>,
 }
 
-impl Mark {
+impl RestoreMarker {
     pub(in crate::node) fn new(origin: Origin) -> Self {
         Self { origin, phase: Phase::Undecided, awaited: Vec::new() }
     }
 
-    /// Reads the mark, if there is one, and finishes what a crash interrupted. Call it before reading the identity.
+    /// Reads the marker, if there is one, and finishes what a crash interrupted. Call it before reading the identity.
     pub(in crate::node) fn load(data: &DataDir) -> Result<Option<Self>, NodeError> {
-        let path = data.root.join(RESTORE_MARK);
+        let path = data.root.join(RESTORE_MARKER);
         let bytes = match std::fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             read => read.map_err(io_error(format!("read {}", path.display()), ""))?,
         };
-        let mark = bytes.strip_prefix(&[FORMAT]).and_then(|bytes| codec::decode::<Self>(RESTORE_MARK, bytes).ok());
-        let mut mark = mark.ok_or_else(|| {
+        let marker = bytes.strip_prefix(&[FORMAT]).and_then(|bytes| codec::decode::<Self>(RESTORE_MARKER, bytes).ok());
+        let mut marker = marker.ok_or_else(|| {
             let hint = "delete that file if this member has served since its restore; otherwise restore it again";
             setting_error(format!("{} is damaged, or from a later release\nhint: {hint}", path.display()))
         })?;
-        mark.apply_decision(data)?;
-        Ok(Some(mark))
+        marker.apply_decision(data)?;
+        Ok(Some(marker))
     }
 
     pub(in crate::node) fn save(&self, data: &DataDir) -> Result<(), NodeError> {
         let bytes = [vec![FORMAT], codec::encode(self)?].concat();
-        certificates::write_private_file(&data.root.join(RESTORE_MARK), bytes)
+        certificates::write_private_file(&data.root.join(RESTORE_MARKER), bytes)
             .map_err(|error| setting_error(error.to_string()))
     }
 
@@ -145,13 +145,13 @@ mod tests {
         let identity = Identity { cluster_id: 7, ..data.load_or_create_identity(&entropy).unwrap() };
         let origin = Origin { secret: [1; 32], label: String::new(), is_auth_enabled: false, voters: Vec::new() };
         let phase = Phase::Joining { identity: identity.clone(), met: Met::default() };
-        Mark { phase, ..Mark::new(origin) }.save(&data).unwrap();
+        RestoreMarker { phase, ..RestoreMarker::new(origin) }.save(&data).unwrap();
         // The crash came between the two copies of the identity.
         std::fs::write(data.wal().join("IDENTITY"), serde_json::to_vec(&identity).unwrap()).unwrap();
         let state = data.snapshot().join("state");
         for is_kept in [false, true] {
             std::fs::write(&state, "").unwrap();
-            assert!(!Mark::load(&data).unwrap().unwrap().is_undecided());
+            assert!(!RestoreMarker::load(&data).unwrap().unwrap().is_undecided());
             assert_eq!((data.load_or_create_identity(&entropy).unwrap(), state.exists()), (identity.clone(), is_kept));
         }
     }

@@ -4,7 +4,7 @@ use crate::backup::{AuditState, GroupShipper, Place, Retention};
 use crate::env::TaskSet;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::node::data_dir::permissions::GROUPS_DIR;
-use crate::node::recovery::backup_reader::PlaceReader;
+use crate::node::recovery::backup_reader::LocationReader;
 use crate::node::recovery::backups::SCRATCH_DIR;
 use crate::raft::Consensus;
 use crate::service::groups::ReplicaBackups;
@@ -39,7 +39,8 @@ pub fn start_backup_tasks(
 ) -> Option<Arc<dyn ReplicaBackups>> {
     let backups = target.map(|target| {
         let BackupTarget { place, key_file, retention_flags, cluster_id, data_dir, .. } = &target;
-        let reader = PlaceReader::new(place.clone(), key_file.clone(), retention_flags.clone(), *cluster_id, data_dir);
+        let reader =
+            LocationReader::new(place.clone(), key_file.clone(), retention_flags.clone(), *cluster_id, data_dir);
         service.continuous_backup().set_reader(Arc::new(reader));
         let backups: Arc<dyn ReplicaBackups> = Arc::new(GroupBackups { target, cluster: cluster.clone() });
         tasks.spawn_until_stop("backup", service.groups().run_backups(&*backups));
@@ -71,7 +72,7 @@ impl ReplicaBackups for GroupBackups {
             metrics: parts.metrics.clone(),
             tasks: parts.tasks.clone(),
             on_alarm: Box::new(move |alarm| service.health().set_backup_alarm(alarm)),
-            idle_marks: for_others.continuous_backup().watch_idle_marks(),
+            idle_notices: for_others.continuous_backup().watch_idle_notices(),
             on_chain_start: Box::new(move |at_ms| for_others.continuous_backup().record_chain_start(at_ms)),
             audit: AuditState::default(),
         };

@@ -33,7 +33,7 @@ pub(in crate::node) fn print_banner(
         None if is_local => "no TLS",
         None => "NO TLS",
     };
-    let guard = match (auth, is_local) {
+    let auth_status = match (auth, is_local) {
         (true, _) => "auth on",
         (false, true) => "no auth",
         (false, false) => "NO AUTH",
@@ -61,7 +61,7 @@ pub(in crate::node) fn print_banner(
             "rest": rest,
             "console": console,
             "tls": tls,
-            "auth": guard,
+            "auth": auth_status,
             "target": module_path!(),
         })
         .to_string()
@@ -71,14 +71,14 @@ pub(in crate::node) fn print_banner(
             (true, true) => format!("learner  revision {}", status.revision),
             (true, false) => format!("{role}  revision {}", status.revision),
         };
-        let guard = if is_caught_up { guard } else { "auth not known yet" };
+        let auth_status = if is_caught_up { auth_status } else { "auth not known yet" };
         let tls = if matches!(mode, Some(TlsMode::Allow | TlsMode::Prefer)) { "TLS optional" } else { tls };
         let note = match IS_OPTIMISED {
             true => String::new(),
             false => format!("\n  note   this build is not optimised. For a fast one, run `{INSTALL_COMMAND}`"),
         };
         format!(
-            "tenure {}  member {}  {state}   data {}   {tls}, {guard}{place}\n  \
+            "tenure {}  member {}  {state}   data {}   {tls}, {auth_status}{place}\n  \
              REST   {rest}       API  {scheme}://{address}/openapi.yaml\n  \
              try    curl{option} -X PUT {url}/v1/kv/hello -d world\n  \
              open   {console} in a browser for the console{note}",

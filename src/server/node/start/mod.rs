@@ -10,7 +10,7 @@ use super::config::{Forming, Settings};
 use super::data_dir::identity::{DataDir, Identity};
 use super::data_dir::identity_scrub::IdentityFiles;
 use super::data_dir::stores::{self, Stores};
-use super::data_dir::{autopilot_mark, departure, member_key};
+use super::data_dir::{autopilot_marker, departure, member_key};
 use super::error::{NodeError, RECOVERY_TIMEOUT, io_error, setting_error};
 use super::fatal;
 use super::join::client::FormingClient;
@@ -22,7 +22,7 @@ use super::ports::certificates::PortTls;
 use super::ports::monitoring::MetricsPort;
 use super::ports::peer::{PeerPort, RunningPeerPort};
 use super::recovery::restore_forming;
-use super::recovery::restore_marker::Mark;
+use super::recovery::restore_marker::RestoreMarker;
 use super::tasks::announce_urls::{self, AdvertisedUrls};
 use super::tasks::audit_writer;
 use super::tasks::jwt_keys::{self, OidcKeyFetcher};
@@ -132,14 +132,14 @@ pub(super) async fn open_configured_files(Node { config, clock, .. }: &Node) -> 
 
 /// What the data directory records about this member.
 pub(super) struct MemberRecords {
-    pub(super) mark: Option<Mark>,
+    pub(super) marker: Option<RestoreMarker>,
     pub(super) out_of_service: Option<String>,
     pub(super) identity: Identity,
 }
 
 pub(super) fn load_member_records(Node { config, entropy, data, .. }: &Node) -> Result<MemberRecords, NodeError> {
     Ok(MemberRecords {
-        mark: Mark::load(data)?,
+        marker: RestoreMarker::load(data)?,
         out_of_service: wrong_cluster::load_out_of_service_reason(&config.data_dir, &config.forming)?,
         identity: data.load_or_create_identity(&**entropy)?,
     })
@@ -161,7 +161,7 @@ pub(super) fn open_peer_port(
     node: &Node,
     port: PeerPort,
     id: Identity,
-    mark: Option<Mark>,
+    marker: Option<RestoreMarker>,
 ) -> Result<PeerNetwork, NodeError> {
     let Node { config, clock, entropy, metrics, tasks, data, .. } = node;
     let key = member_key::load_or_generate_key(&config.data_dir)?;
@@ -186,13 +186,13 @@ pub(super) fn open_peer_port(
     };
     let at = NameAndUrls {
         name: config.name.clone(),
-        peer_url: port.advertised_url(config, mark.as_ref().and_then(|mark| mark.voter_url(&config.name))),
+        peer_url: port.advertised_url(config, marker.as_ref().and_then(|marker| marker.voter_url(&config.name))),
         client_url: config.advertise_client.clone(),
     };
     let adoptable = !matches!(config.forming, Forming::Alone);
     let session = entropy.next_u64();
     let pass = Credentials { key: key.clone(), secret, uses_peer_ca: is_by_authority, clock: clock.clone(), session };
-    let restore = RestoreState::new(mark, matches!(config.forming, Forming::Static(_)));
+    let restore = RestoreState::new(marker, matches!(config.forming, Forming::Static(_)));
     let reception = JoinHandler::new(data.clone(), id, at, pass, adoptable, restore, tasks.clone());
     let door = PeerServer::new(reception.to_peer_callback(), member_tls.clone(), clock.clone(), metrics.peers.clone());
     let port = port.serve(door.clone(), &member_tls);
@@ -302,7 +302,7 @@ pub(super) async fn start_raft(
     if let Some(members) = members.filter(|_| !has_log) {
         if config.starts_autopilot {
             let action = format!("write to {}", config.data_dir.display());
-            autopilot_mark::create(&config.data_dir).map_err(io_error(action, "--data-dir"))?;
+            autopilot_marker::create(&config.data_dir).map_err(io_error(action, "--data-dir"))?;
         }
         consensus.membership().bootstrap(members).await?;
     }

@@ -5,7 +5,7 @@ use super::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
 use crate::api;
 use crate::env::TaskSet;
 use crate::node::config::secret_files::is_world_readable;
-use crate::node::data_dir::autopilot_mark;
+use crate::node::data_dir::autopilot_marker;
 use crate::node::data_dir::loose_files::DataDirFiles;
 use crate::node::data_dir::replica_dirs::ReplicaDirs;
 use crate::node::join::secret::Secret;
@@ -108,7 +108,7 @@ pub(in crate::node) fn start_background_tasks(
     let RunningRaft { consensus, identity, .. } = raft;
     let Services { service, audit } = services;
     let disconnect = CancellationToken::new();
-    let guard = wrong_cluster::Guard {
+    let detector = wrong_cluster::Detector {
         reception: reception.clone(),
         consensus: consensus.clone(),
         service: service.clone(),
@@ -119,7 +119,7 @@ pub(in crate::node) fn start_background_tasks(
         clock: node.clock.clone(),
         disconnect: disconnect.clone(),
     };
-    tasks.spawn_until_stop("wrong cluster", guard.run());
+    tasks.spawn_until_stop("wrong cluster", detector.run());
     let visits = wrong_cluster::notify_unreachable_members(consensus.clone(), asker.clone(), identity.cluster_id);
     tasks.spawn_until_stop("silent members", visits);
     let (settings, in_effect) = watch::channel(config.clone());
@@ -189,11 +189,11 @@ pub(in crate::node) fn start_background_tasks(
 fn start_autopilot(Node { config, tasks, .. }: &Node, service: &Service) {
     let (pilot, zone) = (service.clone(), config.zone.clone());
     tasks.spawn_until_stop("autopilot", async move { pilot.autopilot().run(zone).await });
-    if config.starts_autopilot && autopilot_mark::exists(&config.data_dir) {
+    if config.starts_autopilot && autopilot_marker::exists(&config.data_dir) {
         let (founder, data_dir) = (service.clone(), config.data_dir.clone());
         tasks.spawn_until_stop("autopilot switch", async move {
             founder.autopilot().turn_on_in_new_cluster().await;
-            if let Err(error) = autopilot_mark::remove(&data_dir) {
+            if let Err(error) = autopilot_marker::remove(&data_dir) {
                 tracing::warn!(%error, "could not remove the file AUTOPILOT; the next start will retry");
             }
         });

@@ -61,16 +61,16 @@ pub(in crate::node) async fn run(
         used = size.unwrap_or(used);
         match space {
             Ok(space) => {
-                let mark = choose_reserve_bytes(space, settings.borrow().disk_reserve_bytes);
-                if told.replace(mark) != Some(mark) {
-                    tracing::info!(reserve = mark, free = space.free, "monitoring free disk space");
+                let reserve = choose_reserve_bytes(space, settings.borrow().disk_reserve_bytes);
+                if told.replace(reserve) != Some(reserve) {
+                    tracing::info!(reserve, free = space.free, "monitoring free disk space");
                 }
                 // Set here instead of during a scrape, which a hung disk would block.
                 metrics.disk_free.set(i64::try_from(space.free).unwrap_or(i64::MAX));
-                metrics.disk_reserve.set(i64::try_from(mark).unwrap_or(i64::MAX));
-                low = space.free < if low { mark.saturating_mul(2) } else { mark };
+                metrics.disk_reserve.set(i64::try_from(reserve).unwrap_or(i64::MAX));
+                low = space.free < if low { reserve.saturating_mul(2) } else { reserve };
                 service.disk().note_usage(low, space, used);
-                let disk_bytes = if low { 0 } else { space.free - mark };
+                let disk_bytes = if low { 0 } else { space.free - reserve };
                 let memory_bytes = available_bytes.into_iter().chain(service.memory().growth_bytes()).min();
                 service.disk().note_headroom(Headroom { disk_bytes, memory_bytes });
             }

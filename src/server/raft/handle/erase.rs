@@ -9,7 +9,7 @@ use crate::model::{Caller, Failure, Fault, NamespaceId, Why};
 use crate::raft::handle::consensus::Consensus;
 use crate::raft::handle::replica::Replica;
 use crate::raft::snapshots::temp_export::read_move_id;
-use crate::storage::blocks::ScrubStep;
+use crate::storage::blocks::EraseStep;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -85,41 +85,41 @@ impl<'a> Eraser<'a> {
     }
 
     /// Rewrites the history blocks that have dead records.
-    pub(crate) async fn scrub_history(self) -> Result<(), EraseError> {
+    pub(crate) async fn erase_dead_records(self) -> Result<(), EraseError> {
         let applier = &self.replica().link.applier;
-        applier.block_store().begin_scrub();
+        applier.block_store().begin_erasure();
         for namespace in self.0.readers().ids() {
-            self.scrub_namespace(namespace).await?;
+            self.erase_in_namespace(namespace).await?;
         }
         let obstacle = "a request or a restore still uses a namespace that was deleted, moved or replaced";
-        self.wait_for(obstacle, || applier.block_store().is_scrubbed().then_some(())).await
+        self.wait_for(obstacle, || applier.block_store().has_erased_dead_records().then_some(())).await
     }
 
-    async fn scrub_namespace(self, namespace: NamespaceId) -> Result<(), EraseError> {
+    async fn erase_in_namespace(self, namespace: NamespaceId) -> Result<(), EraseError> {
         let Some(reader) = self.0.readers().get(namespace) else { return Ok(()) };
         let compacted = reader.view().compacted_revision();
-        // `try_begin_scrub` also waits for the trim, but only for `PATIENCE`. Without this loop, a long trim would fail
-        // the erasure with an error that blames a request or a snapshot.
+        // `try_begin_erasure` also waits for the trim, but only for `PATIENCE`. Without this loop, a long trim would
+        // fail the erasure with an error that blames a request or a snapshot.
         while self.0.readers().get(namespace).is_some_and(|reader| !reader.is_trimmed_to(compacted)) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let obstacle = "a request or a snapshot still reads the compacted history";
-        let scrub = Arc::new(self.wait_for(obstacle, || reader.try_begin_scrub()).await?);
+        let eraser = Arc::new(self.wait_for(obstacle, || reader.try_begin_erasure()).await?);
         loop {
-            let scrub = Arc::clone(&scrub);
-            let scrub_some = move || {
-                let mut steps = std::iter::repeat_with(|| scrub.scrub_next_block()).take(BLOCKS_PER_STEP);
-                steps.find(|step| !matches!(step, Ok(ScrubStep::More))).unwrap_or(Ok(ScrubStep::More))
+            let eraser = Arc::clone(&eraser);
+            let erase_some = move || {
+                let mut steps = std::iter::repeat_with(|| eraser.erase_in_next_block()).take(BLOCKS_PER_STEP);
+                steps.find(|step| !matches!(step, Ok(EraseStep::More))).unwrap_or(Ok(EraseStep::More))
             };
-            match self.run_blocking(scrub_some).await? {
-                ScrubStep::More => {}
-                ScrubStep::Busy => tokio::time::sleep(POLL_INTERVAL).await,
-                ScrubStep::Done => return Ok(()),
+            match self.run_blocking(erase_some).await? {
+                EraseStep::More => {}
+                EraseStep::Busy => tokio::time::sleep(POLL_INTERVAL).await,
+                EraseStep::Done => return Ok(()),
             }
         }
     }
 
-    /// Copies the scrubbed history to new engines. The old ones delete their files when their last readers have gone.
+    /// Copies the rewritten history to new engines. The old ones delete their files when their last readers have gone.
     /// Returns the number of the last value file from before.
     pub(crate) async fn replace_engines(self) -> Result<u64, EraseError> {
         let store = self.replica().link.applier.block_store();

@@ -2,7 +2,7 @@
 //!
 //! openraft applies a committed entry as soon as it is *submitted* to the local log. If other members form the quorum,
 //! the state could run ahead of the log on this disk. So applying, publishing a snapshot and installing one all wait
-//! here. Invariant: the durable mark never covers an entry that this disk does not hold, even if the log is truncated
+//! here. Invariant: the flushed index never covers an entry that this disk does not hold, even if the log is truncated
 //! and new entries reuse the indexes while the old ones are still being written.
 
 use parking_lot::Mutex;
@@ -41,9 +41,9 @@ impl FlushTracker {
         let written = self.submitted.lock();
         // After a truncation, these indexes may belong to new entries that are not on disk yet.
         if written.generation == generation {
-            self.first_unflushed.send_if_modified(|mark| {
-                let higher = next > *mark;
-                *mark = next.max(*mark);
+            self.first_unflushed.send_if_modified(|unflushed| {
+                let higher = next > *unflushed;
+                *unflushed = next.max(*unflushed);
                 higher
             });
         }
@@ -54,9 +54,9 @@ impl FlushTracker {
         let mut written = self.submitted.lock();
         written.generation += 1;
         written.next = next.min(written.next);
-        self.first_unflushed.send_if_modified(|mark| {
-            let lower = next < *mark;
-            *mark = next.min(*mark);
+        self.first_unflushed.send_if_modified(|unflushed| {
+            let lower = next < *unflushed;
+            *unflushed = next.min(*unflushed);
             lower
         });
         written.generation
@@ -80,9 +80,9 @@ impl FlushTracker {
         if self.first_unflushed() > index {
             return;
         }
-        let mut mark = self.first_unflushed.subscribe();
+        let mut unflushed = self.first_unflushed.subscribe();
         // This cannot fail, because `self` owns the sender.
-        drop(mark.wait_for(|next| *next > index).await);
+        drop(unflushed.wait_for(|next| *next > index).await);
     }
 }
 

@@ -321,7 +321,7 @@ impl RaftLogStorage<Types> for LogStore {
         let flushed = self.flush_tracker.clone();
         let generation = flushed.record_submitted(next);
         let done = Box::new(move |result: Result<(), Fault>| {
-            // Apply waits for this mark, so a failed write must not advance it.
+            // Apply waits for the flushed index, so a failed write must not advance it.
             if result.is_ok() {
                 flushed.record_flushed(generation, next);
             }
@@ -339,7 +339,7 @@ impl RaftLogStorage<Types> for LogStore {
             ));
         };
 
-        // Lower the durable mark first, so that it never covers the new entries that reuse these indexes.
+        // Lower the flushed index first, so that it never covers the new entries that reuse these indexes.
         let generation = self.flush_tracker.record_truncation(keep.index + 1);
         self.state.lock().last = Some(keep);
         let flushed = self.flush_tracker.clone();

@@ -139,8 +139,8 @@ impl Applier {
         let readers = machine.readers();
         let progress = measure_applied_progress(&machine, &readers);
         notify_replaced(&*publisher, &readers);
-        let marks = HashHistory::default();
-        marks.reset(machine.applied(), machine.state_hash());
+        let hashes = HashHistory::default();
+        hashes.reset(machine.applied(), machine.state_hash());
         Self {
             machine: Mutex::new(machine),
             readers,
@@ -149,7 +149,7 @@ impl Applier {
             is_snapshot_wanted: AtomicBool::new(false),
             progress: watch::Sender::new(progress),
             tail,
-            hash_history: marks,
+            hash_history: hashes,
             blockage: Blockage::new(voided, health.clone()),
             health,
             prepared: Mutex::new(None),

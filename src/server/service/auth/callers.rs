@@ -330,7 +330,7 @@ impl Login<'_> {
                 }
                 return reject_auth(AuthRefusal::Failed);
             };
-            // The guard lets logins pass, because it cannot tell whose they are.
+            // The access check lets logins pass, because it cannot tell whose they are.
             let is_admitted = named.core.view().require_access(&caller, &Need::Grant).is_ok();
             named.namespace_table().count_request(|| Sender::from(&caller), is_admitted)?;
             if let (None, Some(own)) = (ttl, &self.service.auth().state.jwt_config.own) {

@@ -128,8 +128,8 @@ impl Passwords {
         if password.len() > limits::AUTH_PASSWORD_BYTES_MAX {
             return Ok(false);
         }
-        let mark = self.keyed_hash(&[user, stored.map_or("", PasswordHash::as_str), password]);
-        if let Some(right) = find_cached_result(&mut self.cache.lock(), &mark, self.clock.monotonic()) {
+        let cache_key = self.keyed_hash(&[user, stored.map_or("", PasswordHash::as_str), password]);
+        if let Some(right) = find_cached_result(&mut self.cache.lock(), &cache_key, self.clock.monotonic()) {
             return Ok(right);
         }
         let place = self
@@ -141,7 +141,7 @@ impl Passwords {
         let (found, clock) = (Arc::clone(&self.cache), Arc::clone(&self.clock));
         let compare = move || {
             // If many requests present the same password at once, only the first is hashed.
-            let known = find_cached_result(&mut found.lock(), &mark, clock.monotonic());
+            let known = find_cached_result(&mut found.lock(), &cache_key, clock.monotonic());
             let right = known.unwrap_or_else(|| {
                 let right = match stored {
                     Some(stored) => verify(&password, stored.as_str()),
@@ -151,7 +151,7 @@ impl Passwords {
                         false
                     }
                 };
-                cache_result(&mut found.lock(), mark, right, clock.monotonic());
+                cache_result(&mut found.lock(), cache_key, right, clock.monotonic());
                 right
             });
             drop(place);
@@ -172,22 +172,22 @@ impl Passwords {
 
 /// A right password stays cached while it is in use. If it expired under a fleet, the requests that arrive during the next
 /// hash would overflow the queue.
-fn find_cached_result(found: &mut ResultCache, mark: &KeyedHash, now: Duration) -> Option<bool> {
-    let (right, until) = found.get_mut(mark).filter(|(_, until)| *until > now)?;
+fn find_cached_result(found: &mut ResultCache, cache_key: &KeyedHash, now: Duration) -> Option<bool> {
+    let (right, until) = found.get_mut(cache_key).filter(|(_, until)| *until > now)?;
     if *right {
         *until = now + Duration::from_secs(limits::AUTH_PASSWORD_CACHE_TTL_S);
     }
     Some(*right)
 }
 
-fn cache_result(found: &mut ResultCache, mark: KeyedHash, right: bool, now: Duration) {
+fn cache_result(found: &mut ResultCache, cache_key: KeyedHash, right: bool, now: Duration) {
     if found.len() >= limits::AUTH_PASSWORD_CACHE_MAX {
         // Evict only the oldest entry, so that a client guessing passwords cannot force a hash for every request of
         // other users.
-        let oldest = found.iter().min_by_key(|(_, (_, until))| *until).map(|(mark, _)| *mark);
+        let oldest = found.iter().min_by_key(|(_, (_, until))| *until).map(|(cache_key, _)| *cache_key);
         oldest.and_then(|oldest| found.remove(&oldest));
     }
-    found.insert(mark, (right, now + Duration::from_secs(limits::AUTH_PASSWORD_CACHE_TTL_S)));
+    found.insert(cache_key, (right, now + Duration::from_secs(limits::AUTH_PASSWORD_CACHE_TTL_S)));
 }
 
 fn hash(password: &str, salt: &[u8; 16]) -> Option<String> {
@@ -312,9 +312,9 @@ mod tests {
         cache_result(&mut found, [7; 32], true, Duration::ZERO);
         for n in 0..u16::try_from(limits::AUTH_PASSWORD_CACHE_MAX).unwrap() {
             assert!(found.contains_key(&[7; 32]));
-            let mut mark = [0; 32];
-            mark[..2].copy_from_slice(&n.to_be_bytes());
-            cache_result(&mut found, mark, false, second);
+            let mut cache_key = [0; 32];
+            cache_key[..2].copy_from_slice(&n.to_be_bytes());
+            cache_result(&mut found, cache_key, false, second);
         }
         assert_eq!(
             (found.len(), find_cached_result(&mut found, &[7; 32], second)),

@@ -85,7 +85,7 @@ impl Autopilot<'_> {
         }
 
         let departure = if options.removes { Departure::Leaving } else { Departure::Draining };
-        // Apply refuses a guarded drain below this feature level, so there the check above is the only guard.
+        // Apply refuses a guarded drain below this feature level, so there the check above is the only one.
         let command = if options.is_forced || self.core.cluster_view().feature_level() < FEATURE_LEVEL_0_5 {
             AutopilotCommand::SetDeparture { member, departure: Some(departure) }
         } else {

@@ -6,7 +6,7 @@
 
 use super::idle_groups::GroupProgress;
 use crate::machine::View;
-use crate::model::backup_periods::{IdleMarks, Restorable, TimelineCoverage};
+use crate::model::backup_periods::{IdleNotices, Restorable, TimelineCoverage};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::{Failure, KeyRange, NamespaceId, Rejection, Revision, Why};
 use crate::service::questions::Question;
@@ -166,7 +166,7 @@ pub(in crate::service) struct ContinuousBackupState {
     dry_run_permit: Arc<Semaphore>,
     /// The latest log time at which the backup of a group that this member has led began anew.
     pub(super) chain_start_ms: AtomicU64,
-    pub(super) idle_marks: watch::Sender<IdleMarks>,
+    pub(super) idle_notices: watch::Sender<IdleNotices>,
 }
 
 impl Default for ContinuousBackupState {
@@ -176,7 +176,7 @@ impl Default for ContinuousBackupState {
             listing: Arc::default(),
             dry_run_permit: Arc::new(Semaphore::new(1)),
             chain_start_ms: AtomicU64::new(0),
-            idle_marks: watch::Sender::default(),
+            idle_notices: watch::Sender::default(),
         }
     }
 }

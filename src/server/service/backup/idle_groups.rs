@@ -2,13 +2,13 @@
 //! stalled. The same holds after another group's backup has begun anew, because the two would otherwise have no moment in
 //! common.
 //!
-//! Group 0's leader collects a mark for each idle group. Below level 6, each group advances its own log time instead.
+//! Group 0's leader collects a notice for each idle group. Below level 6, each group advances its own log time instead.
 //!
 //! Invariant: this does not count as a write, so an idle cluster proposes nothing. It must not know how backups are
 //! written.
 
 use crate::machine::{FEATURE_LEVEL_0_4, FEATURE_LEVEL_0_5};
-use crate::model::backup_periods::{IdleMark, IdleMarks};
+use crate::model::backup_periods::{IdleNotice, IdleNotices};
 use crate::model::codec::Since;
 use crate::model::group::{GroupCommand, GroupId};
 use crate::model::log::Command;
@@ -22,7 +22,7 @@ use tokio::sync::watch;
 
 /// Well below the ten seconds after which a group counts as behind.
 const INTERVAL: Duration = Duration::from_secs(3);
-/// How far the log time of a marked group may fall behind. Its images become due and expire by that time.
+/// How far the log time of a group with a notice may fall behind. Its images become due and expire by that time.
 const LOG_TIME_LAG_MAX_MS: u64 = 3_600_000;
 
 /// How far a group is, as its leader reports it.
@@ -37,13 +37,13 @@ pub(crate) struct GroupProgress {
     is_shipped: bool,
 }
 
-fn has_marks(replica: &Service) -> bool {
+fn has_idle_notices(replica: &Service) -> bool {
     replica.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_5
 }
 
-fn mark_idle_groups(groups: &[GroupProgress], until_ms: u64) -> IdleMarks {
+fn build_idle_notices(groups: &[GroupProgress], until_ms: u64) -> IdleNotices {
     let shipped = groups.iter().filter(|of| of.is_shipped && until_ms > 0);
-    shipped.map(|of| (of.group, IdleMark { until_ms, index: of.applied })).collect()
+    shipped.map(|of| (of.group, IdleNotice { until_ms, index: of.applied })).collect()
 }
 
 /// Runs on every member that has a backup location, until it is stopped.
@@ -58,13 +58,13 @@ pub(crate) async fn run(service: Service) {
         }
         let groups = service.reports().collect_group_progress().await;
         let newest_ms = groups.iter().map(|group| group.needed_ms).max().unwrap_or(0);
-        // A write from the last moments may not be applied yet, so the marks reach only to the previous round.
-        let marks = mark_idle_groups(&groups, std::mem::replace(&mut previous_ms, newest_ms));
+        // A write from the last moments may not be applied yet, so the notices reach only to the previous round.
+        let notices = build_idle_notices(&groups, std::mem::replace(&mut previous_ms, newest_ms));
         if service.core.is_leader() {
-            service.continuous_backup().state.idle_marks.send_replace(marks);
+            service.continuous_backup().state.idle_notices.send_replace(notices);
         }
 
-        let lag_max_ms = if has_marks(&service) { LOG_TIME_LAG_MAX_MS } else { 0 };
+        let lag_max_ms = if has_idle_notices(&service) { LOG_TIME_LAG_MAX_MS } else { 0 };
         led.retain(|replica| replica.core.view().now_ms() < newest_ms.saturating_sub(lag_max_ms));
         let advance = async |replica: &Service| {
             let (context, command) = (Context::system(INTERVAL), Command::Group(GroupCommand::AdvanceTime));
@@ -81,8 +81,8 @@ impl ContinuousBackup<'_> {
         self.state.chain_start_ms.fetch_max(at_ms, Ordering::Relaxed);
     }
 
-    pub(crate) fn watch_idle_marks(self) -> watch::Receiver<IdleMarks> {
-        self.state.idle_marks.subscribe()
+    pub(crate) fn watch_idle_notices(self) -> watch::Receiver<IdleNotices> {
+        self.state.idle_notices.subscribe()
     }
 
     /// Returns the handles on the root stores of the groups that this member leads.
@@ -106,7 +106,8 @@ fn measure_progress(replica: &Service) -> GroupProgress {
     GroupProgress {
         group: replica.core.group_id(),
         applied,
-        is_shipped: has_marks(replica) && replica.core.parts().consensus.storage().backup_work().has_shipped(applied),
+        is_shipped: has_idle_notices(replica)
+            && replica.core.parts().consensus.storage().backup_work().has_shipped(applied),
         needed_ms: others.map(|reader| reader.view().now_ms()).fold(in_root_ms.max(chain_start_ms), u64::max),
     }
 }

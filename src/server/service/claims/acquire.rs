@@ -5,7 +5,7 @@
 //! exception: its claim stays until its lease ends, so that a repetition finds it.
 
 use super::queue::{QueueHead, read_semaphore_limit};
-use super::queue_position::{ClaimPlace, Confirmed, QueuedClaim};
+use super::queue_position::{Confirmed, QueuedClaim, SavedClaim};
 use super::{Claim, ClaimRequest, Hold, Session, txns};
 use crate::machine::View;
 use crate::model::log::{Reply, Txn, TxnReply};
@@ -35,7 +35,7 @@ pub(super) struct ClaimProposal {
 
 /// The result of a request's transaction.
 pub(super) struct Submitted {
-    pub(super) place: QueuedClaim,
+    pub(super) queued: QueuedClaim,
     /// The claim as the transaction left it. `None` if a try found the name taken.
     pub(super) claim: Option<Claim>,
     pub(super) header: Header,
@@ -45,12 +45,12 @@ pub(super) struct Submitted {
 impl Submitted {
     /// Whether this request created the claim, as opposed to finding one that an earlier request created.
     pub(super) fn is_new(&self) -> bool {
-        self.place.withdraw_on_drop && !self.replayed
+        self.queued.withdraw_on_drop && !self.replayed
     }
 
     /// Renews a claim that this request has found, and reads it again.
     pub(super) async fn renew(&mut self, timeout: Duration) -> Result<(), Failure> {
-        let (header, claim) = self.place.renew_and_read(timeout).await.map_err(mark_outcome_unknown)?;
+        let (header, claim) = self.queued.renew_and_read(timeout).await.map_err(mark_outcome_unknown)?;
         (self.header, self.claim) = (header, Some(claim));
         Ok(())
     }
@@ -94,18 +94,18 @@ impl Claims<'_> {
         request: ClaimRequest,
         wait: Duration,
         idempotency: Option<Idempotency>,
-        known: &mut Option<ClaimPlace>,
+        known: &mut Option<SavedClaim>,
     ) -> Result<Answer<Acquired>, Failure> {
         let only_if_free = wait.is_zero() && request.of.kind != ClaimKind::Semaphore && known.is_none();
         let mut done = self.submit_or_resume(context, request, only_if_free, idempotency, known).await?;
-        let place = &mut done.place;
+        let queued = &mut done.queued;
         if let Some(claim) = done.claim.take_if(|claim| claim.held) {
-            place.keep_after_drop();
+            queued.keep_after_drop();
             return Ok(Answer { header: done.header, body: Acquired::Held(claim), replayed: done.replayed });
         }
         if only_if_free {
-            let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
-            place.keep_after_drop();
+            let QueueHead { holder, waiting } = queued.read_holder_and_other_waiters()?;
+            queued.keep_after_drop();
             let refused = Acquired::Refused { holder, waiting, waited_ms: 0 };
             return Ok(Answer { header: done.header, body: refused, replayed: done.replayed });
         }
@@ -118,33 +118,38 @@ impl Claims<'_> {
         done: Submitted,
         wait: Duration,
     ) -> Result<Answer<Acquired>, Failure> {
-        let Submitted { mut place, replayed, .. } = done;
+        let Submitted { mut queued, replayed, .. } = done;
         let began = self.core.parts().clock.monotonic();
-        let turn = self.wait_for_turn(&place, wait).await;
+        let turn = self.wait_for_turn(&queued, wait).await;
         if turn.is_err() {
-            place.withdraw_if_stopping().await;
+            queued.withdraw_if_stopping().await;
         }
         let mut turn = turn?;
         let waited_ms = to_millis(self.core.parts().clock.monotonic().saturating_sub(began));
-        if turn.is_none() && !place.leave_queue().await? {
-            turn = Some(self.wait_for_turn(&place, context.timeout).await?.ok_or(Failure::not_proposed(Why::Timeout))?);
+        if turn.is_none() && !queued.leave_queue().await? {
+            turn =
+                Some(self.wait_for_turn(&queued, context.timeout).await?.ok_or(Failure::not_proposed(Why::Timeout))?);
         }
         let (header, body) = match turn {
             Some(Confirmed { header, claim, .. }) => (header, Acquired::Held(claim)),
             None => {
-                let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
+                let QueueHead { holder, waiting } = queued.read_holder_and_other_waiters()?;
                 (self.core.header(), Acquired::Refused { holder, waiting, waited_ms })
             }
         };
-        place.keep_after_drop();
+        queued.keep_after_drop();
         Ok(Answer { header, body, replayed })
     }
 
     /// Waits until the claim is held, and keeps its own lease alive meanwhile. Returns `None` after `wait`.
-    pub(super) async fn wait_for_turn(self, place: &QueuedClaim, wait: Duration) -> Result<Option<Confirmed>, Failure> {
+    pub(super) async fn wait_for_turn(
+        self,
+        queued: &QueuedClaim,
+        wait: Duration,
+    ) -> Result<Option<Confirmed>, Failure> {
         let parts = self.core.parts();
         let (began, _counted) = (parts.clock.monotonic(), WaiterGuard::new(&parts.metrics));
-        let turn = tokio::time::timeout(wait, place.run_with_keep_alive(place.wait_until_confirmed_held())).await;
+        let turn = tokio::time::timeout(wait, queued.run_with_keep_alive(queued.wait_until_confirmed_held())).await;
         let confirmed = turn.ok().transpose()?;
         if confirmed.is_some() {
             parts.metrics.claim_handovers.inc();
@@ -160,10 +165,10 @@ impl Claims<'_> {
         request: ClaimRequest,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Acquired>, Failure> {
-        let Submitted { mut place, claim, header, replayed } =
+        let Submitted { mut queued, claim, header, replayed } =
             self.submit_detached(context, request, false, idempotency).await?;
         let claim = claim.ok_or_else(missing_claim_error)?;
-        place.keep_after_drop();
+        queued.keep_after_drop();
         let acquired = if claim.held { Acquired::Held(claim) } else { Acquired::Waiting(claim) };
         Ok(Answer { header, body: acquired, replayed })
     }
@@ -186,22 +191,22 @@ impl Claims<'_> {
         request: ClaimRequest,
         wait: Option<Duration>,
         idempotency: Option<Idempotency>,
-        known: &mut Option<ClaimPlace>,
+        known: &mut Option<SavedClaim>,
     ) -> Result<Answer<Result<Hold, Acquired>>, Failure> {
-        let Submitted { mut place, claim, header, replayed } =
+        let Submitted { mut queued, claim, header, replayed } =
             self.submit_or_resume(context, request, false, idempotency, known).await?;
         let claim = claim.ok_or_else(missing_claim_error)?;
         if !claim.held
             && wait.is_some_and(|wait| wait.is_zero())
-            && place.leave_queue().await.map_err(mark_outcome_unknown)?
+            && queued.leave_queue().await.map_err(mark_outcome_unknown)?
         {
-            let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
-            place.keep_after_drop();
+            let QueueHead { holder, waiting } = queued.read_holder_and_other_waiters()?;
+            queued.keep_after_drop();
             let refused = Acquired::Refused { holder, waiting, waited_ms: 0 };
             return Ok(Answer::new(header, Err(refused)));
         }
         let until = wait.map(|wait| self.core.parts().clock.monotonic().saturating_add(wait));
-        Ok(Answer { header, body: Ok(Hold::new(place, claim, until)), replayed })
+        Ok(Answer { header, body: Ok(Hold::new(queued, claim, until)), replayed })
     }
 
     async fn submit_or_resume(
@@ -210,20 +215,20 @@ impl Claims<'_> {
         request: ClaimRequest,
         only_if_free: bool,
         idempotency: Option<Idempotency>,
-        known: &mut Option<ClaimPlace>,
+        known: &mut Option<SavedClaim>,
     ) -> Result<Submitted, Failure> {
         if let Some(known) = *known {
             return Box::pin(self.resume(context, request.of, known)).await.map_err(mark_outcome_unknown);
         }
         let done = self.submit_detached(context, request, only_if_free, idempotency).await?;
-        *known = done.claim.is_some().then(|| done.place.to_place());
+        *known = done.claim.is_some().then(|| done.queued.to_saved());
         Ok(done)
     }
 
     /// Finds the claim that this request has made in another group. It never creates one.
-    async fn resume(self, context: &Context, name: ClaimName, known: ClaimPlace) -> Result<Submitted, Failure> {
-        let ClaimPlace { token, lease, own_ttl_ms, withdraw_on_drop, is_repeatable } = known;
-        let mut place = QueuedClaim {
+    async fn resume(self, context: &Context, name: ClaimName, known: SavedClaim) -> Result<Submitted, Failure> {
+        let SavedClaim { token, lease, own_ttl_ms, withdraw_on_drop, is_repeatable } = known;
+        let mut queued = QueuedClaim {
             service: self.service.clone(),
             context: context.clone(),
             key: name.claim_key(lease),
@@ -237,13 +242,13 @@ impl Claims<'_> {
             is_repeatable,
         };
         self.core.read_barrier(context).await?;
-        self.check_key_permission(context, &place.key)?;
+        self.check_key_permission(context, &queued.key)?;
         let (header, claim) = match own_ttl_ms {
-            Some(_) => place.renew_and_read(context.timeout).await?,
-            None => place.read_current()?,
+            Some(_) => queued.renew_and_read(context.timeout).await?,
+            None => queued.read_current()?,
         };
-        (place.withdraw_on_drop, place.is_waiting) = (withdraw_on_drop, !claim.held);
-        Ok(Submitted { place, claim: Some(claim), header, replayed: false })
+        (queued.withdraw_on_drop, queued.is_waiting) = (withdraw_on_drop, !claim.held);
+        Ok(Submitted { queued, claim: Some(claim), header, replayed: false })
     }
 
     /// Submits the request in its own task.
@@ -278,7 +283,7 @@ impl Claims<'_> {
         let proposal = ClaimProposal { txn, lease, only_if_free, is_repeatable: idempotency.is_some(), idempotency };
         let mut done = self.propose_claim(context, request, proposal).await?;
         // The client counts the TTL from this request, not from the one that created the claim.
-        if !done.is_new() && done.place.own_ttl_ms.is_some() && done.claim.is_some() {
+        if !done.is_new() && done.queued.own_ttl_ms.is_some() && done.claim.is_some() {
             done.renew(context.timeout).await?;
         }
         Ok(done)
@@ -316,7 +321,7 @@ impl Claims<'_> {
         let leaves = txns::has_created_claim(reply, &key);
         // Create the `QueuedClaim` first, so that dropping it withdraws the claim if the caller has lost its permission
         // meanwhile.
-        let mut place = QueuedClaim {
+        let mut queued = QueuedClaim {
             service: self.service.clone(),
             context: context.clone(),
             name: of.clone(),
@@ -328,14 +333,14 @@ impl Claims<'_> {
             is_waiting: leaves,
             is_repeatable,
         };
-        let claim = place.load_claim_and_token(&view, header.revision, only_if_free && !reply.succeeded)?;
+        let claim = queued.load_claim_and_token(&view, header.revision, only_if_free && !reply.succeeded)?;
         let limit = read_semaphore_limit(&view, &context.caller, of, header.revision)?;
         drop(view);
         if let Some(limit) = limit.filter(|limit| request.permits > *limit) {
-            place.leave_queue().await.map_err(mark_outcome_unknown)?;
+            queued.leave_queue().await.map_err(mark_outcome_unknown)?;
             return Err(too_many_permits_error(limit));
         }
-        Ok(Submitted { place, claim, header, replayed })
+        Ok(Submitted { queued, claim, header, replayed })
     }
 
     /// Returns the transaction's answer and a view that can be read at the answer's revision. That is normally the

@@ -7,7 +7,7 @@
 //! abandoned.
 
 use super::txns::build_put;
-use super::{ClaimPlace, txns};
+use super::{SavedClaim, txns};
 use crate::machine::{QueueOrder, View};
 use crate::model::log::{Op, OpReply, Reply, Txn};
 use crate::model::{
@@ -108,7 +108,7 @@ impl Queues<'_> {
         self,
         context: &Context,
         request: QueueRequest,
-        known: &mut Option<ClaimPlace>,
+        known: &mut Option<SavedClaim>,
     ) -> Result<Answer<QueueEntry>, Failure> {
         let range = queue_key_range(&request.name);
         let (service, own) = (self.service.clone(), context.clone());
@@ -120,7 +120,7 @@ impl Queues<'_> {
             }
         };
         let withdraw_on_drop = guard.entry.is_some();
-        *known = Some(ClaimPlace { token: entry.token, lease: entry.lease, withdraw_on_drop, ..ClaimPlace::default() });
+        *known = Some(SavedClaim { token: entry.token, lease: entry.lease, withdraw_on_drop, ..SavedClaim::default() });
         let header = tokio::select! {
             turn = self.wait_for_turn(context, &range, &entry, revision) => turn.map_err(mark_outcome_unknown)?,
             failure = self.keep_alive_until_rejected(context, entry.lease) => return Err(failure),
@@ -130,7 +130,7 @@ impl Queues<'_> {
         Ok(Answer::new(header, entry))
     }
 
-    async fn resume(self, context: &Context, name: &Bytes, known: ClaimPlace) -> Result<Enqueued, Failure> {
+    async fn resume(self, context: &Context, name: &Bytes, known: SavedClaim) -> Result<Enqueued, Failure> {
         let entry = QueueEntry { key: entry_key(name, known.lease), token: known.token, lease: known.lease };
         let guard = WithdrawGuard {
             service: self.service.clone(),

@@ -51,10 +51,10 @@ pub enum HoldStep {
 }
 
 impl Hold {
-    pub(super) fn new(mut place: QueuedClaim, claim: Claim, until: Option<Duration>) -> Self {
-        place.is_waiting &= !claim.held;
+    pub(super) fn new(mut queued: QueuedClaim, claim: Claim, until: Option<Duration>) -> Self {
+        queued.is_waiting &= !claim.held;
         Self {
-            queued: place,
+            queued,
             wait_deadline: until,
             held: claim.held,
             initial_claim: Some(claim),
@@ -114,15 +114,15 @@ impl Hold {
 
     async fn next_step_as_holder(&mut self) -> Result<HoldStep, Failure> {
         loop {
-            let place = &self.queued;
-            let mut own = place.service.core.watch_hub()?.register_key_wait(place.key.clone())?;
-            place.read_current()?;
+            let queued = &self.queued;
+            let mut own = queued.service.core.watch_hub()?.register_key_wait(queued.key.clone())?;
+            queued.read_current()?;
             tokio::select! {
                 running = own.changed() => if !running {
                     return Err(Failure::not_proposed(Why::ShuttingDown));
                 },
                 () = tokio::time::sleep(self.next_update_delay()) => {}
-                () = place.service.stopping().cancelled() => return Err(Failure::not_proposed(Why::ShuttingDown)),
+                () = queued.service.stopping().cancelled() => return Err(Failure::not_proposed(Why::ShuttingDown)),
             }
             self.renew_own_lease().await?;
             if !self.renew_soon {
@@ -132,15 +132,15 @@ impl Hold {
     }
 
     async fn next_step_as_waiter(&mut self) -> Result<HoldStep, Failure> {
-        let place = &self.queued;
-        let now = place.service.core.parts().clock.monotonic();
+        let queued = &self.queued;
+        let now = queued.service.core.parts().clock.monotonic();
         let left = self.wait_deadline.map_or(Duration::MAX, |until| until.saturating_sub(now));
         let pause = self.next_update_delay();
         tokio::select! {
-            confirmed = place.wait_until_confirmed_held() => {
+            confirmed = queued.wait_until_confirmed_held() => {
                 let claim = confirmed?.claim;
                 self.held = true;
-                place.service.core.parts().metrics.claim_handovers.inc();
+                queued.service.core.parts().metrics.claim_handovers.inc();
                 self.queued.is_waiting = false;
                 Ok(HoldStep::Stands(claim))
             }
@@ -149,14 +149,14 @@ impl Hold {
                     self.renew_own_lease().await?;
                     return self.queued.read_as_waiting().map(|(_, claim)| HoldStep::Stands(claim));
                 }
-                if !place.leave_queue().await? {
+                if !queued.leave_queue().await? {
                     self.wait_deadline = None;
                     return self.queued.read_as_waiting().map(|(_, claim)| HoldStep::Stands(claim));
                 }
-                let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
+                let QueueHead { holder, waiting } = queued.read_holder_and_other_waiters()?;
                 Ok(HoldStep::Refused { holder, waiting })
             }
-            () = place.service.stopping().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
+            () = queued.service.stopping().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
         }
     }
 }

@@ -25,7 +25,7 @@ pub use election::{Leader, Observer};
 pub use hold::{Hold, HoldStep};
 pub(crate) use put::{ClaimPut, ClaimPutResult};
 pub use queue::{ClaimList, ClaimPage};
-pub(crate) use queue_position::ClaimPlace;
+pub(crate) use queue_position::SavedClaim;
 
 use crate::model::{ClaimName, LeaseId, LeaseLabel, Revision};
 use bytes::Bytes;

@@ -48,20 +48,20 @@ impl Claims<'_> {
             return self.renew_held(context, &put, token).await;
         }
         let began = self.core.parts().clock.monotonic();
-        let Submitted { mut place, claim, header, .. } = self.enqueue_or_renew(context, &put).await?;
+        let Submitted { mut queued, claim, header, .. } = self.enqueue_or_renew(context, &put).await?;
         let claim = claim.ok_or_else(missing_claim_error)?;
         let (header, claim, waited) = if claim.held || put.wait.is_zero() {
             (header, claim, Duration::ZERO)
         } else {
-            match self.wait_for_turn(&place, put.wait).await.map_err(mark_outcome_unknown)? {
+            match self.wait_for_turn(&queued, put.wait).await.map_err(mark_outcome_unknown)? {
                 Some(Confirmed { header, claim, began_at }) => (header, claim, began_at.saturating_sub(began)),
                 None => {
-                    let (header, claim) = place.renew_and_read(context.timeout).await.map_err(mark_outcome_unknown)?;
+                    let (header, claim) = queued.renew_and_read(context.timeout).await.map_err(mark_outcome_unknown)?;
                     (header, claim, put.wait)
                 }
             }
         };
-        place.keep_after_drop();
+        queued.keep_after_drop();
         Ok(Answer::new(header, ClaimPutResult { claim, waited_ms: to_millis(waited) }))
     }
 
@@ -94,7 +94,7 @@ impl Claims<'_> {
         let mut done = self.propose_claim(context, &request, proposal).await?;
         let claim = done.claim.as_ref().ok_or_else(missing_claim_error)?;
         put.check_existing(claim)?;
-        done.place.own_ttl_ms = Some(claim.ttl_ms);
+        done.queued.own_ttl_ms = Some(claim.ttl_ms);
         if has_lease || !done.is_new() {
             done.renew(context.timeout).await?;
         }
@@ -109,7 +109,7 @@ impl Claims<'_> {
     ) -> Result<Answer<ClaimPutResult>, Failure> {
         let (name, lease) = (&put.request.of, put.lease);
         let lost = || Failure::from(Rejection::ClaimNotFound { of: name.clone(), lease });
-        let place = QueuedClaim {
+        let queued = QueuedClaim {
             service: self.service.clone(),
             context: context.clone(),
             name: name.clone(),
@@ -121,8 +121,8 @@ impl Claims<'_> {
             is_waiting: false,
             is_repeatable: true,
         };
-        self.check_key_permission(context, &place.key)?;
-        let (mut header, mut claim) = place.renew_and_read(context.timeout).await?;
+        self.check_key_permission(context, &queued.key)?;
+        let (mut header, mut claim) = queued.renew_and_read(context.timeout).await?;
         if !claim.held {
             return Err(lost());
         }

@@ -45,7 +45,7 @@ pub(super) struct QueuedClaim {
 
 /// The fields of a `QueuedClaim` that let its call continue in another group.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(crate) struct ClaimPlace {
+pub(crate) struct SavedClaim {
     pub(super) token: Revision,
     pub(super) lease: LeaseId,
     pub(super) own_ttl_ms: Option<u64>,
@@ -76,9 +76,9 @@ impl Drop for QueuedClaim {
 }
 
 impl QueuedClaim {
-    pub(super) fn to_place(&self) -> ClaimPlace {
+    pub(super) fn to_saved(&self) -> SavedClaim {
         let Self { token, lease, own_ttl_ms, withdraw_on_drop, is_repeatable, .. } = *self;
-        ClaimPlace { token, lease, own_ttl_ms, withdraw_on_drop, is_repeatable }
+        SavedClaim { token, lease, own_ttl_ms, withdraw_on_drop, is_repeatable }
     }
 
     /// Lets the claim outlive this call.

@@ -32,7 +32,7 @@ impl Claims<'_> {
             return Ok(Answer::new(header, claim));
         }
         let is_waiting = self.core.view().is_lease_owner(&context.caller, lease);
-        let mut place = QueuedClaim {
+        let mut queued = QueuedClaim {
             service: self.service.clone(),
             context: context.clone(),
             name: of.clone(),
@@ -45,11 +45,11 @@ impl Claims<'_> {
             is_repeatable: false,
         };
         let (header, claim) =
-            match tokio::time::timeout(wait, place.run_with_keep_alive(place.wait_until_confirmed_held())).await {
+            match tokio::time::timeout(wait, queued.run_with_keep_alive(queued.wait_until_confirmed_held())).await {
                 Ok(confirmed) => confirmed.map(|Confirmed { header, claim, .. }| (header, claim))?,
-                Err(_) => place.read_as_waiting()?,
+                Err(_) => queued.read_as_waiting()?,
             };
-        place.keep_after_drop();
+        queued.keep_after_drop();
         Ok(Answer::new(header, claim))
     }
 

@@ -99,7 +99,7 @@ impl Job<'_> {
         let (eraser, group) = (eraser_of(replica), replica.core.group_id());
         eraser.ensure_disk_space().await?;
         self.show_step(group, "rewriting the history");
-        eraser.scrub_history().await?;
+        eraser.erase_dead_records().await?;
         let files = Arc::clone(self.files);
         let old_engines = eraser.run_blocking(move || files.list_engines(group)).await?;
         let last_value_file = eraser.replace_engines().await?;

@@ -1,5 +1,5 @@
 //! Automatic compaction. The leader proposes it as configured: by available space, by age or by number of revisions.
-//! Above the quota's pressure mark, a configured age is capped at one minute, and a number of revisions at 1,000.
+//! Above the quota's pressure threshold, a configured age is capped at one minute, and a number of revisions at 1,000.
 
 use crate::machine::View;
 use crate::model::{Revision, limits};
@@ -21,7 +21,7 @@ const REVISIONS_UNDER_PRESSURE: i64 = 1000;
 const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
-/// Returns the compaction target, if any. `pressed` means that usage is above the quota's pressure mark.
+/// Returns the compaction target, if any. `pressed` means that usage is above the quota's pressure threshold.
 fn choose_target(setting: AutoCompact, min_age: Duration, view: &View, pressed: bool) -> Option<CompactTarget> {
     match setting {
         AutoCompact::Off => None,

@@ -1,6 +1,7 @@
-//! Leaves the excluded keys out of the ranges that a plan guards, so that a change to one does not invalidate the plan.
+//! Leaves the excluded keys out of the ranges that a plan compares, so that a change to one does not invalidate the
+//! plan.
 //!
-//! Invariant: every key that is not excluded stays guarded. This module must not know what a plan changes.
+//! Invariant: every key that is not excluded stays compared. This module must not know what a plan changes.
 
 use crate::machine::{FEATURE_LEVEL_0_4, View};
 use crate::model::key::rules::find_pattern_range;
@@ -31,7 +32,7 @@ fn subtract(range: &KeyRange, mut gaps: Vec<KeyRange>) -> Vec<KeyRange> {
 ///
 /// Apply knows no patterns, so of a pattern such as `*/password` only the keys that have changed by now are left out. One
 /// that first changes while the command is proposed fails it, which is safe.
-pub(super) fn list_guarded_ranges(
+pub(super) fn list_compared_ranges(
     view: &View,
     range: &KeyRange,
     exclude: &[KeyPattern],
@@ -82,8 +83,8 @@ mod tests {
             key in "[abc]{1,4}",
         ) {
             let (parts, key) = (subtract(&range, gaps.clone()), key.as_bytes());
-            let is_guarded = range.contains(key) && !gaps.iter().any(|gap| gap.contains(key));
-            prop_assert_eq!(parts.iter().filter(|part| part.contains(key)).count(), usize::from(is_guarded));
+            let is_compared = range.contains(key) && !gaps.iter().any(|gap| gap.contains(key));
+            prop_assert_eq!(parts.iter().filter(|part| part.contains(key)).count(), usize::from(is_compared));
             prop_assert!(parts.is_sorted_by(|one, next| one.end.as_ref().is_some_and(|end| *end <= next.start)));
         }
     }

@@ -1,6 +1,6 @@
 //! The history of keys: finds the revision at a given time, lists changes, reverts them, and compacts.
 
-use super::exclusions::{build_reverts, list_guarded_ranges};
+use super::exclusions::{build_reverts, list_compared_ranges};
 use crate::machine::{FEATURE_LEVEL_0_4, OWNERS_FEATURE_LEVEL, View};
 use crate::model::failure::TooMany;
 use crate::model::log::{Command, Reply};
@@ -281,7 +281,7 @@ impl Past<'_> {
             key: change.key,
             value: change.after.map(|KeyValue { value, content_type, .. }| (value, content_type)),
         };
-        let ranges = list_guarded_ranges(&self.core.view(), &range, exclude, seen);
+        let ranges = list_compared_ranges(&self.core.view(), &range, exclude, seen);
         let reverts = build_reverts(&ranges, changes.into_iter().map(reverted), seen, leased);
         self.propose_reverts(context, reverts, idempotency).await
     }

@@ -2,7 +2,7 @@
 //!
 //! Invariants: a plan reads at one revision and changes nothing. Its memory is bounded by the limits of a revert.
 
-use super::exclusions::{build_reverts, list_guarded_ranges};
+use super::exclusions::{build_reverts, list_compared_ranges};
 use super::history::{PlanSize, STALE_READ, is_attached_to_lease};
 use crate::machine::View;
 use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, Scope};
@@ -91,12 +91,12 @@ impl Stored {
 }
 
 fn has_wanted_type(stored: &KeyValue, wanted: Option<&str>) -> bool {
-    let is_mark = |content_type| is_type_mark(content_type, &stored.value);
+    let is_hint = |content_type| is_type_mark(content_type, &stored.value);
     match (stored.content_type.as_deref(), wanted) {
         // Most sources have no content types, so leaving one out is no reason to write a key.
-        (stored, None) => !stored.is_some_and(is_mark),
+        (stored, None) => !stored.is_some_and(is_hint),
         // `get --tree` prints JSON as a string if that is the only way to keep its bytes.
-        (Some("application/json"), Some(wanted)) if is_mark(wanted) => true,
+        (Some("application/json"), Some(wanted)) if is_hint(wanted) => true,
         (stored, wanted) => stored == wanted,
     }
 }
@@ -203,8 +203,8 @@ impl Past<'_> {
         plan.size.check()?;
         plan.changes.sort_by(|one, other| one.key.cmp(&other.key));
         let view = self.core.view();
-        let guarded = ranges.iter().flat_map(|range| list_guarded_ranges(&view, range, &op.exclude, seen));
-        plan.ranges = guarded.chain(schema_range).collect();
+        let compared = ranges.iter().flat_map(|range| list_compared_ranges(&view, range, &op.exclude, seen));
+        plan.ranges = compared.chain(schema_range).collect();
         plan.ranges.sort();
         Ok(Answer::new(header, plan))
     }

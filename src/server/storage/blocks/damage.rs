@@ -4,7 +4,7 @@
 //! queue: a block is either rewritten here, or replaced by missing records (`gaps`). This module must not know where
 //! other copies of a record are.
 
-use super::generations::BlockPlace;
+use super::generations::BlockKey;
 use super::read::{BlockLocation, BlockSource};
 use super::state::{DamageCounts, SealedBlock, SealedContent, State};
 use super::{BlockStore, Shared};
@@ -20,7 +20,7 @@ const CHECKED_BLOCKS_MAX: usize = 256;
 pub(crate) struct CheckCursor {
     /// The number of the file among the engines, and the last block in it that was checked.
     file: u64,
-    after: Option<BlockPlace>,
+    after: Option<BlockKey>,
     /// The newest file when the check began. Later ones are left to the next check, so that this one ends.
     last_file: Option<u64>,
 }
@@ -109,7 +109,7 @@ impl BlockStore {
         self.shared.state.lock().engines.damage.blocks.range(self.all_places()).count()
     }
 
-    fn all_places(&self) -> std::ops::Range<BlockPlace> {
+    fn all_places(&self) -> std::ops::Range<BlockKey> {
         (self.number, (Revision::MIN, 0))..(self.number + 1, (Revision::MIN, 0))
     }
 

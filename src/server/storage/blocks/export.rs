@@ -9,7 +9,7 @@
 //! format.
 
 use super::file_engine::{FileEngine, FileSettings};
-use super::generations::BlockPlace;
+use super::generations::BlockKey;
 use super::read::{BlockContent, BlockLocation, BlockSource, find_block_from};
 use super::state::HistoryHandle;
 use super::{BlockStore, Shared};
@@ -48,7 +48,7 @@ struct ReferencedFile {
 struct CopiedFile {
     engine: Arc<FileEngine>,
     /// The position and id of each block in the file.
-    blocks: Vec<(BlockPlace, u64)>,
+    blocks: Vec<(BlockKey, u64)>,
 }
 
 /// A stored block that holds a large value.

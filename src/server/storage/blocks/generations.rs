@@ -27,7 +27,7 @@ const VALUE_FILES_PERCENT: u64 = 150;
 const VALUE_FILES_MAX: usize = 48;
 
 /// Identifies a block by the number of its history and the position of its first record.
-pub(super) type BlockPlace = (u64, Place);
+pub(super) type BlockKey = (u64, Place);
 
 /// The policy for when to start a new engine, and how to create it.
 #[derive(Clone)]
@@ -79,7 +79,7 @@ pub(super) struct Generation {
     pub(super) engine: Arc<dyn Engine>,
     /// The same engine, if it is a value file.
     pub(super) file: Option<Arc<FileEngine>>,
-    pub(super) blocks: BTreeSet<BlockPlace>,
+    pub(super) blocks: BTreeSet<BlockKey>,
     content_bytes: u64,
     /// The file size when it was last measured.
     pub(super) file_bytes: u64,
@@ -178,7 +178,7 @@ impl Generations {
         engines.chain(self.files.iter_mut().rev()).find(|generation| generation.number == number)
     }
 
-    pub(super) fn add_block(&mut self, number: u64, place: BlockPlace, bytes: u64) {
+    pub(super) fn add_block(&mut self, number: u64, place: BlockKey, bytes: u64) {
         if let Some(generation) = self.find_mut(number)
             && generation.blocks.insert(place)
         {
@@ -191,14 +191,14 @@ impl Generations {
         self.older.push(Generation::new(number, engine));
     }
 
-    pub(super) fn add_adopted_block(&mut self, number: u64, place: BlockPlace, bytes: u64, file_bytes: u64) {
+    pub(super) fn add_adopted_block(&mut self, number: u64, place: BlockKey, bytes: u64, file_bytes: u64) {
         self.add_block(number, place, bytes);
         if let Some(generation) = self.find_mut(number) {
             generation.file_bytes += file_bytes;
         }
     }
 
-    pub(super) fn remove_block(&mut self, number: u64, place: BlockPlace, bytes: u64) {
+    pub(super) fn remove_block(&mut self, number: u64, place: BlockKey, bytes: u64) {
         if let Some(generation) = self.find_mut(number)
             && generation.blocks.remove(&place)
         {

@@ -18,6 +18,7 @@
 
 mod cache;
 mod damage;
+mod erase;
 mod export;
 mod file_engine;
 mod gaps;
@@ -26,7 +27,6 @@ mod large;
 mod missing;
 mod read;
 mod rotate;
-mod scrub;
 mod state;
 mod trim;
 mod writer;
@@ -34,11 +34,11 @@ mod writer;
 #[doc(hidden)]
 pub use crate::compat::renamed::storage_blocks::*;
 pub(crate) use damage::CheckCursor;
+pub(crate) use erase::EraseStep;
 pub(crate) use export::{BlockExport, LargeBlock};
 pub use generations::Rotation;
 pub(crate) use missing::{MissingRecord, Remains, Salvage, Search};
 pub use read::{KeyFilter, WalkResult, WalkedBlock, WalkedContent, next_place};
-pub(crate) use scrub::ScrubStep;
 pub use state::EncodedBlock;
 pub use trim::TrimProgress;
 

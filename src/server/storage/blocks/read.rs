@@ -2,7 +2,7 @@
 //! the block map, never during engine calls.
 
 use super::file_engine::FileEngine;
-use super::generations::BlockPlace;
+use super::generations::BlockKey;
 use super::state::{BlockInfo, Engines, History, HistoryHandle, SealedBlock, SealedContent};
 use super::{BlockStore, Shared, engine_key};
 use crate::model::{Fault, Revision, limits};
@@ -124,7 +124,7 @@ impl BlockContent {
 
 impl Engines {
     /// Finds where the block of a map entry can be read from.
-    pub(super) fn locate_block(&self, (history, first): BlockPlace, info: &BlockInfo) -> Result<BlockLocation, Fault> {
+    pub(super) fn locate_block(&self, (history, first): BlockKey, info: &BlockInfo) -> Result<BlockLocation, Fault> {
         let source = match info.engine_number {
             None => self.pending.get(&info.id).cloned().map(BlockSource::Memory),
             Some(number) => self.generations.find(number).map(|found| match &found.file {

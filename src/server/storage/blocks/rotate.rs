@@ -1,7 +1,7 @@
 //! Starts new engines and empties sparse ones, according to the policy in `generations`.
 
 use super::Shared;
-use super::generations::{BlockPlace, Destination, Generation, Rotation};
+use super::generations::{BlockKey, Destination, Generation, Rotation};
 use super::read::BlockLocation;
 use super::state::{Engines, State};
 use super::writer::{OutgoingBlock, ignore_corruption};
@@ -34,7 +34,7 @@ impl Engines {
     }
 
     /// Removes a block from an engine's accounting, and retires older engines that are now empty.
-    pub(super) fn release_block(&mut self, number: u64, place: BlockPlace, bytes: u64) {
+    pub(super) fn release_block(&mut self, number: u64, place: BlockKey, bytes: u64) {
         self.generations.remove_block(number, place, bytes);
         self.retired.extend(self.generations.take_empty_engines());
     }

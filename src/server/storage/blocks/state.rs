@@ -3,7 +3,7 @@
 
 use super::BlockStats;
 use super::file_engine::FileSettings;
-use super::generations::{BlockPlace, Generations};
+use super::generations::{BlockKey, Generations};
 use super::missing::Gaps;
 use crate::model::{Fault, Revision, limits};
 use crate::storage::engine::Engine;
@@ -142,7 +142,7 @@ impl EncodedBlock {
 #[derive(Debug)]
 pub(super) struct SealedBlock {
     pub(super) id: u64,
-    pub(super) place: BlockPlace,
+    pub(super) place: BlockKey,
     pub(super) content: SealedContent,
     pub(super) weight: usize,
     pub(super) is_large: bool,
@@ -214,7 +214,7 @@ pub(super) struct Engines {
 #[derive(Debug, Default)]
 pub(super) struct Damage {
     /// The blocks that wait for repair.
-    pub(super) blocks: BTreeSet<BlockPlace>,
+    pub(super) blocks: BTreeSet<BlockKey>,
     /// Whether the writer should start a new value file, because the open one is damaged or missing.
     pub(super) is_open_file_suspect: bool,
     pub(super) counts: DamageCounts,
@@ -232,7 +232,7 @@ pub(super) struct History {
     pub(super) blocks: BTreeMap<Place, BlockInfo>,
     pub(super) tail: Vec<Arc<Record>>,
     tail_bytes: usize,
-    /// The number of tail records reported dead, and the sum of their marks.
+    /// The number of tail records reported dead, and the sum of the hashes of their places.
     tail_dead: (u32, u64),
     last: Option<Place>,
     pub(super) pins: BTreeMap<Revision, usize>,
@@ -241,8 +241,8 @@ pub(super) struct History {
     pub(super) sparse: BTreeSet<Place>,
     /// Trims have examined every block that starts before this position.
     pub(super) cursor: Place,
-    /// Where the scrub continues, or `None` unless one is due.
-    pub(super) scrub_cursor: Option<Place>,
+    /// Where the erasure continues, or `None` unless one is due.
+    pub(super) erasure_cursor: Option<Place>,
     pub(super) gaps: Gaps,
     totals: HistoryTotals,
 }
@@ -343,7 +343,7 @@ impl State {
 
     /// Records that engine `number` now holds a block, which was pending or in another engine. A block that a trim has
     /// removed from its map in the meantime is not counted.
-    pub(super) fn move_block(&mut self, place: BlockPlace, id: u64, number: u64) {
+    pub(super) fn move_block(&mut self, place: BlockKey, id: u64, number: u64) {
         let (history, first) = place;
         let ended =
             self.dropped_histories.iter_mut().find(|(number, _)| *number == history).map(|(_, history)| history);
@@ -359,7 +359,7 @@ impl State {
         }
     }
 
-    pub(super) fn block_info(&self, (history, first): BlockPlace) -> Option<&BlockInfo> {
+    pub(super) fn block_info(&self, (history, first): BlockKey) -> Option<&BlockInfo> {
         let ended = self.dropped_histories.iter().find(|(number, _)| *number == history).map(|(_, history)| history);
         self.histories.get(&history).or(ended)?.blocks.get(&first)
     }
@@ -596,7 +596,7 @@ impl History {
             empty: BTreeSet::new(),
             sparse: BTreeSet::new(),
             cursor: (Revision::MIN, 0),
-            scrub_cursor: None,
+            erasure_cursor: None,
             gaps: Gaps::default(),
             totals: HistoryTotals::default(),
         }
@@ -604,8 +604,8 @@ impl History {
 
     pub(super) fn mark_record_dead(&mut self, place: Place) {
         if self.tail.first().is_some_and(|first| first.place() <= place) {
-            let (count, marks) = self.tail_dead;
-            self.tail_dead = (count + 1, marks.wrapping_add(hash_place(place)));
+            let (count, hash_sum) = self.tail_dead;
+            self.tail_dead = (count + 1, hash_sum.wrapping_add(hash_place(place)));
             return;
         }
         let block = self.blocks.range(..=place).next_back();
@@ -614,9 +614,9 @@ impl History {
         }
     }
 
-    fn subtract_dead_records(&mut self, first: Place, count: u32, marks: u64) {
+    fn subtract_dead_records(&mut self, first: Place, count: u32, hash_sum: u64) {
         self.update_block_info(first, |info| {
-            info.live_hash_sum = info.live_hash_sum.wrapping_sub(marks);
+            info.live_hash_sum = info.live_hash_sum.wrapping_sub(hash_sum);
             let count = count.min(info.live_records);
             info.live_records -= count;
             info.newly_dead_records += count;

@@ -4,7 +4,7 @@
 //! machine's lock.
 
 use super::file_engine::FileSettings;
-use super::generations::{BlockPlace, Destination};
+use super::generations::{BlockKey, Destination};
 use super::state::{Engines, SealedBlock, SealedContent};
 use super::{Shared, engine_key};
 use crate::model::Fault;
@@ -30,7 +30,7 @@ const DISK_FULL_PAUSE: Duration = Duration::from_millis(200);
 
 /// An encoded block on its way to an engine.
 pub(super) struct OutgoingBlock {
-    pub(super) place: BlockPlace,
+    pub(super) place: BlockKey,
     pub(super) id: u64,
     pub(super) is_large: bool,
     pub(super) bytes: Bytes,

@@ -380,7 +380,7 @@ impl SnapshotStore {
         self.set_marker(ROLLED_BACK_MARKER, true)
     }
 
-    /// Durably marks the state in these snapshots as suspect, or clears the mark.
+    /// Durably marks the state in these snapshots as suspect, or clears the marker.
     ///
     /// # Errors
     /// A disk fault.

@@ -20,7 +20,7 @@ impl SnapshotStore {
         Ok(self.inner.list_file_names()?.iter().filter_map(|name| parse_name(name)).collect())
     }
 
-    /// Durably marks a proposal, or removes its mark.
+    /// Durably marks a proposal, or removes its marker.
     pub(crate) fn set_voided(&self, index: u64, position: usize, is_voided: bool) -> Result<(), Fault> {
         self.set_marker(&format_name(index, position), is_voided)
     }

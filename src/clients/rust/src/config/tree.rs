@@ -23,19 +23,21 @@ pub(super) fn deserialize<T: DeserializeOwned>(values: &Values) -> Result<T, Str
     }
     loop {
         let has_joined_names = &Cell::new(false);
-        match T::deserialize(Reader { place: root.to_place(), map: None, has_joined_names }) {
+        match T::deserialize(Reader { item: root.to_item(), map: None, has_joined_names }) {
             Ok(value) => return Ok(value),
             Err(_) if has_joined_names.get() => {}
             Err(error) => {
                 let message = error.to_string();
-                return Err(message.strip_prefix(KEY_MARK).map_or_else(|| format!(": {message}"), str::to_owned));
+                return Err(message
+                    .strip_prefix(KEY_ERROR_PREFIX)
+                    .map_or_else(|| format!(": {message}"), str::to_owned));
             }
         }
     }
 }
 
 /// Starts a message that begins with a key.
-const KEY_MARK: char = '\0';
+const KEY_ERROR_PREFIX: char = '\0';
 
 /// A key, a folder of keys, or both. If it is both, the folder counts.
 #[derive(Default)]
@@ -59,7 +61,11 @@ impl Leaf<'_> {
         read(value).map_err(|error| {
             let message = error.to_string();
             let expected = message.rsplit_once(", expected ").map(|(_, expected)| format!(": expected {expected}"));
-            Error::custom(format!("{KEY_MARK}{} does not fit its field{}", self.key, expected.unwrap_or_default()))
+            Error::custom(format!(
+                "{KEY_ERROR_PREFIX}{} does not fit its field{}",
+                self.key,
+                expected.unwrap_or_default()
+            ))
         })
     }
 }
@@ -75,20 +81,20 @@ impl<'a> Node<'a> {
         self.children.entry(name).or_default().insert(after, leaf, depth_left - 1);
     }
 
-    fn to_place(&'a self) -> Place<'a> {
-        self.leaf.filter(|_| self.children.is_empty()).map_or(Place::Folder(self), Place::Key)
+    fn to_item(&'a self) -> Item<'a> {
+        self.leaf.filter(|_| self.children.is_empty()).map_or(Item::Folder(self), Item::Key)
     }
 }
 
 #[derive(Clone, Copy)]
-enum Place<'a> {
+enum Item<'a> {
     Key(Leaf<'a>),
     Folder(&'a Node<'a>),
 }
 
 #[derive(Clone, Copy)]
 struct Reader<'a> {
-    place: Place<'a>,
+    item: Item<'a>,
     /// The folder above, if it is read as a map.
     map: Option<&'a Node<'a>>,
     has_joined_names: &'a Cell<bool>,
@@ -100,24 +106,24 @@ impl<'a> Reader<'a> {
         node: &'a Node<'a>,
         is_map: bool,
     ) -> MapDeserializer<'de, vec::IntoIter<(&'a str, Self)>, Error> {
-        let below = |place| Self { place, map: is_map.then_some(node), ..self };
+        let below = |item| Self { item, map: is_map.then_some(node), ..self };
         let entries: Vec<_> = if node.is_flat.get() {
-            node.descendants.iter().map(|(name, leaf)| (*name, below(Place::Key(*leaf)))).collect()
+            node.descendants.iter().map(|(name, leaf)| (*name, below(Item::Key(*leaf)))).collect()
         } else {
-            node.children.iter().map(|(name, child)| (*name, below(child.to_place()))).collect()
+            node.children.iter().map(|(name, child)| (*name, below(child.to_item()))).collect()
         };
         MapDeserializer::new(entries.into_iter())
     }
 
     /// Reads a field that cannot be a folder. If a map has one there, that is a name such as `example.org/team`.
     fn read_single<'de, V: Visitor<'de>>(self, to_json: fn(&Reading) -> Value, visitor: V) -> Result<V::Value, Error> {
-        match (self.place, self.map) {
-            (Place::Key(leaf), _) => leaf.read(to_json(leaf.value), |json| json.deserialize_any(visitor)),
-            (Place::Folder(_), Some(map)) if !map.is_flat.replace(true) => {
+        match (self.item, self.map) {
+            (Item::Key(leaf), _) => leaf.read(to_json(leaf.value), |json| json.deserialize_any(visitor)),
+            (Item::Folder(_), Some(map)) if !map.is_flat.replace(true) => {
                 self.has_joined_names.set(true);
                 Err(Error::custom("a name has a slash"))
             }
-            (Place::Folder(_), _) => self.deserialize_any(visitor),
+            (Item::Folder(_), _) => self.deserialize_any(visitor),
         }
     }
 }
@@ -142,10 +148,10 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.place {
-            Place::Key(leaf) if leaf.value.prefers_text => self.deserialize_str(visitor),
-            Place::Key(_) => self.deserialize_seq(visitor),
-            Place::Folder(node) => self.read_folder(node, false).deserialize_any(visitor),
+        match self.item {
+            Item::Key(leaf) if leaf.value.prefers_text => self.deserialize_str(visitor),
+            Item::Key(_) => self.deserialize_seq(visitor),
+            Item::Folder(node) => self.read_folder(node, false).deserialize_any(visitor),
         }
     }
 
@@ -155,9 +161,9 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 deserialize_unit);
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.place {
-            Place::Key(_) => self.deserialize_seq(visitor),
-            Place::Folder(node) => self.read_folder(node, true).deserialize_any(visitor),
+        match self.item {
+            Item::Key(_) => self.deserialize_seq(visitor),
+            Item::Folder(node) => self.read_folder(node, true).deserialize_any(visitor),
         }
     }
 
@@ -167,9 +173,9 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         _: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        match self.place {
-            Place::Key(_) => self.deserialize_seq(visitor),
-            Place::Folder(_) => self.deserialize_any(visitor),
+        match self.item {
+            Item::Key(_) => self.deserialize_seq(visitor),
+            Item::Folder(_) => self.deserialize_any(visitor),
         }
     }
 
@@ -187,8 +193,8 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.place {
-            Place::Key(leaf) if leaf.value.is_null => visitor.visit_none(),
+        match self.item {
+            Item::Key(leaf) if leaf.value.is_null => visitor.visit_none(),
             _ => visitor.visit_some(self),
         }
     }
@@ -203,13 +209,13 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        match self.place {
-            Place::Key(leaf) => {
+        match self.item {
+            Item::Key(leaf) => {
                 let Reading { text, json, .. } = leaf.value;
                 let json = if variants.contains(&text.as_str()) { text.as_str().into() } else { json.clone() };
                 leaf.read(json, |json| json.deserialize_enum(name, variants, visitor))
             }
-            Place::Folder(node) => visitor.visit_enum(MapAccessDeserializer::new(self.read_folder(node, false))),
+            Item::Folder(node) => visitor.visit_enum(MapAccessDeserializer::new(self.read_folder(node, false))),
         }
     }
 
@@ -251,18 +257,18 @@ mod tests {
     }
 
     #[test]
-    fn the_type_overrides_a_mark_and_keeps_slashes_in_names() {
+    fn the_type_overrides_a_hint_and_keeps_slashes_in_names() {
         #[derive(Debug, PartialEq)]
-        struct Marked(u16, u16, String, Option<String>);
+        struct Hinted(u16, u16, String, Option<String>);
         let (yaml, string) = (Some("application/yaml"), Some("text/plain; type=string"));
         let read_one = |text, content_type| Values::from([store("", text, content_type)]);
-        let found = Marked(
+        let found = Hinted(
             deserialize(&read_one("8080", string)).unwrap(),
             deserialize(&read_one("0755", yaml)).unwrap(),
             deserialize(&read_one("True", yaml)).unwrap(),
             deserialize(&read_one("", yaml)).unwrap(),
         );
-        assert_eq!(found, Marked(8080, 493, "True".to_owned(), None));
+        assert_eq!(found, Hinted(8080, 493, "True".to_owned(), None));
         let labels = Values::from([store("a", "1", None), store("example.org/team", "2", None)]);
         let labels: BTreeMap<String, u8> = deserialize(&labels).unwrap();
         assert_eq!(labels, [("a".to_owned(), 1), ("example.org/team".to_owned(), 2)].into());

@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-const STRING_MARK: &str = "text/plain; type=string";
+const STRING_HINT: &str = "text/plain; type=string";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Stored {
@@ -32,7 +32,7 @@ impl Stored {
         let word = if format == "yaml" || format == "yml" { read_yaml_word(text) } else { None };
         let (json, prefers_text) = word.unwrap_or_else(|| {
             let json = serde_json::from_str(text).unwrap_or_else(|_| Value::from(text.as_str()));
-            let prefers_text = json.is_string() || content_type == STRING_MARK;
+            let prefers_text = json.is_string() || content_type == STRING_HINT;
             (json, prefers_text)
         });
         let is_null = json.is_null() && (text.is_empty() || format == "json");

@@ -1,8 +1,8 @@
 //! Users, roles and named tokens: `/v1/users`, `/v1/roles`, `/v1/tokens`.
 
 use super::rules;
+use crate::api::access::check::Scope;
 use crate::api::access::credentials::{Credentials, client_ip};
-use crate::api::access::guard::Scope;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
 use crate::api::errors::problem::Problem;
 use crate::api::errors::status::Code;

@@ -4,7 +4,7 @@
 //! problem. A client that disconnects, or that stops answering HTTP/2 pings, keeps the claim no longer than its lease.
 
 use super::request::{AcquireRequest, allowed_params_for_kind, claim_name_from_path, parse_acquire_request};
-use super::{add_claim_place, encode};
+use super::{add_saved_claim, encode};
 use crate::api::body::Body;
 use crate::api::call::{Call, Outcome};
 use crate::api::errors::problem::{Problem, ProblemContext};
@@ -17,7 +17,7 @@ use crate::model::ClaimKind;
 use crate::model::limits::HOLD_TIMEOUT_S;
 use crate::net::AckTimeout;
 use crate::service::Service;
-use crate::service::claims::{Acquired, ClaimPlace, Hold, HoldStep};
+use crate::service::claims::{Acquired, Hold, HoldStep, SavedClaim};
 use bytes::Bytes;
 use futures_util::stream::unfold;
 use std::io;
@@ -40,18 +40,18 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     call.admission = None;
     let admission = call.reserve_response_budget(0)?;
     let continuation = call.continuation();
-    let mut place = continuation.claim_place();
+    let mut saved = continuation.saved_claim();
     let wait_ms = wait.map_or(0, |wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
     // A stream that has begun reports the end of its wait in a line, which a wait of zero would not do.
-    let least = if place.is_some() { Duration::from_millis(1) } else { Duration::ZERO };
+    let least = if saved.is_some() { Duration::from_millis(1) } else { Duration::ZERO };
     let wait = wait.map(|wait| continuation.remaining_wait(wait).max(least.min(wait)));
-    let answer = call.service.claim().hold_or_resume(&context, request, wait, idempotency, &mut place).await;
-    let answer = answer.map_err(|failure| add_claim_place(call, failure.into(), place))?;
+    let answer = call.service.claim().hold_or_resume(&context, request, wait, idempotency, &mut saved).await;
+    let answer = answer.map_err(|failure| add_saved_claim(call, failure.into(), saved))?;
     let hold = match answer.body {
         Ok(hold) => hold,
         Err(Acquired::Refused { holder, waiting, waited_ms }) => {
             let refused = encode::not_acquired_error(kind, holder.as_ref(), waiting, waited_ms);
-            return Err(add_claim_place(call, refused.with_header(answer.header), place));
+            return Err(add_saved_claim(call, refused.with_header(answer.header), saved));
         }
         Err(_) => return Err(super::super::kv::unexpected_reply_error("a claim that is none")),
     };
@@ -62,7 +62,7 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
         kind,
         request_id: call.request_id.clone(),
         service: call.service.clone(),
-        place,
+        saved,
         wait_ms,
         resume_point: resume_point.clone(),
     };
@@ -89,7 +89,7 @@ struct ClaimHoldStream {
     kind: ClaimKind,
     request_id: String,
     service: Service,
-    place: Option<ClaimPlace>,
+    saved: Option<SavedClaim>,
     wait_ms: u64,
     resume_point: ResumePoint,
 }
@@ -105,7 +105,7 @@ impl ClaimHoldStream {
                 self.end_with_problem(&mut json, &refused);
             }
             HoldStep::Lost(failure) if self.service.should_hand_over(&failure) => {
-                self.resume_point.set_progress(Progress::Claim(self.place?));
+                self.resume_point.set_progress(Progress::Claim(self.saved?));
                 return None;
             }
             HoldStep::Lost(failure) => self.end_with_problem(&mut json, &Problem::from(failure)),

@@ -22,7 +22,7 @@ use crate::api::receive;
 use crate::api::relay::Progress;
 use crate::model::ClaimKind;
 use crate::model::limits::{LIST_PAGE_DEFAULT, LIST_PAGE_MAX, WAIT_MAX_MS};
-use crate::service::claims::{Acquired, ClaimList, ClaimPlace};
+use crate::service::claims::{Acquired, ClaimList, SavedClaim};
 use hyper::StatusCode;
 use request::{
     AcquireRequest, allowed_params_for_kind, claim_name_from_path, name_and_lease_from_path, parse_acquire_request,
@@ -81,15 +81,15 @@ pub(crate) async fn acquire(call: &mut Call, kind: ClaimKind) -> Outcome {
     let body = receive::read_whole_body(call).await?;
     let AcquireRequest { request, wait, enqueue } = parse_acquire_request(&query, &body, of)?;
     let continuation = call.continuation();
-    let (wait, mut place) = (continuation.remaining_wait(wait.unwrap_or_default()), continuation.claim_place());
+    let (wait, mut saved) = (continuation.remaining_wait(wait.unwrap_or_default()), continuation.saved_claim());
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let service = call.service.clone();
     let answer = if enqueue {
         service.claim().enqueue(&context, request, idempotency).await?
     } else {
         context.timeout += wait;
-        let acquired = service.claim().acquire_or_resume(&context, request, wait, idempotency, &mut place).await;
-        acquired.map_err(|failure| add_claim_place(call, failure.into(), place))?
+        let acquired = service.claim().acquire_or_resume(&context, request, wait, idempotency, &mut saved).await;
+        acquired.map_err(|failure| add_saved_claim(call, failure.into(), saved))?
     };
     let (status, claim) = match answer.body {
         Acquired::Held(claim) => (StatusCode::OK, claim),
@@ -97,7 +97,7 @@ pub(crate) async fn acquire(call: &mut Call, kind: ClaimKind) -> Outcome {
         Acquired::Refused { holder, waiting, waited_ms } => {
             let refused =
                 encode::not_acquired_error(kind, holder.as_ref(), waiting, continuation.elapsed_ms + waited_ms);
-            return Err(add_claim_place(call, refused.with_header(answer.header), place));
+            return Err(add_saved_claim(call, refused.with_header(answer.header), saved));
         }
     };
     let mut json = Writer::with_capacity(256);
@@ -106,10 +106,10 @@ pub(crate) async fn acquire(call: &mut Call, kind: ClaimKind) -> Outcome {
 }
 
 /// Lets a request that has a claim continue with it, if it has failed because its namespace has moved.
-fn add_claim_place(call: &Call, problem: Problem, place: Option<ClaimPlace>) -> Problem {
-    let Some(place) = place.filter(|_| call.service.can_hand_over()) else { return problem };
+fn add_saved_claim(call: &Call, problem: Problem, saved: Option<SavedClaim>) -> Problem {
+    let Some(saved) = saved.filter(|_| call.service.can_hand_over()) else { return problem };
     let has_moved = problem.cause().is_some_and(|failure| call.service.should_hand_over(failure));
-    let problem = problem.with_progress(Progress::Claim(place));
+    let problem = problem.with_progress(Progress::Claim(saved));
     if has_moved { problem.with_repeat() } else { problem }
 }
 

@@ -37,7 +37,8 @@ pub(crate) fn render_document(state: &State, document: Document) -> Option<Strin
 }
 
 pub(crate) async fn get_statuses(call: &mut Call) -> Outcome {
-    // The guard admits the users of every namespace. This admits only those who may read the status of `default`.
+    // The access check admits the users of every namespace. This admits only those who may read the status of
+    // `default`.
     call.service.auth().authorize(&call.caller, &Need::Grant)?;
     call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;

@@ -437,7 +437,7 @@ mod tests {
             prop_assert_eq!(percent_decode(&encoded), Some(bytes));
         }
 
-        /// The guard reads `ns` before the handler reads the whole query, so the two must agree.
+        /// The access check reads `ns` before the handler reads the whole query, so the two must agree.
         #[test]
         fn namespace_is_the_same_in_both_readings(raw in "((ns|n%73|wait)(=(%[0-9a-g]{2}|[a-z+=]){0,3})?&&?){0,3}") {
             if let Ok(query) = Query::parse_with_extra_names(Some(&raw), &NAMES, &["ns"], &[]) {

@@ -133,7 +133,7 @@ impl DecodedBlock {
             }
             let content_type = record.content_type.as_deref().map(|declared| content_types.intern(declared));
             let mut version = build_key_record(record, content_type, with_values)?;
-            version.history = History::from_places(older.iter().map(|at| to_index_place(&records[*at])));
+            version.history = History::from_places(older.iter().map(|at| to_version_ref(&records[*at])));
             self.versions.push(Arc::new(version));
             if with_values {
                 self.value_bytes += to_u64(record.approximate_size());
@@ -147,8 +147,8 @@ fn is_valid_record(record: &Record) -> bool {
     (record.version > 0) == (record.kind == RecordKind::Put) && !record.key.is_empty()
 }
 
-fn to_index_place(record: &Record) -> index::Place {
-    index::Place { main: record.main, sub: record.sub, tombstone: record.kind != RecordKind::Put }
+fn to_version_ref(record: &Record) -> index::VersionRef {
+    index::VersionRef { main: record.main, sub: record.sub, tombstone: record.kind != RecordKind::Put }
 }
 
 fn take_next_block(rest: &mut Bytes) -> Option<Bytes> {

@@ -27,7 +27,7 @@ pub(super) struct ImageGaps {
 #[derive(Default)]
 struct MissingVersions {
     head: Option<Head>,
-    older: Vec<index::Place>,
+    older: Vec<index::VersionRef>,
 }
 
 impl ImageGaps {
@@ -58,7 +58,7 @@ impl ImageGaps {
             }
             for ((main, sub), tombstone) in older.into_iter().filter(|(place, _)| is_missing(*place)) {
                 self.missing.insert((main, sub), to_missing(None));
-                self.keys.entry(key.clone()).or_default().older.push(index::Place { main, sub, tombstone });
+                self.keys.entry(key.clone()).or_default().older.push(index::VersionRef { main, sub, tombstone });
             }
         }
     }

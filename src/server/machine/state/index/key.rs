@@ -32,14 +32,14 @@ impl Head {
         self.version > 0
     }
 
-    pub(crate) fn place(&self) -> Place {
-        Place { main: self.main, sub: self.sub, tombstone: !self.is_live() }
+    pub(crate) fn place(&self) -> VersionRef {
+        VersionRef { main: self.main, sub: self.sub, tombstone: !self.is_live() }
     }
 }
 
 /// Where a version is stored, and whether it is a tombstone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct VersionRef {
     pub(crate) main: Revision,
     pub(crate) sub: u32,
     pub(crate) tombstone: bool,
@@ -68,7 +68,7 @@ impl KeyRecord {
     }
 
     /// The version that was the newest at `revision`.
-    pub(crate) fn version_at(&self, revision: Revision) -> Option<Place> {
+    pub(crate) fn version_at(&self, revision: Revision) -> Option<VersionRef> {
         if self.head.main <= revision { Some(self.head.place()) } else { self.history.find_at_or_before(revision) }
     }
 
@@ -96,7 +96,7 @@ impl KeyRecord {
 
     /// Returns the version before the one at `main`. `create` and `version` are that one's create revision and version
     /// number.
-    pub(crate) fn previous_version(&self, main: Revision, create: Revision, version: i64) -> Option<Place> {
+    pub(crate) fn previous_version(&self, main: Revision, create: Revision, version: i64) -> Option<VersionRef> {
         // Each write since the key's creation added one version, so the position can be computed unless the key was
         // deleted since. That avoids a search, which slows down as versions accumulate.
         let later = usize::try_from(self.head.version - version).ok().filter(|_| self.head.create == create);
@@ -109,12 +109,12 @@ impl KeyRecord {
     }
 
     /// Versions from the newest to the oldest.
-    pub(crate) fn versions(&self) -> impl Iterator<Item = Place> + '_ {
+    pub(crate) fn versions(&self) -> impl Iterator<Item = VersionRef> + '_ {
         std::iter::once(self.head.place()).chain((0..self.history.len()).rev().map(|at| self.history.get(at)))
     }
 
     /// Like `versions`, but starts at the version that was current at `revision`.
-    pub(crate) fn versions_upto(&self, revision: Revision) -> impl Iterator<Item = Place> + '_ {
+    pub(crate) fn versions_upto(&self, revision: Revision) -> impl Iterator<Item = VersionRef> + '_ {
         let head = Some(self.head.place()).filter(|head| head.main <= revision);
         let older = if head.is_some() { self.history.len() } else { self.history.count_upto(revision) };
         head.into_iter().chain((0..older).rev().map(|at| self.history.get(at)))
@@ -212,7 +212,7 @@ impl LongHistory {
 
 const FEW_MAX: usize = 16;
 
-/// A `Place` packed into 16 bytes. The lowest bit of `sub_and_kind` marks a tombstone.
+/// A `VersionRef` packed into 16 bytes. The lowest bit of `sub_and_kind` marks a tombstone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Entry {
     main: Revision,
@@ -220,13 +220,13 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    fn new(place: Place) -> Self {
+    fn new(place: VersionRef) -> Self {
         Self { main: place.main, sub_and_kind: u64::from(place.sub) << 1 | u64::from(place.tombstone) }
     }
 
-    fn place(self) -> Place {
+    fn place(self) -> VersionRef {
         let sub = u32::try_from(self.sub_and_kind >> 1).unwrap_or(u32::MAX);
-        Place { main: self.main, sub, tombstone: self.sub_and_kind & 1 == 1 }
+        VersionRef { main: self.main, sub, tombstone: self.sub_and_kind & 1 == 1 }
     }
 }
 
@@ -251,7 +251,7 @@ impl History {
         }
     }
 
-    pub(crate) fn get(&self, at: usize) -> Place {
+    pub(crate) fn get(&self, at: usize) -> VersionRef {
         self.entry(at).expect("a position below len").place()
     }
 
@@ -265,18 +265,18 @@ impl History {
         low
     }
 
-    fn find_at_or_before(&self, revision: Revision) -> Option<Place> {
+    fn find_at_or_before(&self, revision: Revision) -> Option<VersionRef> {
         self.count_upto(revision).checked_sub(1).map(|at| self.get(at))
     }
 
     /// The version at exactly `main`, and the revision of the one after it in the history.
-    fn find_exact(&self, main: Revision) -> Option<(Place, Option<Revision>)> {
+    fn find_exact(&self, main: Revision) -> Option<(VersionRef, Option<Revision>)> {
         let at = self.count_upto(main).checked_sub(1)?;
         let place = self.get(at);
         (place.main == main).then(|| (place, self.entry(at + 1).map(|next| next.main)))
     }
 
-    pub(crate) fn from_places(places: impl ExactSizeIterator<Item = Place>) -> Self {
+    pub(crate) fn from_places(places: impl ExactSizeIterator<Item = VersionRef>) -> Self {
         match places.len() {
             0 => Self::None,
             1 => places.map(Entry::new).next().map_or(Self::None, Self::One),
@@ -285,7 +285,7 @@ impl History {
         }
     }
 
-    pub(crate) fn with_appended(&self, place: Place) -> Self {
+    pub(crate) fn with_appended(&self, place: VersionRef) -> Self {
         let new = Entry::new(place);
         match self {
             Self::None => Self::One(new),
@@ -315,14 +315,14 @@ mod tests {
         pub(super) static LOOKS: Cell<usize> = const { Cell::new(0) };
     }
 
-    fn place_at(main: Revision, tombstone: bool) -> Place {
-        Place { main, sub: 7, tombstone }
+    fn place_at(main: Revision, tombstone: bool) -> VersionRef {
+        VersionRef { main, sub: 7, tombstone }
     }
 
     #[test]
     fn every_form_of_history_agrees_with_a_vector() {
         let mut history = History::default();
-        let mut model: Vec<Place> = Vec::new();
+        let mut model: Vec<VersionRef> = Vec::new();
         for step in 0..200_i64 {
             let next = place_at(step * 3 + 2, step % 5 == 4);
             history = history.with_appended(next);

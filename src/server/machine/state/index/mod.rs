@@ -13,7 +13,7 @@ mod sorted;
 mod tests;
 
 pub(crate) use iter::{Direction, Iter};
-pub(crate) use key::{Head, History, KeyRecord, Place};
+pub(crate) use key::{Head, History, KeyRecord, VersionRef};
 pub(crate) use slot::{MemoryChange, ValueSlot};
 
 use crate::model::{KeyRange, Revision};

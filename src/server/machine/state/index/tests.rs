@@ -37,7 +37,7 @@ fn build_record(key: u16, main: Revision, live: bool) -> Arc<KeyRecord> {
         value_size: 0,
         sub: 0,
     };
-    let older = Place { main: 1, sub: 0, tombstone: key.is_multiple_of(2) };
+    let older = VersionRef { main: 1, sub: 0, tombstone: key.is_multiple_of(2) };
     Arc::new(KeyRecord {
         key: key_bytes(key),
         head,

@@ -7,7 +7,7 @@
 use super::{Answer, Card, JOIN_TIMEOUT, JoinHandler, Requester, Told};
 use crate::node::error::{NodeError, setting_error};
 use crate::node::join::secret::Proof;
-use crate::node::recovery::restore_marker::{Mark, Phase};
+use crate::node::recovery::restore_marker::{Phase, RestoreMarker};
 use crate::raft::MemberId;
 use serde::{Deserialize, Serialize};
 
@@ -33,13 +33,14 @@ pub(in crate::node) struct Report {
     /// The label of its origin, and a proof of that origin. Both are empty if it was not restored.
     pub(in crate::node) label: String,
     pub(in crate::node) proof: Option<Proof>,
-    /// Whether the answering member has the asking member's name in `Mark::awaited`. Always false in a question.
+    /// Whether the answering member has the asking member's name in `RestoreMarker::awaited`. Always false in a
+    /// question.
     pub(in crate::node) is_awaiting_you: bool,
 }
 
 /// This member's restore state.
 pub(in crate::node) struct RestoreState {
-    mark: Option<Mark>,
+    marker: Option<RestoreMarker>,
     has_initial_cluster: bool,
     is_founding: bool,
     /// A member of another cluster with the same origin, if one was seen since the last `take_split_cluster_member`.
@@ -47,8 +48,8 @@ pub(in crate::node) struct RestoreState {
 }
 
 impl RestoreState {
-    pub(in crate::node) fn new(mark: Option<Mark>, has_initial_cluster: bool) -> Self {
-        Self { mark, has_initial_cluster, is_founding: false, split_cluster_member: None }
+    pub(in crate::node) fn new(marker: Option<RestoreMarker>, has_initial_cluster: bool) -> Self {
+        Self { marker, has_initial_cluster, is_founding: false, split_cluster_member: None }
     }
 }
 
@@ -61,25 +62,26 @@ impl Card {
 }
 
 impl JoinHandler {
-    pub(in crate::node) fn restore_mark(&self) -> Option<Mark> {
-        self.0.restore.lock().mark.clone()
+    pub(in crate::node) fn restore_marker(&self) -> Option<RestoreMarker> {
+        self.0.restore.lock().marker.clone()
     }
 
-    /// Saves the mark, and carries out the decision in it.
-    pub(in crate::node) async fn save_and_apply_mark(&self, mut mark: Mark) -> Result<(), NodeError> {
+    /// Saves the marker, and carries out the decision in it.
+    pub(in crate::node) async fn save_and_apply_marker(&self, mut marker: RestoreMarker) -> Result<(), NodeError> {
         // Only joining writes a new identity to disk, and the one in memory must match it. Take it now, because
         // `apply_decision` replaces the phase.
-        let joined = if let Phase::Joining { identity, .. } = &mark.phase { Some(identity.clone()) } else { None };
+        let joined = if let Phase::Joining { identity, .. } = &marker.phase { Some(identity.clone()) } else { None };
         let data = self.0.data.clone();
         let saved = self
             .0
             .tasks
-            .run_blocking(move || mark.save(&data).and_then(|()| mark.apply_decision(&data)).map(|()| mark));
-        let mark = saved.await.ok_or_else(|| setting_error("saving the restore's progress panicked".to_owned()))??;
+            .run_blocking(move || marker.save(&data).and_then(|()| marker.apply_decision(&data)).map(|()| marker));
+        let marker =
+            saved.await.ok_or_else(|| setting_error("saving the restore's progress panicked".to_owned()))??;
         if let Some(identity) = joined {
             self.set_identity(identity);
         }
-        self.0.restore.lock().mark = Some(mark);
+        self.0.restore.lock().marker = Some(marker);
         Ok(())
     }
 
@@ -93,14 +95,14 @@ impl JoinHandler {
 
     pub(in crate::node) fn restore_report(&self) -> Report {
         let (card, state) = (self.own_card(), self.0.restore.lock());
-        let stage = match &state.mark {
+        let stage = match &state.marker {
             None if state.has_initial_cluster && card.cluster_id == 0 => Stage::Empty,
             None => Stage::Other,
             Some(_) if self.0.consensus.get().is_some() => Stage::Serving,
-            Some(mark) if mark.is_undecided() && !state.is_founding => Stage::Waiting,
+            Some(marker) if marker.is_undecided() && !state.is_founding => Stage::Waiting,
             Some(_) => Stage::Starting,
         };
-        let origin = state.mark.as_ref().map(|mark| &mark.origin);
+        let origin = state.marker.as_ref().map(|marker| &marker.origin);
         let label = origin.map(|origin| origin.label.clone()).unwrap_or_default();
         let proof = origin.and_then(|origin| origin.create_proof(self.0.credentials.key.hash()));
         Report { card, stage, label, proof, is_awaiting_you: false }
@@ -108,7 +110,7 @@ impl JoinHandler {
 
     /// Returns whether the member with this key has the same origin, and remembers it if it serves another cluster.
     pub(in crate::node) fn compare_origin(&self, other: &Report, key: u128) -> bool {
-        let is_same = self.restore_mark().is_some_and(|mark| mark.origin.verify_proof(other.proof, key));
+        let is_same = self.restore_marker().is_some_and(|marker| marker.origin.verify_proof(other.proof, key));
         let own = self.restore_report();
         if is_same && [own.stage, other.stage] == [Stage::Serving; 2] && own.card.cluster_id != other.card.cluster_id {
             self.0.restore.lock().split_cluster_member = Some(other.card.clone());
@@ -120,7 +122,7 @@ impl JoinHandler {
         if let Some(key) = visitor.key {
             self.compare_origin(other, key);
         }
-        let is_awaiting_you = self.restore_mark().is_some_and(|mark| mark.is_awaiting_member(&other.card.name));
+        let is_awaiting_you = self.restore_marker().is_some_and(|marker| marker.is_awaiting_member(&other.card.name));
         Told::new(Answer::Report(Report { is_awaiting_you, ..self.restore_report() }))
     }
 
@@ -129,12 +131,12 @@ impl JoinHandler {
     /// A member that the founder has registered with its key needs no membership change, so it can join before there
     /// is a leader. Admitting any other member takes a leader.
     pub(super) async fn handle_restored_join(&self, other: Report, visitor: Requester) -> Result<Told, String> {
-        let (Some(consensus), Some(mark), Some(key)) = (self.0.consensus.get(), self.restore_mark(), visitor.key)
+        let (Some(consensus), Some(marker), Some(key)) = (self.0.consensus.get(), self.restore_marker(), visitor.key)
         else {
             return Err(format!("{} is not serving a restored cluster", self.0.card.name));
         };
         let (members, mut member) = (consensus.roster().list(), other.card.to_member(Some(key)));
-        let (mut node_id, is_awaited) = (other.card.restored_member_id(key), mark.is_awaiting_member(&member.name));
+        let (mut node_id, is_awaited) = (other.card.restored_member_id(key), marker.is_awaiting_member(&member.name));
         match members.iter().find(|(_, known)| known.name == member.name && !known.incarnation.is_awaiting_join()) {
             // A late member keeps the id of the slot that it filled. It may be retrying after a lost response.
             // Once the name is no longer awaited, the same key with another id may be a directory that has served
@@ -149,7 +151,7 @@ impl JoinHandler {
             None => {
                 // Having the backup admits a member only under an awaited name. Otherwise any copy of the backup would
                 // be a permanent credential for this cluster.
-                if !(is_awaited && mark.origin.verify_proof(other.proof, key)) {
+                if !(is_awaited && marker.origin.verify_proof(other.proof, key)) {
                     self.authorize_join(None, visitor, consensus, &members).await?;
                 }
                 if is_awaited {

@@ -30,11 +30,12 @@ fn count_replicas_on(facts: &ClusterFacts, member: u64) -> usize {
 
 /// Returns the number of replicas that a group should have.
 fn choose_size(facts: &ClusterFacts) -> usize {
-    // The guard of a drain counts dead members too, and a drain from before feature level 6 does not say if it was forced.
+    // The check before a drain counts dead members too, and a drain from before feature level 6 does not say if it was
+    // forced.
     let has_drain = facts.members.values().any(MemberFacts::is_drained);
     let is_counted = |member: &&u64| has_drain || facts.is_staying(**member) || facts.holds_anything(**member);
     let count = facts.select_members(|member| !member.is_drained()).iter().filter(is_counted).count();
-    // Members may have been removed since the guard counted them.
+    // Members may have been removed since that check counted them.
     let is_guarded = facts.members.values().any(|member| member.is_drain_guarded);
     fit_odd_size(facts.settings.replicas, if is_guarded { count.max(MEMBERS_MIN) } else { count })
 }

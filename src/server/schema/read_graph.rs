@@ -1,11 +1,11 @@
-//! Builds a schema's `Outline`, and refuses a schema that is past the limits.
+//! Builds a schema's `SchemaGraph`, and refuses a schema that is past the limits.
 //!
 //! Invariant: references are resolved by the validator's own resolver, so both see the same subschemas.
 //!
 //! This module must not know any stored value.
 
 use super::findings::shorten;
-use super::outline::{Link, Node, NodeId, Outline};
+use super::graph::{Link, Node, NodeId, SchemaGraph};
 use super::pattern::Pattern;
 use crate::model::limits::{SCHEMA_DEPTH_MAX, SCHEMA_PARTS_MAX, SCHEMA_PATTERNS_MAX};
 use jsonschema::{Draft, JsonType, JsonTypeSet, ReferencingError, Registry};
@@ -21,7 +21,7 @@ const EXPANDED_LINKS_MAX: usize = 20 * SCHEMA_PARTS_MAX;
 /// Returns the id of a subschema.
 type AddNode<'f, 'a> = &'f mut dyn FnMut(&'a Value) -> NodeId;
 
-pub(super) fn read_outline(json: &Value) -> Result<Outline, String> {
+pub(super) fn read_graph(json: &Value) -> Result<SchemaGraph, String> {
     let draft = Draft::Draft202012.detect(json);
     if draft == Draft::Unknown {
         return Err("its $schema is not a known draft: use 2020-12 or draft 7".to_owned());
@@ -63,7 +63,7 @@ pub(super) fn read_outline(json: &Value) -> Result<Outline, String> {
     }
     fill_closures(&mut nodes)?;
     mark_secrets(&mut nodes);
-    Ok(Outline { nodes, pattern_bytes: patterns.0.values().map(|pattern| pattern.bytes).sum() })
+    Ok(SchemaGraph { nodes, pattern_bytes: patterns.0.values().map(|pattern| pattern.bytes).sum() })
 }
 
 fn explain_reference(error: ReferencingError) -> String {

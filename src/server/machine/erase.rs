@@ -6,20 +6,20 @@ use crate::machine::read::Reader;
 use crate::machine::state::root::Root;
 use crate::model::log::{OpReply, TxnReply};
 use crate::model::{Fault, KeyValue, Revision};
-use crate::storage::blocks::ScrubStep;
+use crate::storage::blocks::EraseStep;
 use crate::storage::record::Record;
 use std::sync::Arc;
 
 /// Removes the dead records from one store's blocks.
-pub(crate) struct Scrub(Arc<Root>);
+pub(crate) struct HistoryEraser(Arc<Root>);
 
-impl Scrub {
-    pub(crate) fn scrub_next_block(&self) -> Result<ScrubStep, Fault> {
+impl HistoryEraser {
+    pub(crate) fn erase_in_next_block(&self) -> Result<EraseStep, Fault> {
         let Self(root) = self;
         // If this root does not need a record of those revisions, no later root does.
         let is_needed =
             |main, sub, record: &Record| root.index.get(&record.key).is_some_and(|key| key.has_version(main, sub));
-        root.values.store.scrub_next_block(root.trimmed_revision, &is_needed)
+        root.values.store.erase_in_next_block(root.trimmed_revision, &is_needed)
     }
 }
 
@@ -31,12 +31,12 @@ impl Reader {
     }
 
     /// Returns `None` while the index is being trimmed, or a reader or an image may need a compacted record.
-    pub(crate) fn try_begin_scrub(&self) -> Option<Scrub> {
+    pub(crate) fn try_begin_erasure(&self) -> Option<HistoryEraser> {
         let root = self.published.newest();
         let is_free = self.published.min_trimmed_revision(&root.values) >= root.numbers.compacted
             && root.trimmed_revision >= root.numbers.compacted
             && root.values.store.stats().pins == 0;
-        is_free.then_some(Scrub(root))
+        is_free.then_some(HistoryEraser(root))
     }
 
     /// Returns the sequence numbers of the idempotency records that may quote a compacted value.

@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// An index into `Outline::nodes`. The root is 0.
+/// An index into `SchemaGraph::nodes`. The root is 0.
 pub(super) type NodeId = usize;
 
 #[derive(Debug)]
-pub(super) struct Outline {
+pub(super) struct SchemaGraph {
     pub(super) nodes: Vec<Node>,
     /// The memory of its compiled patterns.
     pub(super) pattern_bytes: usize,
@@ -81,7 +81,7 @@ impl Node {
 /// The subschemas that describe one place in a document.
 #[derive(Debug, Clone)]
 pub(super) struct Field<'a> {
-    outline: &'a Outline,
+    graph: &'a SchemaGraph,
     ids: Vec<NodeId>,
 }
 
@@ -102,9 +102,9 @@ pub(crate) struct FieldDescription {
     settings: BTreeSet<String>,
 }
 
-impl Outline {
+impl SchemaGraph {
     pub(super) fn root_field(&self) -> Field<'_> {
-        Field { outline: self, ids: self.nodes[0].closure.clone() }
+        Field { graph: self, ids: self.nodes[0].closure.clone() }
     }
 
     pub(super) fn find_field(&self, path: impl IntoIterator<Item = impl AsRef<str>>) -> Field<'_> {
@@ -126,7 +126,7 @@ impl Outline {
 
 impl<'a> Field<'a> {
     fn nodes(&self) -> impl Iterator<Item = &'a Node> {
-        self.ids.iter().map(|id| &self.outline.nodes[*id])
+        self.ids.iter().map(|id| &self.graph.nodes[*id])
     }
 
     fn has_secret(&self) -> bool {
@@ -139,12 +139,12 @@ impl<'a> Field<'a> {
         if let Ok(position) = name.parse() {
             direct.extend(self.nodes().flat_map(|node| node.find_item(position)));
         }
-        let mut ids: Vec<_> = direct.iter().flat_map(|id| &self.outline.nodes[*id].closure).copied().collect();
+        let mut ids: Vec<_> = direct.iter().flat_map(|id| &self.graph.nodes[*id].closure).copied().collect();
         if direct.len() > 1 {
             let mut seen = BTreeSet::new();
             ids.retain(|id| seen.insert(*id));
         }
-        Self { outline: self.outline, ids }
+        Self { graph: self.graph, ids }
     }
 
     /// Returns how much work it is to look up a child.

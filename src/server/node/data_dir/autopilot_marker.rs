@@ -1,23 +1,23 @@
 //! Remembers that this member has created its cluster with `--autopilot`, until the cluster has applied that. Without
-//! the mark, a restart in between could not tell the new cluster from an old one, where the flag has no effect.
+//! the marker, a restart in between could not tell the new cluster from an old one, where the flag has no effect.
 //!
-//! Invariant: the mark is durable before the cluster's first log entry. It must not know how autopilot is turned on.
+//! Invariant: the marker is durable before the cluster's first log entry. It must not know how autopilot is turned on.
 
-use super::permissions::AUTOPILOT_MARK;
+use super::permissions::AUTOPILOT_MARKER;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
 pub(in crate::node) fn create(root: &Path) -> io::Result<()> {
-    File::create(root.join(AUTOPILOT_MARK))?;
+    File::create(root.join(AUTOPILOT_MARKER))?;
     File::open(root)?.sync_all()
 }
 
 pub(in crate::node) fn exists(root: &Path) -> bool {
-    root.join(AUTOPILOT_MARK).exists()
+    root.join(AUTOPILOT_MARKER).exists()
 }
 
 /// The removal need not be durable, because a repeated request to turn autopilot on changes nothing.
 pub(in crate::node) fn remove(root: &Path) -> io::Result<()> {
-    fs::remove_file(root.join(AUTOPILOT_MARK))
+    fs::remove_file(root.join(AUTOPILOT_MARKER))
 }

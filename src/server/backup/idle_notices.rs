@@ -1,4 +1,4 @@
-//! Stores the marks that tell an idle group from one whose backup has stalled. One object has those of all groups, so
+//! Stores the notices that tell an idle group from one whose backup has stalled. One object has those of all groups, so
 //! that an idle group uploads nothing.
 //!
 //! The objects are `idle/NUMBER.json` in the folder of group 0. Invariants: the one with the highest number has all
@@ -8,7 +8,7 @@
 use super::error::BackupError;
 use super::location::Place;
 use super::names::parse_name_numbers;
-use crate::model::backup_periods::IdleMarks;
+use crate::model::backup_periods::IdleNotices;
 use std::collections::BTreeSet;
 
 /// How often the folder is listed, if its newest object is replaced and deleted before it can be read.
@@ -25,8 +25,9 @@ pub(super) async fn list_numbers(place: &Place, folder: &str) -> Result<BTreeSet
     Ok(numbers)
 }
 
-/// Returns the highest number, or 0, and the marks. A damaged object counts as empty, which only shortens the periods.
-pub(super) async fn fetch(place: &Place, folder: &str) -> Result<(u64, IdleMarks), BackupError> {
+/// Returns the highest number, or 0, and the notices. A damaged object counts as empty, which only shortens the
+/// periods.
+pub(super) async fn fetch(place: &Place, folder: &str) -> Result<(u64, IdleNotices), BackupError> {
     for _ in 0..TRIES {
         let Some(number) = list_numbers(place, folder).await?.pop_last() else { break };
         if let Some(bytes) = place.get(&object_name(folder, number)).await? {
@@ -37,8 +38,8 @@ pub(super) async fn fetch(place: &Place, folder: &str) -> Result<(u64, IdleMarks
 }
 
 /// Returns false if the number is taken, as it is after an earlier leader's late upload.
-pub(super) async fn put(place: &Place, folder: &str, number: u64, marks: &IdleMarks) -> Result<bool, BackupError> {
+pub(super) async fn put(place: &Place, folder: &str, number: u64, notices: &IdleNotices) -> Result<bool, BackupError> {
     let name = object_name(folder, number);
-    let text = serde_json::to_vec(marks).map_err(|error| BackupError::store(&name, error))?;
+    let text = serde_json::to_vec(notices).map_err(|error| BackupError::store(&name, error))?;
     Ok(place.put_if_absent(&name, text.into()).await?.is_none())
 }

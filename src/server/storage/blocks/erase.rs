@@ -12,9 +12,9 @@ use super::trim::KeepPredicate;
 use crate::model::{Fault, Revision};
 use std::sync::Arc;
 
-/// The result of `BlockStore::scrub_next_block`.
+/// The result of `BlockStore::erase_in_next_block`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ScrubStep {
+pub(crate) enum EraseStep {
     More,
     /// The engine has to catch up first.
     Busy,
@@ -22,11 +22,11 @@ pub(crate) enum ScrubStep {
 }
 
 impl BlockStore {
-    /// Marks all histories that share the engines as not scrubbed.
-    pub(crate) fn begin_scrub(&self) {
+    /// Schedules an erasure in all histories that share the engines.
+    pub(crate) fn begin_erasure(&self) {
         let mut state = self.shared.state.lock();
         for history in state.histories.values_mut() {
-            history.scrub_cursor = Some((Revision::MIN, 0));
+            history.erasure_cursor = Some((Revision::MIN, 0));
             // What is left of a damaged block may include dead records, and cannot be rewritten.
             history.gaps.remains.clear();
         }
@@ -34,29 +34,29 @@ impl BlockStore {
 
     /// Rewrites this history's next block without the records up to revision `upto` that `keep` rejects. It ignores
     /// pins, so `keep` must accept all that their holders need.
-    pub(crate) fn scrub_next_block(&self, upto: Revision, keep: KeepPredicate<'_>) -> Result<ScrubStep, Fault> {
+    pub(crate) fn erase_in_next_block(&self, upto: Revision, keep: KeepPredicate<'_>) -> Result<EraseStep, Fault> {
         let _one = self.trim_lock.lock();
         let step = self.rewrite_next_block(upto, keep).inspect_err(|fault| self.shared.mark_failed(fault));
         self.shared.work_available.notify_one();
         step
     }
 
-    fn rewrite_next_block(&self, upto: Revision, keep: KeepPredicate<'_>) -> Result<ScrubStep, Fault> {
+    fn rewrite_next_block(&self, upto: Revision, keep: KeepPredicate<'_>) -> Result<EraseStep, Fault> {
         let located = {
             let mut state = self.shared.state.lock();
             let mut opened = state.open_history(self.number)?;
-            let Some(from) = opened.history.scrub_cursor else { return Ok(ScrubStep::Done) };
+            let Some(from) = opened.history.erasure_cursor else { return Ok(EraseStep::Done) };
             // Apply waits when the queue is full, so leave most of it free.
             if opened.engines.pending_bytes > self.shared.options.pending_bytes_max / 4 {
-                return Ok(ScrubStep::Busy);
+                return Ok(EraseStep::Busy);
             }
             if opened.history.tail.first().is_some_and(|record| record.main <= upto) {
                 opened.seal_tail();
             }
             let HistoryHandle { history, engines, .. } = opened;
             let Some((first, info)) = history.blocks.range(from..).next().filter(|(first, _)| first.0 <= upto) else {
-                history.scrub_cursor = None;
-                return Ok(ScrubStep::Done);
+                history.erasure_cursor = None;
+                return Ok(EraseStep::Done);
             };
             engines.locate_block((self.number, *first), info)?
         };
@@ -70,7 +70,7 @@ impl BlockStore {
         })?;
         let mut state = self.shared.state.lock();
         let mut opened = state.open_history(self.number)?;
-        opened.history.scrub_cursor = Some(next_place(located.last));
+        opened.history.erasure_cursor = Some(next_place(located.last));
         if has_dead_record {
             opened.remove_block(located.first);
             let rewritten = opened.seal_block(survivors);
@@ -78,13 +78,13 @@ impl BlockStore {
             // All survivors count as live again, so the next trim has to look for those that have died meanwhile.
             opened.history.cursor = opened.history.cursor.min(located.first);
         }
-        Ok(ScrubStep::More)
+        Ok(EraseStep::More)
     }
 
-    /// Whether every history that `begin_scrub` marked has been scrubbed, or has left the engines.
-    pub(crate) fn is_scrubbed(&self) -> bool {
+    /// Whether every history that `begin_erasure` scheduled has lost its dead records, or has left the engines.
+    pub(crate) fn has_erased_dead_records(&self) -> bool {
         let state = self.shared.state.lock();
-        state.dropped_histories.is_empty() && state.histories.values().all(|history| history.scrub_cursor.is_none())
+        state.dropped_histories.is_empty() && state.histories.values().all(|history| history.erasure_cursor.is_none())
     }
 
     /// Has the write-behind thread start a new engine, and drain all others.

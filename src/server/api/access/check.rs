@@ -46,8 +46,8 @@ pub(in crate::api) enum Protocol {
     Etcd,
 }
 
-/// A request as the guard sees it.
-pub(in crate::api) struct Guard<'a> {
+/// A request as the access check sees it.
+pub(in crate::api) struct AccessCheck<'a> {
     pub(in crate::api) protocol: Protocol,
     pub(in crate::api) required_access: RequiredAccess,
     /// The namespace that the request names, whether it exists or not.
@@ -79,7 +79,7 @@ pub(in crate::api) enum IdentifyError {
     Throttled(Service, Rejection),
 }
 
-impl Guard<'_> {
+impl AccessCheck<'_> {
     pub(in crate::api) async fn identify_and_authorize(
         &self,
         state: &State,
