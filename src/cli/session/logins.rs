@@ -14,9 +14,10 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{ErrorKind, Write as _};
+use std::io::ErrorKind;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use tenure_dial::internal::replace_file;
 
 type Logins = BTreeMap<String, Login>;
 
@@ -158,12 +159,8 @@ pub(crate) fn store_or_remove(of: LoginScope<'_>, login: Option<&Login>) -> Resu
         }
     }
     let text = serde_json::to_vec_pretty(&logins).map_err(|error| CliError::other(error.to_string()))?;
-    let written = || {
-        let new = path.with_extension(format!("{}.new", std::process::id()));
-        std::fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))?;
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        file.write_all(&text)?;
-        std::fs::rename(&new, &path)
-    };
-    written().map_err(|error| file_error(&path, &error))
+    let temp_path = path.with_extension(format!("{}.new", std::process::id()));
+    std::fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))
+        .and_then(|()| replace_file(&path, &temp_path, 0o600, &text))
+        .map_err(|error| file_error(&path, &error))
 }

@@ -14,10 +14,9 @@ use crate::net::tls::{
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
 use serde_json::{Value, json};
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
+use tenure_dial::internal::replace_file;
 
 const WORLD_READABLE: u32 = 0o644;
 const OWNER_ONLY: u32 = 0o600;
@@ -202,18 +201,9 @@ fn save_certificate_and_key(issued: &Issued, certificate: &Path, key: &Path) -> 
 
 /// Writes the file atomically, because a member may read it at any time.
 fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
-    let written = || {
-        if let Some(dir) = path.parent() {
-            std::fs::create_dir_all(dir)?;
-        }
-        let mut new: PathBuf = path.to_owned();
-        new.as_mut_os_string().push(".new");
-        let mut file = std::fs::File::options().write(true).create(true).truncate(true).mode(mode).open(&new)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        std::fs::rename(&new, path)
-    };
-    written().map_err(|error: std::io::Error| CliError::io(&path.display().to_string(), &error))
+    std::fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))
+        .and_then(|()| replace_file(path, &path.with_added_extension("new"), mode, text.as_bytes()))
+        .map_err(|error| CliError::io(&path.display().to_string(), &error))
 }
 
 #[cfg(test)]

@@ -9,11 +9,12 @@ use crate::output::progress::Progress;
 use crate::session::{Session, print_note, with_read_options};
 use std::ffi::OsStr;
 use std::fs::{File, Permissions};
-use std::io::{BufWriter, ErrorKind, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::io::{BufWriter, Write as _};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use tenure_dial::internal::{create_temp_file, flush_and_rename, sync_dir};
 use tokio::io::{AsyncRead, ReadBuf};
 
 pub(in crate::commands) const NDJSON: &str = "application/x-ndjson";
@@ -135,11 +136,10 @@ impl AtomicFile {
         if let Ok(there) = std::fs::metadata(&self.path) {
             self.writer.get_ref().set_permissions(there.permissions())?;
         }
-        self.writer.get_ref().sync_all()?;
-        std::fs::rename(part, &self.path)?;
+        flush_and_rename(self.file(), part, &self.path)?;
         self.temp_path = None;
         let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+        sync_dir(directory.unwrap_or(Path::new(".")))
     }
 
     /// Checks that `part` is still our file. Another command that writes the same target replaces it.
@@ -161,12 +161,7 @@ impl Drop for AtomicFile {
 
 /// Creates a file that only its owner can ever read, whatever the umask is.
 fn create_private_file(path: &Path) -> std::io::Result<File> {
-    let create = || File::options().write(true).create_new(true).mode(0o600).open(path);
-    let file = match create() {
-        // A command that was killed left it behind.
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => std::fs::remove_file(path).and_then(|()| create())?,
-        created => created?,
-    };
+    let file = create_temp_file(path, 0o600)?;
     file.set_permissions(Permissions::from_mode(0o600))?;
     Ok(file)
 }

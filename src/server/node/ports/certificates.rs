@@ -12,11 +12,11 @@ use crate::node::config::{Settings, Tls, TlsMode};
 use crate::node::error::{NodeError, setting_error};
 use crate::service::{CertificateEnd, Certificates, Service};
 use std::fs::Metadata;
-use std::io::Write as _;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_dial::internal::{replace_file, sync_dir};
 use tokio::sync::{Notify, watch};
 
 /// How often the files are polled, so that a revocation takes effect within a second.
@@ -232,17 +232,11 @@ impl SelfSigned {
 
 /// Writes a file atomically and durably, readable only by its owner.
 pub(in crate::node) fn write_private_file(path: &Path, content: impl AsRef<[u8]>) -> Result<(), TlsError> {
-    let written = || {
-        let dir = path.parent().unwrap_or(Path::new("."));
-        std::fs::create_dir_all(dir)?;
-        let new: PathBuf = path.with_extension("new");
-        let mut file = std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        file.write_all(content.as_ref())?;
-        file.sync_all()?;
-        std::fs::rename(&new, path)?;
-        std::fs::File::open(dir)?.sync_all()
-    };
-    written().map_err(|error: std::io::Error| TlsError::for_file(path, error))
+    let dir = path.parent().unwrap_or(Path::new("."));
+    std::fs::create_dir_all(dir)
+        .and_then(|()| replace_file(path, &path.with_extension("new"), 0o600, content.as_ref()))
+        .and_then(|()| sync_dir(dir))
+        .map_err(|error| TlsError::for_file(path, error))
 }
 
 fn log_if_expired_or_not_yet_valid(about: &CertificateInfo, clock: &dyn Clock) {

@@ -18,6 +18,7 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_dial::internal::replace_file;
 use tokio::sync::Semaphore;
 
 /// The key cache's file name in the data directory.
@@ -165,11 +166,8 @@ impl OidcKeyFetcher {
         let text = self.fetch_text(&described.jwks_uri).await?;
         let keys = text.parse().map_err(|problem| format!("{}: {problem}", described.jwks_uri))?;
         let (path, kept) = (self.cache_path.clone(), Kept { issuer, keys: text });
-        let written = tasks.run_blocking(move || {
-            let new = path.with_extension("new");
-            std::fs::write(&new, serde_json::to_vec(&kept)?)?;
-            std::fs::rename(&new, &path)
-        });
+        let written = tasks
+            .run_blocking(move || replace_file(&path, &path.with_extension("new"), 0o666, &serde_json::to_vec(&kept)?));
         if let Some(Err(error)) = written.await {
             tracing::warn!(%error, "cannot cache the identity provider's keys on disk");
         }

@@ -2,8 +2,10 @@
 //!
 //! **This module is not offered to other programs.** Anything in it may change or go away in any release.
 
+mod atomic_file;
 mod backoff;
 mod tls_problem;
 
+pub use atomic_file::{create_temp_file, flush_and_rename, replace_file, sync_dir};
 pub use backoff::Backoff;
 pub use tls_problem::TlsProblem;

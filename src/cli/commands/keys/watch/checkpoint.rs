@@ -6,10 +6,10 @@
 
 use crate::env::{Clock as _, SystemClock};
 use crate::exit::CliError;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tenure_client::internal::follow::Position;
+use tenure_dial::internal::replace_file;
 
 /// Minimum interval between writes, so that a busy watch does not write the file for every change.
 const WRITE_EVERY: Duration = Duration::from_millis(200);
@@ -80,13 +80,8 @@ fn store_path(path: &Path) -> PathBuf {
 
 /// A reader sees either the old line or the new one.
 fn write_atomically(path: &Path, line: &str) -> Result<(), CliError> {
-    let temporary = path.with_added_extension("tmp");
-    let written = std::fs::File::create(&temporary).and_then(|mut file| {
-        writeln!(file, "{line}")?;
-        file.sync_data()?;
-        std::fs::rename(&temporary, path)
-    });
-    written.map_err(|error| CliError::io(&path.display().to_string(), &error))
+    replace_file(path, &path.with_added_extension("tmp"), 0o666, format!("{line}\n").as_bytes())
+        .map_err(|error| CliError::io(&path.display().to_string(), &error))
 }
 
 #[cfg(test)]

@@ -14,10 +14,10 @@ use crate::{Error, Live, Result, Revision, Tenure, Watch};
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tenure_dial::internal::replace_file;
 use tokio::sync::watch;
 use value::Stored;
 
@@ -214,12 +214,7 @@ fn save(file: &Path, values: &Values) -> std::io::Result<()> {
     if !types.is_empty() {
         texts.insert(TYPES_NAME, serde_json::to_string(&types)?);
     }
-    let mut options = std::fs::OpenOptions::new();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     // Several processes may share the file.
     let temporary = file.with_added_extension(format!("{:x}", random().map_err(std::io::Error::other)?));
-    let mut output = options.write(true).create_new(true).open(&temporary)?;
-    let written = output.write_all(&serde_json::to_vec_pretty(&texts)?).and_then(|()| output.sync_all());
-    written.and_then(|()| std::fs::rename(&temporary, file)).inspect_err(|_| drop(std::fs::remove_file(&temporary)))
+    replace_file(file, &temporary, 0o600, &serde_json::to_vec_pretty(&texts)?)
 }

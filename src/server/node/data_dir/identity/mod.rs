@@ -15,6 +15,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use tenure_dial::internal::{create_temp_file, sync_dir};
 use thiserror::Error;
 
 const FILE: &str = "IDENTITY";
@@ -337,14 +338,11 @@ fn write_copies(root: &Path, identity: &Identity) -> Result<(), IdentityError> {
 fn write_checksums(root: &Path, identity: &Identity) -> Result<(), IdentityError> {
     for dir in list_copy_dirs(root).iter().filter(|dir| !has_checksum_of(dir, identity)) {
         let path = dir.join(IDENTITY_SUM_FILE);
-        let written = create_private(&path).and_then(|mut file| file.write_all(format_checksum(identity).as_bytes()));
+        let opened = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&path);
+        let written = opened.and_then(|mut file| file.write_all(format_checksum(identity).as_bytes()));
         written.map_err(io_error(format!("write {}", path.display())))?;
     }
     Ok(())
-}
-
-fn create_private(path: &Path) -> io::Result<File> {
-    OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(path)
 }
 
 /// Reads a small text file past the page cache. Returns `None` if it does not exist.
@@ -374,10 +372,6 @@ fn make_dir(dir: &Path) -> Result<(), IdentityError> {
     Ok(())
 }
 
-fn sync_dir(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
-}
-
 fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
     let Some(text) = read_uncached(path).map_err(io_error(format!("read {}", path.display())))? else {
         return Ok(None);
@@ -391,18 +385,17 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
     Ok(Some(identity))
 }
 
-/// Writes the identity durably under a temporary name.
+/// Writes the identity durably under a temporary name. `replace_file` would not do: both copies are staged before
+/// either is renamed, so that the next start can finish an interrupted creation.
 fn stage_identity(dir: &Path, identity: &Identity) -> Result<(), IdentityError> {
     let path = dir.join(NEW_FILE);
     let text =
         serde_json::to_string(identity).map_err(|error| IdentityError::Damaged(path.clone(), error.to_string()))?;
-    let written = (|| {
-        let mut file = create_private(&path)?;
-        file.write_all(text.as_bytes())?;
-        file.write_all(b"\n")?;
+    let written = create_temp_file(&path, 0o600).and_then(|mut file| {
+        writeln!(file, "{text}")?;
         file.sync_all()?;
         sync_dir(dir)
-    })();
+    });
     written.map_err(io_error(format!("write {}", path.display())))
 }
 
