@@ -80,8 +80,8 @@ impl MeetClient {
         tokio::time::timeout(within, exchange).await.unwrap_or_else(|_| late())
     }
 
-    /// Adds a hint if the peer rejected our certificate. That happens after the TLS handshake, and only the alert's
-    /// name is left in the error.
+    /// Adds a hint if the peer rejected our certificate. In TLS 1.3 that alert arrives after our handshake has ended,
+    /// so h2 reads it. h2 keeps only the text of an I/O error's cause, which leaves no type to match on.
     fn describe_failure(&self, why: String) -> String {
         let is_refused = why.contains("alert");
         let hint = if is_refused { "; check that --peer-tls-cert and --peer-tls-ca belong to its cluster" } else { "" };

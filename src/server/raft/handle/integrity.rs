@@ -40,6 +40,23 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time for writing, sending, checking and loading a peer's snapshot. After that it is requested again.
 const REPAIR_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
+/// Why a diverged or blocked member has not got a working state back yet.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RebuildError {
+    #[error("no other voter takes the lead from it")]
+    StillLeader,
+    /// The problem with each member that was asked.
+    #[error("{}", .0.join("; "))]
+    NoSnapshot(Vec<String>),
+    #[error(
+        "entry {index} may have been acknowledged, but cannot be applied again: {fault}. Run `tenure recover` to get \
+         everything else back"
+    )]
+    LostWrite { index: u64, fault: Fault },
+    #[error(transparent)]
+    Fault(#[from] Fault),
+}
+
 /// Detects and repairs divergence of this member's state.
 #[derive(Debug)]
 pub struct Integrity {
@@ -134,13 +151,13 @@ impl Integrity {
         }
     }
 
-    async fn rebuild_from_peer(&self) -> Result<(), String> {
+    async fn rebuild_from_peer(&self) -> Result<(), RebuildError> {
         let link = &self.replica.link;
         // A leader that stops applying would answer no write, so it must hand over before it pauses.
         if link.is_leader() {
             self.leadership.transfer().await;
             if link.is_leader() {
-                return Err("no other voter takes the lead from it".to_owned());
+                return Err(RebuildError::StillLeader);
             }
         }
 
@@ -155,7 +172,11 @@ impl Integrity {
     }
 
     /// Asks these members in turn to replace this member's state with one that reaches at least entry `at_least`.
-    pub(super) async fn request_snapshot_from(&self, members: Vec<MemberId>, at_least: u64) -> Result<(), String> {
+    pub(super) async fn request_snapshot_from(
+        &self,
+        members: Vec<MemberId>,
+        at_least: u64,
+    ) -> Result<(), RebuildError> {
         let (link, mut problems) = (&self.replica.link, Vec::new());
         for id in members.into_iter().filter(|id| *id != link.id) {
             let Some(member) = self.roster.get(id) else { continue };
@@ -168,7 +189,7 @@ impl Integrity {
                 Err(error) => problems.push(format!("{name}: {error}")),
             }
         }
-        Err(problems.join("; "))
+        Err(RebuildError::NoSnapshot(problems))
     }
 
     /// Returns a snapshot that reaches at least entry `at_least`, for another member.

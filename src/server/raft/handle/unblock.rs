@@ -8,7 +8,7 @@
 
 use crate::machine::FEATURE_LEVEL_0_5;
 use crate::model::Fault;
-use crate::raft::handle::integrity::Integrity;
+use crate::raft::handle::integrity::{Integrity, RebuildError};
 use crate::raft::handle::repair::Repairs;
 use crate::raft::handle::replica::Replica;
 use crate::raft::protocol::message::{About, Call, ProposalFate};
@@ -118,7 +118,7 @@ async fn keep_trying(repairs: &Repairs, integrity: &Integrity) -> Infallible {
     }
 }
 
-async fn take_next_step(repairs: &Repairs, integrity: &Integrity) -> Result<(), String> {
+async fn take_next_step(repairs: &Repairs, integrity: &Integrity) -> Result<(), RebuildError> {
     let Repairs { replica, roster, .. } = repairs;
     let (link, blockage) = (&replica.link, &replica.link.applier.blockage);
     if let Some(through) = blockage.skips_through() {
@@ -139,8 +139,7 @@ async fn take_next_step(repairs: &Repairs, integrity: &Integrity) -> Result<(), 
         Way::Void => {
             // Store the marker first, or a restart could apply a write whose client was told that it had failed.
             let store = replica.snapshots.store().clone();
-            let marked = replica.snapshots.run_blocking(move || store.set_voided(index, position, true)).await;
-            marked.map_err(|fault| fault.to_string())?;
+            replica.snapshots.run_blocking(move || store.set_voided(index, position, true)).await?;
             tracing::warn!(entry = index, %fault, "refused a write that needs a lost value");
             blockage.add_amendment(proposal, Amendment::Void(fault));
         }
@@ -149,15 +148,12 @@ async fn take_next_step(repairs: &Repairs, integrity: &Integrity) -> Result<(), 
         }
         // It has failed even without the reads for its reply, so its writes depend on the lost value.
         Way::DropReads if was_amended => {
-            let detail = format!(
-                "entry {index} may have been acknowledged, but cannot be applied again: {fault}. Run `tenure recover` \
-                 to get everything else back"
-            );
+            let error = RebuildError::LostWrite { index, fault };
             // With other members, a learner may yet come back that has applied it.
             if roster.list().len() > 1 {
-                return Err(detail);
+                return Err(error);
             }
-            drop(link.applier.report_fatal(Fault::corrupt("this member's data", detail)));
+            drop(link.applier.report_fatal(Fault::corrupt("this member's data", error.to_string())));
         }
         Way::DropReads | Way::Wait => {}
     }
