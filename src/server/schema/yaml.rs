@@ -74,8 +74,11 @@ impl<'t> YamlReader<'t> {
                 Event::DocumentStart(..) => {}
                 _ => continue,
             }
-            let (start_line, first, line) = (self.line, self.next_event()?, self.line);
-            let (tree, unknown_tags) = (self.read_node(first, 0)?, std::mem::take(&mut self.unknown_tags));
+            let start_line = self.line;
+            let first = self.next_event()?;
+            let line = self.line;
+            let tree = self.read_node(first, 0)?;
+            let unknown_tags = std::mem::take(&mut self.unknown_tags);
             if !matches!(&tree, Tree::Literal(text) if text == "null") {
                 return Ok(Some(YamlDocument { start_line, line, tree, unknown_tags }));
             }
@@ -155,7 +158,8 @@ impl<'t> YamlReader<'t> {
     fn read_map(&mut self, depth: usize) -> Result<Tree, ReadError> {
         let (mut members, mut merged, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
         loop {
-            let (event, line) = (self.next_event()?, self.line);
+            let event = self.next_event()?;
+            let line = self.line;
             let is_merge = matches!(&event, Event::Scalar(text, ScalarStyle::Plain, ..) if text == "<<");
             let name = match event {
                 Event::MappingEnd => break,

@@ -88,8 +88,8 @@ impl Shared {
         self.received += bytes.len() as u64;
         match self.memory.as_ref().filter(|_| !self.is_final).and_then(|memory| memory.try_take(bytes.len())) {
             Some(budget) => {
-                // A clock means `keep_recent_copies`. A shared chunk could pin a large buffer that the budget does not
-                // count.
+                // Only `keep_recent_copies` sets the clock, and it asks for copies. A chunk shares the buffer that it
+                // was read into, so a clone would keep more memory alive than the budget counts.
                 let bytes = if self.clock.is_some() { Bytes::copy_from_slice(bytes) } else { bytes.clone() };
                 self.kept.push_back(KeptChunk { offset, bytes, received_at: now, _budget: budget });
             }

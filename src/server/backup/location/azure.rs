@@ -22,7 +22,10 @@ pub(super) fn open(container: &str) -> Result<Backend, String> {
         let is_for_another = settings
             .iter()
             .any(|(key, name)| *key == Key::AccountName && account.as_ref().is_some_and(|own| own != name));
-        for (key, value) in settings.into_iter().filter(|_| !is_for_another) {
+        if is_for_another {
+            continue;
+        }
+        for (key, value) in settings {
             if builder.get_config_value(&key).is_none() {
                 builder = builder.with_config(key, value);
             }

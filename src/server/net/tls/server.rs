@@ -268,7 +268,7 @@ impl ClientCertVerifier for ClientVerifier {
         if self.revoked.iter().any(|revoked| revoked.as_ref() == own.as_ref()) {
             return Err(CertificateError::Revoked.into());
         }
-        // A wrong signature means another CA of the same name.
+        // Issuers are looked up by name, so an unknown CA with the name of a trusted one shows as a wrong signature.
         let verified = self.trusted.verify_client_without_issuer(own, between, now, refusal);
         verified.map_err(|error| if error == bad_signature { unknown_issuer } else { error })?;
         self.require_allowed_client(own).map(|()| ClientCertVerified::assertion())

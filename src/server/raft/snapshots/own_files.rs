@@ -78,18 +78,24 @@ impl OwnFiles {
         is_stopping: &dyn Fn() -> bool,
     ) -> Result<bool, Fault> {
         // A log that was never purged can rebuild the records from an empty state, without any snapshot.
-        let whole_log = self.wal.purged().is_none().then_some(None);
-        let bases = whole_log.into_iter().chain(self.snapshots.list_ids()?.into_iter().rev().map(Some));
+        let mut bases = if self.wal.purged().is_none() { vec![None] } else { Vec::new() };
+        bases.extend(self.snapshots.list_ids()?.into_iter().rev().map(Some));
         let mut is_conclusive = true;
-        for base in bases.take_while(|_| has_open_search(repairs) && !is_stopping()) {
+        for base in bases {
+            if !has_open_search(repairs) || is_stopping() {
+                break;
+            }
             if let Err(fault) = self.search_from(base, repairs, applied, is_stopping) {
                 tracing::debug!(%fault, ?base, "could not rebuild all records from a snapshot and the log");
                 is_conclusive &= !matches!(fault, Fault::Io { .. });
             }
         }
 
-        // A search that was cut short by shutdown does not show that a record is absent.
-        for (_, repair) in repairs.iter().filter(|_| !is_stopping()) {
+        for (_, repair) in repairs {
+            // A search that was cut short by shutdown does not show that a record is absent.
+            if is_stopping() {
+                break;
+            }
             let mut places = repair.list_wanted(Some(Search::NotHere));
             if !is_conclusive {
                 // A read error may pass. Giving up on the other records would let go of their last copy.
@@ -100,6 +106,7 @@ impl OwnFiles {
         Ok(!has_open_search(repairs))
     }
 
+    /// Searches the snapshot `base` and the log after it. Without a `base`, it replays the log on an empty state.
     fn search_from(
         &self,
         base: Option<SnapshotId>,

@@ -39,8 +39,8 @@ pub(crate) struct WatchClient {
     /// The number of its buffers that count against the budget, and how many such it has finished so far.
     held: AtomicU64,
     finished: AtomicU64,
-    /// One more than `finished` if it held a buffer at the last check, or else 0.
-    mark_at_check: AtomicU64,
+    /// The value of `finished` at the last check for stalls, if it held a buffer then.
+    finished_at_check: Mutex<Option<u64>>,
     /// The bytes of its small buffers that the budget had no room for.
     uncounted_bytes: AtomicUsize,
     /// Whether the stream was opened beyond the guaranteed share of long requests.
@@ -93,8 +93,10 @@ impl WatchBuffers {
         }
         clients.checked_at = now;
         for client in clients.all.iter().filter_map(Weak::upgrade) {
-            let mark = if client.held.load(Relaxed) > 0 { client.finished.load(Relaxed) + 1 } else { 0 };
-            if client.mark_at_check.swap(mark, Relaxed) == mark && mark != 0 {
+            let (has_buffer, finished) = (client.held.load(Relaxed) > 0, client.finished.load(Relaxed));
+            let is_stalled = has_buffer && *client.finished_at_check.lock() == Some(finished);
+            *client.finished_at_check.lock() = has_buffer.then_some(finished);
+            if is_stalled {
                 (client.cut_off)();
                 count += 1;
             }
@@ -105,8 +107,8 @@ impl WatchBuffers {
 
 impl WatchClient {
     pub(super) fn new(cut_off: impl Fn() + Send + Sync + 'static) -> Arc<Self> {
-        let (held, finished, mark_at_check, uncounted_bytes, is_on_loan) = Default::default();
-        Arc::new(Self { held, finished, mark_at_check, uncounted_bytes, is_on_loan, cut_off: Box::new(cut_off) })
+        let (held, finished, finished_at_check, uncounted_bytes, is_on_loan) = Default::default();
+        Arc::new(Self { held, finished, finished_at_check, uncounted_bytes, is_on_loan, cut_off: Box::new(cut_off) })
     }
 
     fn hold(self: &Arc<Self>, admission: Admission, bytes: usize) -> WatchBuffer {
