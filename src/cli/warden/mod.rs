@@ -164,6 +164,21 @@ impl WrappedCommand {
         self.channel.send(&Order::Stop(signal.as_raw()));
     }
 
+    /// Stops the command, and polls `meanwhile` until the whole process tree has exited. Fails if the command may still
+    /// be running, so that a restart never runs it twice at once.
+    pub(crate) async fn stop_and_wait(mut self, signal: Signal, meanwhile: impl Future) -> Result<(), CliError> {
+        self.stop(signal);
+        let end = tokio::select! {
+            biased;
+            _ = meanwhile => self.wait_for_exit().await?,
+            end = self.wait_for_exit() => end?,
+        };
+        match end {
+            CommandEnd::Exited(_) | CommandEnd::Stopped => Ok(()),
+            CommandEnd::WardenKilled => end.into_result(),
+        }
+    }
+
     /// Waits for the command to exit, forwarding signals to it in the meantime. May be cancelled and called again until
     /// it has returned.
     pub(crate) async fn wait_forwarding_signals(&mut self, signals: &mut Signals) -> Result<CommandEnd, CliError> {

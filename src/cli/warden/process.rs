@@ -103,8 +103,9 @@ async fn run_warden(arguments: &[OsString]) -> std::io::Result<()> {
     Ok(())
 }
 
-/// The system discards Ctrl-Z for a process group that no shell could resume. It would take the warden for such a shell,
-/// as long as that is in the same session. It would then also send SIGHUP to a paused wrapper when the command ends.
+/// The system discards Ctrl-Z for a process group that no shell could resume. It would take the warden for such a
+/// shell, as long as that is in the same session. It would then also send SIGHUP to a paused wrapper when the command
+/// ends.
 fn leave_session(command_group: i32) {
     let Some(group) = Pid::from_raw(command_group) else { return };
     // The leader of a process group cannot start a session, so join the command's group for a moment.

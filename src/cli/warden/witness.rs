@@ -56,7 +56,7 @@ pub(super) struct Received {
     pub(super) delay: Duration,
 }
 
-/// A signal that the witness got. It cancels one copy from the wrapper and one from the warden, so it is recorded twice.
+/// A signal that the witness got. It cancels one copy from the wrapper and one from the warden, so it is stored twice.
 struct Sighting {
     signal: i32,
     is_for_wrapper: bool,
@@ -111,8 +111,8 @@ impl Witness {
     }
 
     async fn has_seen(&mut self, received: &Received) -> bool {
-        // The warden is outside the group, so its signal was sent to each process. systemd then includes the command, but
-        // `killall` and `start-stop-daemon` do not.
+        // The warden is outside the group, so its signal was sent to each process. systemd then includes the command,
+        // but `killall` and `start-stop-daemon` do not.
         if !received.is_from_wrapper && std::env::var_os(SYSTEMD_UNIT_VARIABLE).is_none() {
             return false;
         }

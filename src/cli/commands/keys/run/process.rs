@@ -31,23 +31,18 @@ impl<'a> Process<'a> {
     }
 
     /// Stops the command and all that it started. Fails if it must not be started again.
-    async fn stop_for_restart(&mut self, mut command: WrappedCommand) -> Result<(), CliError> {
-        command.stop(Signal::TERM);
-        let mut stop_signal = None;
-        let end = loop {
-            tokio::select! {
-                biased;
-                signal = self.signals.next() => if is_stop_signal(signal) {
-                    stop_signal = Some(signal);
-                },
-                end = command.wait_for_exit() => break end?,
+    async fn stop_for_restart(&mut self, command: WrappedCommand) -> Result<(), CliError> {
+        let mut outcome = Ok(());
+        let record_signals = async {
+            loop {
+                let signal = self.signals.next().await;
+                if is_stop_signal(signal) {
+                    outcome = Err(CliError::SilentExit(signal_exit_code(signal)));
+                }
             }
         };
-        match (end, stop_signal) {
-            (end @ CommandEnd::WardenKilled, _) => end.into_result(),
-            (_, Some(signal)) => Err(CliError::SilentExit(signal_exit_code(signal))),
-            (_, None) => Ok(()),
-        }
+        command.stop_and_wait(Signal::TERM, record_signals).await?;
+        outcome
     }
 }
 

@@ -4,7 +4,8 @@ use crate::args::{RunMode, Watch};
 use crate::client::WatchEvent;
 use crate::exit::CliError;
 use crate::signals::enable_for_children;
-use crate::warden::{CommandEnd, WrappedCommand};
+use crate::warden::WrappedCommand;
+use futures_util::future::OptionFuture;
 use rustix::process::Signal;
 use std::ffi::{OsStr, OsString};
 use std::future::Future;
@@ -55,10 +56,6 @@ impl Running {
 
     /// Waits for the command to exit. Cancel safe.
     pub(super) async fn wait_for_exit(&mut self) -> Result<ExitStatus, CliError> {
-        self.write_stdin_until_exit().await?.into_exit_status()
-    }
-
-    async fn write_stdin_until_exit(&mut self) -> Result<CommandEnd, CliError> {
         loop {
             let feed = async {
                 match &mut self.stdin_writer {
@@ -67,7 +64,7 @@ impl Running {
                 }
             };
             tokio::select! {
-                end = self.child.wait_for_exit() => return end,
+                end = self.child.wait_for_exit() => return end?.into_exit_status(),
                 () = feed => self.stdin_writer = None,
             }
         }
@@ -78,12 +75,8 @@ impl Running {
     }
 
     /// Stops the command, and returns when it and everything it started have exited.
-    pub(super) async fn stop(mut self, signal: Signal) -> Result<(), CliError> {
-        self.child.stop(signal);
-        match self.write_stdin_until_exit().await? {
-            CommandEnd::Stopped => Ok(()),
-            end => end.into_exit_status().map(drop),
-        }
+    pub(super) async fn stop(self, signal: Signal) -> Result<(), CliError> {
+        self.child.stop_and_wait(signal, OptionFuture::from(self.stdin_writer)).await
     }
 }
 
