@@ -9,18 +9,31 @@ use super::http::connection_error;
 use super::tally::LatencyRecorder;
 use super::{cost, grpc, transport};
 use crate::args::BenchCas;
+use crate::client::Entry;
 use crate::client::etcd::{Etcd, SwapOutcome};
 use crate::env::Clock as _;
 use crate::exit::CliError;
 use crate::session::Session;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 use std::io;
 
 enum SwapClient {
     Rest(AuthConnection),
     Grpc(Box<Etcd>),
+}
+
+#[derive(Debug, Deserialize)]
+struct SwapResult {
+    succeeded: bool,
+    results: Vec<GetResult>,
+}
+
+#[derive(Debug, Deserialize)]
+struct GetResult {
+    get: Option<Entry>,
 }
 
 impl SwapClient {
@@ -47,11 +60,12 @@ async fn swap_over_rest(
         "else": [{"get": {"key": key}}],
     });
     let response = send_expecting_success(connection, "POST", "/v1/txn", &txn.to_string()).await?;
-    let response: Value = serde_json::from_slice(&response)?;
-    if response["succeeded"] == true {
+    let response: SwapResult = serde_json::from_slice(&response)?;
+    if response.succeeded {
         return Ok(SwapOutcome::Swapped);
     }
-    Ok(SwapOutcome::Conflict { version: response["results"][0]["get"]["version"].as_i64().unwrap_or(0) })
+    let current = response.results.into_iter().find_map(|result| result.get);
+    Ok(SwapOutcome::Conflict { version: current.map_or(0, |entry| entry.version) })
 }
 
 async fn connect_clients(args: &BenchCas, session: &Session) -> Result<Vec<SwapClient>, CliError> {

@@ -10,6 +10,7 @@ mod curl;
 pub(crate) mod direct;
 pub mod etcd;
 pub mod oidc;
+pub(crate) mod replies;
 
 #[doc(hidden)]
 pub use crate::client::compat::client::*;

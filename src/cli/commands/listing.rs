@@ -4,26 +4,29 @@ use crate::client::{Error, Method, Request};
 use crate::exit::CliError;
 use crate::output::Mode;
 use crate::session::Session;
+use serde::Deserialize as _;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use std::fmt::Display;
 
 /// Fetches `path` and prints a row for each item of the response's field `name`. A terminal gets a
 /// sentence if there are none.
-pub(super) async fn fetch_and_print_list(
+pub(super) async fn fetch_and_print_list<T: DeserializeOwned>(
     session: &mut Session,
     path: &str,
     name: &str,
     columns: &[&str],
-    row: impl Fn(&Value) -> Vec<String>,
+    row: impl Fn(&T) -> Vec<String>,
 ) -> Result<(), CliError> {
     send_and_print_list(session, &Request::new(Method::Get, path), name, columns, row).await
 }
 
-pub(super) async fn send_and_print_list(
+pub(super) async fn send_and_print_list<T: DeserializeOwned>(
     session: &mut Session,
     request: &Request,
     name: &str,
     columns: &[&str],
-    row: impl Fn(&Value) -> Vec<String>,
+    row: impl Fn(&T) -> Vec<String>,
 ) -> Result<(), CliError> {
     let Some(items) = fetch_or_print_items(session, request, name).await? else { return Ok(()) };
     session.out.print_list(name, columns, items.iter().map(row).collect())
@@ -31,22 +34,24 @@ pub(super) async fn send_and_print_list(
 
 /// Returns the items of the response's field `name`, for the caller to show as a table. Returns `None` if everything is
 /// printed already: the curl line, or the items as JSON.
-pub(super) async fn fetch_or_print_items(
+pub(super) async fn fetch_or_print_items<T: DeserializeOwned>(
     session: &mut Session,
     request: &Request,
     name: &str,
-) -> Result<Option<Vec<Value>>, CliError> {
+) -> Result<Option<Vec<T>>, CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let Some(answer) = session.send_or_print_curl(request).await? else { return Ok(None) };
     if mode == Mode::Json {
         return session.out.print_raw_json(&answer.body).map(|()| None);
     }
     let found: Value = answer.json()?;
-    let items = array_items(&found[name]);
     if mode == Mode::Ndjson {
-        return items.iter().try_for_each(|item| session.out.print_json_line(item)).map(|()| None);
+        let mut items = found[name].as_array().into_iter().flatten();
+        return items.try_for_each(|item| session.out.print_json_line(item)).map(|()| None);
     }
-    Ok(Some(items.to_vec()))
+    Vec::deserialize(&found[name])
+        .map(Some)
+        .map_err(|error| CliError::other(format!("cannot read the list of {name}: {error}")))
 }
 
 /// Whether the member refused the query parameter `name` because its release does not have it.
@@ -64,14 +69,13 @@ pub(super) fn format_cell(value: &Value) -> String {
     }
 }
 
-pub(super) fn join_cells(list: &Value) -> String {
-    let items: Vec<String> = list.as_array().into_iter().flatten().map(format_cell).collect();
-    if items.is_empty() { "-".to_owned() } else { items.join(", ") }
+pub(super) fn format_optional(value: Option<impl Display>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// Returns the items of a JSON array, or an empty slice for any other value.
-pub(super) fn array_items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
+pub(super) fn join_cells(items: impl IntoIterator<Item: Display>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    if items.is_empty() { "-".to_owned() } else { items.join(", ") }
 }
 
 /// Formats a number with its noun, such as `1 key` or `2 keys`.

@@ -5,8 +5,8 @@
 //! This module must not know the patterns of secrets.
 
 use crate::args::Reveal;
-use crate::client::{Answer, Entry, Error, Method, Problem, Request, TextOrBase64, quote};
-use crate::commands::listing::array_items;
+use crate::client::replies::{Items, SchemaList};
+use crate::client::{Answer, Entry, Error, Method, Problem, Request, quote};
 use crate::exit::CliError;
 use crate::internal::Violations;
 use crate::output::{Printer, escape_bytes};
@@ -49,6 +49,15 @@ pub(super) struct MarkedEntry {
     pub(super) is_secret: bool,
 }
 
+/// An item of the plan of an apply or a revert.
+#[derive(Debug, Deserialize)]
+struct PlannedChange {
+    #[serde(flatten)]
+    name: Entry,
+    before: Option<MarkedEntry>,
+    after: Option<MarkedEntry>,
+}
+
 /// The secret values that a plan would replace, delete or write, by their keys.
 #[derive(Debug, Default)]
 pub(super) struct TouchedSecrets {
@@ -65,17 +74,17 @@ impl Reveal {
         trial: &Request,
         answer: &Answer,
     ) -> Result<TouchedSecrets, CliError> {
-        let plan: Value = if self.reveal {
+        let plan: Items<PlannedChange> = if self.reveal {
             session.client.send(&mask_secrets(trial.clone())).await?.json()?
         } else {
             answer.json()?
         };
         let mut found = TouchedSecrets::default();
-        for item in array_items(&plan["items"]) {
-            let key = TextOrBase64 { text: item["key"].as_str(), base64: item["key_base64"].as_str() }.to_bytes();
-            found.written.extend((item["after"]["secret"] == true).then(|| key.clone()));
-            if item["before"]["secret"] == true {
-                if item["after"].is_null() { found.deleted.push(key) } else { found.replaced.push(key) }
+        for item in &plan.items {
+            let key = item.name.key_bytes();
+            found.written.extend(item.after.as_ref().is_some_and(|after| after.is_secret).then(|| key.clone()));
+            if item.before.as_ref().is_some_and(|before| before.is_secret) {
+                if item.after.is_none() { found.deleted.push(key) } else { found.replaced.push(key) }
             }
         }
         Ok(found)
@@ -126,7 +135,7 @@ pub(super) async fn hide_secret_counter(session: &Session, key: &[u8], error: Cl
         _ => return error,
     };
     let is_secret = match session.client.send(&Request::new(Method::Get, "/v1/schemas").with("key", key)).await {
-        Ok(answer) => answer.json::<Value>().ok().and_then(|found| found["secret"].as_bool()),
+        Ok(answer) => answer.json::<SchemaList>().ok().and_then(|found| found.secret),
         // A member before release 0.4.0 has no secrets.
         Err(failed) => failed.has_code("no-such-route").then_some(false),
     };
@@ -146,7 +155,7 @@ pub(super) async fn warn_about_unmarked_copy(session: &mut Session, copies: impl
         let Ok(answer) = session.send(&Request::new(Method::Get, "/v1/schemas").with("key", &key)).await else {
             return;
         };
-        if answer.json::<Value>().is_ok_and(|found| found["secret"] == false) {
+        if answer.json::<SchemaList>().is_ok_and(|found| found.secret == Some(false)) {
             return note_unmarked_copy(&key);
         }
     }

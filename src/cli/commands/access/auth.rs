@@ -1,10 +1,10 @@
 //! `auth`, `login` and `logout`: turning authentication on and off, and storing a login.
 
 use super::rules::describe_roles;
-use super::tokens::{json_request, resource_path, send_and_print};
+use super::tokens::{json_request, resource_path, send_and_print, send_and_report};
 use crate::args::{Global, Login, ResetRoot};
+use crate::client::replies::{AuthStatus, Caller, LoginMethods, OidcSettings, User};
 use crate::client::{Credentials, Error, Method, Request, format_api_duration, oidc};
-use crate::commands::listing::format_cell;
 use crate::env::SystemEntropy;
 use crate::exit::CliError;
 use crate::internal::ProofKey;
@@ -13,7 +13,8 @@ use crate::runtime::block_on;
 use crate::session::credentials::{self, read_login, read_new_login};
 use crate::session::logins;
 use crate::session::{Session, print_note};
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 use std::time::Duration;
 
 const AUTH: &str = "/v1/auth";
@@ -23,6 +24,12 @@ const ROOT: &str = "root";
 const PASSWORD_OPTIONS_HINT: &str = "--password-file FILE, or as NAME:PASSWORD";
 /// Lifetime of the login that `auth enable` creates for root.
 const FIRST_LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
+
+#[derive(Debug, Deserialize)]
+struct LoginToken {
+    token: String,
+    expires_at: String,
+}
 
 pub(crate) fn reset_root_password(args: &ResetRoot, global: &Global) -> Result<(), CliError> {
     let password = read_login(ROOT, global.password_file.as_deref(), "--password-file FILE")?.password;
@@ -40,18 +47,13 @@ pub(crate) fn reset_root_password(args: &ResetRoot, global: &Global) -> Result<(
 }
 
 pub(crate) async fn show_status(session: &mut Session) -> Result<(), CliError> {
-    send_and_print_line(session, &Request::new(Method::Get, AUTH), |auth| {
-        let state = if auth["enabled"] == json!(true) { "on" } else { "off" };
-        format!("authentication is {state}")
-    })
-    .await
+    let describe = |auth: &AuthStatus| vec![format!("authentication is {}", if auth.enabled { "on" } else { "off" })];
+    send_and_print(session, &Request::new(Method::Get, AUTH), describe).await.map(drop)
 }
 
 pub(crate) async fn disable(session: &mut Session) -> Result<(), CliError> {
-    send_and_print_line(session, &json_request(Method::Put, AUTH, &json!({"enabled": false})), |_| {
-        "authentication is off, so every request is allowed".to_owned()
-    })
-    .await
+    let request = json_request(Method::Put, AUTH, &json!({"enabled": false}));
+    send_and_report(session, &request, "authentication is off, so every request is allowed").await
 }
 
 /// Turns authentication on. Also sets root's password and logs in, so that the user is not locked out of the next
@@ -66,17 +68,15 @@ pub(crate) fn enable(global: &Global) -> Result<(), CliError> {
             Err(CliError::Client(Error::Refused(problem))) if problem.status == 401 => {
                 return report_already_on(&mut session);
             }
-            Ok(answer) if answer.json::<Value>()?["enabled"] == true => {
-                return report_already_on(&mut session);
-            }
+            Ok(answer) if answer.json::<AuthStatus>()?.enabled => return report_already_on(&mut session),
             asked => drop(asked?),
         }
         let root = match session.send(&Request::new(Method::Get, "/v1/users/root")).await {
-            Ok(answer) => Some(answer.json::<Value>()?),
+            Ok(answer) => Some(answer.json::<User>()?),
             Err(CliError::Client(Error::Refused(problem))) if problem.status == 404 => None,
             Err(error) => return Err(error),
         };
-        let comes_by_certificate = root.as_ref().is_some_and(|root| root["has_password"] == json!(false));
+        let comes_by_certificate = root.as_ref().is_some_and(|root| !root.has_password);
         let password = if comes_by_certificate {
             None
         } else {
@@ -88,9 +88,9 @@ pub(crate) fn enable(global: &Global) -> Result<(), CliError> {
             }
             Some(password)
         };
-        let mut roles = root.as_ref().and_then(|root| root["roles"].as_array().cloned()).unwrap_or_default();
-        if !roles.contains(&json!(ROOT)) {
-            roles.push(json!(ROOT));
+        let mut roles = root.as_ref().map(|root| root.roles.clone()).unwrap_or_default();
+        if !roles.iter().any(|role| role == ROOT) {
+            roles.push(ROOT.to_owned());
         }
         let mut user = json!({"roles": roles});
         if let Some(password) = &password {
@@ -145,13 +145,12 @@ pub(crate) fn run_login(args: &Login, global: &Global) -> Result<(), CliError> {
 
 /// Logs in through the OIDC device flow. The user confirms a code in a browser, which need not be on this host.
 async fn log_in_with_oidc(session: &mut Session, global: &Global) -> Result<(), CliError> {
-    let ways: Value = session.send(&Request::new(Method::Get, LOGIN)).await?.json()?;
-    let (Some(issuer), Some(client_id)) = (ways["oidc"]["issuer"].as_str(), ways["oidc"]["client_id"].as_str()) else {
+    let methods: LoginMethods = session.send(&Request::new(Method::Get, LOGIN)).await?.json()?;
+    let Some(OidcSettings { issuer, client_id, scopes }) = methods.oidc else {
         let hint = "start the members with --oidc-issuer, or log in with a password: tenure login NAME".to_owned();
         return Err(CliError::other("this cluster has no identity provider".to_owned()).with_hint(hint));
     };
-    let provider = oidc::Provider::discover(issuer, client_id).await?;
-    let scopes: Vec<String> = serde_json::from_value(ways["oidc"]["scopes"].clone()).unwrap_or_default();
+    let provider = oidc::Provider::discover(&issuer, &client_id).await?;
     let proof = ProofKey::generate(provider.list_pkce_methods(), &SystemEntropy);
     let challenge: Vec<_> = proof.iter().flat_map(ProofKey::to_form_fields).collect();
     let mut device = provider.start_device_flow_with(&scopes, &challenge).await?;
@@ -163,12 +162,11 @@ async fn log_in_with_oidc(session: &mut Session, global: &Global) -> Result<(), 
     let oidc::Tokens { id_token: token, refresh_token } = provider.wait_for_confirmation(&device).await?;
     // Store the token only if the cluster accepts it.
     let mut known = Session::open_with_credentials(global, Credentials::from_token(&token)?)?;
-    let found: Value = known.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
-    let login =
-        logins::Login::Issued { token, refresh_token, issuer: issuer.to_owned(), client_id: client_id.to_owned() };
+    let found: Caller = known.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
+    let login = logins::Login::Issued { token, refresh_token, issuer, client_id };
     logins::store_or_remove(session.login_scope(), Some(&login))?;
-    match found["user"].as_str() {
-        Some(user) => print_note(&format!("logged in as {user}, with {}", describe_roles(&found["roles"]))),
+    match found.user.as_deref() {
+        Some(user) => print_note(&format!("logged in as {user}, with {}", describe_roles(&found.roles))),
         None => print_note("logged in; authentication is off, so every request is allowed"),
     }
     Ok(())
@@ -181,13 +179,9 @@ async fn log_in_with_password(
     lasts: Duration,
 ) -> Result<(), CliError> {
     let body = json!({"user": name, "password": password, "ttl": format_api_duration(lasts)});
-    let answer: Value = session.send(&json_request(Method::Post, LOGIN, &body)).await?.json()?;
-    let login = answer["token"].as_str().map(|token| logins::Login::Token(token.to_owned()));
-    logins::store_or_remove(session.login_scope(), login.as_ref())?;
-    print_note(&format!(
-        "logged in as {name} until {}; to log out, run `tenure logout`",
-        format_cell(&answer["expires_at"])
-    ));
+    let LoginToken { token, expires_at } = session.send(&json_request(Method::Post, LOGIN, &body)).await?.json()?;
+    logins::store_or_remove(session.login_scope(), Some(&logins::Login::Token(token)))?;
+    print_note(&format!("logged in as {name} until {expires_at}; to log out, run `tenure logout`"));
     Ok(())
 }
 
@@ -203,12 +197,4 @@ pub(crate) async fn logout(session: &mut Session) -> Result<(), CliError> {
     }
     logins::store_or_remove(session.login_scope(), None)?;
     session.out.print_line("logged out")
-}
-
-async fn send_and_print_line(
-    session: &mut Session,
-    request: &Request,
-    say: impl FnOnce(&Value) -> String,
-) -> Result<(), CliError> {
-    send_and_print(session, request, |found| vec![say(found)]).await.map(drop)
 }

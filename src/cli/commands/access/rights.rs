@@ -5,11 +5,12 @@
 use super::auth::WHOAMI;
 use super::guests::{guest_request, list_namespace_roles};
 use super::rules::{describe_rule, format_field, format_names_field, format_permissions_field, parse_key_pattern};
-use super::tokens::{fetch_or_null, json_request, send_and_print};
+use super::tokens::{json_request, send_and_print, try_fetch};
 use super::users::user_request;
 use crate::args::{Action, Can};
+use crate::client::replies::{Caller, Grant, Guest, PermissionCheck, Rule, User};
 use crate::client::{Method, Request};
-use crate::commands::listing::{array_items, format_cell, join_cells, send_and_print_list};
+use crate::commands::listing::{format_cell, join_cells, send_and_print_list};
 use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::session::Session;
 use base64::Engine as _;
@@ -23,23 +24,24 @@ pub(crate) async fn whoami(session: &mut Session) -> Result<(), CliError> {
     send_and_print(session, &Request::new(Method::Get, WHOAMI), describe_caller).await.map(drop)
 }
 
-fn describe_caller(caller: &Value) -> Vec<String> {
-    let Some(user) = caller["user"].as_str() else {
+fn describe_caller(caller: &Caller) -> Vec<String> {
+    let Some(user) = caller.user.as_deref() else {
         return vec!["authentication is off, so every request is allowed".to_owned()];
     };
-    let user = if caller["is_guest"] == true { format!("{user} (guest)") } else { user.to_owned() };
-    let namespace = caller["namespace"].as_str().filter(|name| *name != "default");
-    let method = caller["via"].as_str().map(|via| if via == "mtls" { "client certificate" } else { via });
-    let guest_roles = list_namespace_roles(caller).into_iter().map(|role| match role.rsplit_once('@') {
-        Some((role, namespace)) => format!("{role} in namespace {namespace}"),
-        None => role,
-    });
+    let user = if caller.is_guest { format!("{user} (guest)") } else { user.to_owned() };
+    let namespace = Some(caller.namespace.as_str()).filter(|name| *name != "default");
+    let method = caller.via.as_deref().map(|via| if via == "mtls" { "client certificate" } else { via });
+    let guest_roles =
+        list_namespace_roles(&caller.namespace_roles).into_iter().map(|role| match role.rsplit_once('@') {
+            Some((role, namespace)) => format!("{role} in namespace {namespace}"),
+            None => role,
+        });
     [
         format_field("user", [user]),
         format_field("namespace", namespace.map(str::to_owned)),
         format_field("credentials", method.map(str::to_owned)),
-        format_names_field("roles", &caller["roles"]),
-        format_permissions_field(&caller["rules"]),
+        format_names_field("roles", &caller.roles),
+        format_permissions_field(caller.rules.as_deref()),
         format_field("guest roles", guest_roles),
     ]
     .concat()
@@ -65,36 +67,32 @@ pub(crate) async fn check_permission(session: &mut Session, can: &Can) -> Result
     if let Some(user) = &can.of {
         question["user"] = json!(user);
     }
-    let describe = |found: &Value| {
-        vec![format!("{}: {}", if found["allowed"] == true { "yes" } else { "no" }, format_cell(&found["because"]))]
-    };
+    let describe =
+        |found: &PermissionCheck| vec![format!("{}: {}", if found.allowed { "yes" } else { "no" }, found.because)];
     let found = send_and_print(session, &json_request(Method::Post, CHECK, &question), describe).await?;
-    if found.is_none_or(|found| found["allowed"] == true) { Ok(()) } else { Err(CliError::SilentExit(DENIED)) }
+    if found.is_none_or(|found| found.allowed) { Ok(()) } else { Err(CliError::SilentExit(DENIED)) }
 }
 
 /// Asks whether the caller may read a key. An error counts as "no".
 pub(in crate::commands) async fn can_read_key(session: &Session, key: &[u8]) -> bool {
     let mut request = json_request(Method::Post, CHECK, &json!({"action": "read", "key_base64": STANDARD.encode(key)}));
     request.read_only = true;
-    fetch_or_null(session, &request).await["allowed"] == true
+    try_fetch::<PermissionCheck>(session, &request).await.is_some_and(|check| check.allowed)
 }
 
 /// Prints the rights of one of the namespace's own users, or else of its guest of that name.
 async fn list_rights_of(session: &mut Session, name: &str) -> Result<(), CliError> {
-    let describe = |user: &Value| -> Vec<String> {
-        let none = (user["rules"] == json!([])).then(|| format!("{name} has no permissions"));
-        array_items(&user["rules"])
-            .iter()
-            .map(|rule| format!("{name} may {}", describe_rule(rule)))
-            .chain(none)
-            .collect()
+    let describe = |rules: Option<&[Rule]>| match rules {
+        Some([]) => vec![format!("{name} has no permissions")],
+        rules => rules.into_iter().flatten().map(|rule| format!("{name} may {}", describe_rule(rule))).collect(),
     };
-    let own = send_and_print(session, &user_request(Method::Get, name).flag("details", true), describe).await;
+    let request = user_request(Method::Get, name).flag("details", true);
+    let own = send_and_print(session, &request, |user: &User| describe(user.rules.as_deref())).await;
     let guest = guest_request(Method::Get, name);
     if own.as_ref().is_err_and(|error| error.exit_code() == NOT_FOUND)
-        && !fetch_or_null(session, &guest).await.is_null()
+        && try_fetch::<Guest>(session, &guest).await.is_some()
     {
-        return send_and_print(session, &guest, describe).await.map(drop);
+        return send_and_print(session, &guest, |guest: &Guest| describe(guest.rules.as_deref())).await.map(drop);
     }
     own.map(drop)
 }
@@ -127,31 +125,19 @@ async fn list_permitted_users(session: &mut Session, question: &Value) -> Result
     } else {
         "COVERS".to_owned()
     };
-    let row = |grant: &Value| {
-        let covers = match grant["covers"].as_str().filter(|_| is_terminal) {
-            Some("all") => "yes".to_owned(),
-            Some("part") => "only some of it".to_owned(),
-            Some("indirect") => "indirectly (can get a copy of all data)".to_owned(),
-            _ => format_cell(&grant["covers"]),
+    let row = |grant: &Grant| {
+        let covers = match grant.covers.as_str() {
+            "all" if is_terminal => "yes",
+            "part" if is_terminal => "only some of it",
+            "indirect" if is_terminal => "indirectly (can get a copy of all data)",
+            covers => covers,
         };
-        let names =
-            |field: &str| if grant[field].is_null() { "(hidden)".to_owned() } else { join_cells(&grant[field]) };
-        let guests = array_items(&grant["guests"]).iter().map(|guest| json!(format!("{} (guest)", format_cell(guest))));
-        let users = array_items(&grant["users"]).iter().cloned().chain(guests);
-        vec![
-            format_cell(&grant["role"]),
-            format_cell(&grant["namespace"]),
-            covers,
-            if grant["users"].is_null() { names("users") } else { join_cells(&users.collect()) },
-            names("oidc_claims"),
-        ]
+        let hidden = || "(hidden)".to_owned();
+        let guests = grant.guests.iter().map(|guest| format!("{guest} (guest)"));
+        let users = grant.users.as_ref().map_or_else(hidden, |users| join_cells(users.iter().cloned().chain(guests)));
+        let claims = grant.oidc_claims.as_ref().map_or_else(hidden, join_cells);
+        vec![grant.role.clone(), grant.namespace.clone(), covers.to_owned(), users, claims]
     };
-    send_and_print_list(
-        session,
-        &who_can_request(question),
-        "grants",
-        &["ROLE", "NAMESPACE", &access, "USERS", "IDENTITY PROVIDER"],
-        row,
-    )
-    .await
+    let columns = ["ROLE", "NAMESPACE", &access, "USERS", "IDENTITY PROVIDER"];
+    send_and_print_list(session, &who_can_request(question), "grants", &columns, row).await
 }

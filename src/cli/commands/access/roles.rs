@@ -6,13 +6,14 @@ use super::rules::{
     describe_rule, format_field, format_names_field, format_permissions_field, format_rule, options_to_rules,
     rule_to_option, split_rules_by_action,
 };
-use super::tokens::{ROLES, USERS, fetch_or_null, resource_exists, send_and_print, send_and_report};
+use super::tokens::{ROLES, USERS, resource_exists, send_and_print, send_and_report, try_fetch, try_get};
 use crate::args::{RoleCommand, RoleSet};
+use crate::client::replies::{LoginMethods, Role, Rule, UserList};
 use crate::client::{Method, Request, quote};
-use crate::commands::listing::{array_items, fetch_and_print_list, format_cell};
+use crate::commands::listing::fetch_and_print_list;
 use crate::exit::CliError;
 use crate::session::{Session, print_note};
-use serde_json::{Value, json};
+use serde_json::json;
 
 fn role_request(method: Method, name: &str) -> Request {
     Request::for_named_resource(method, ROLES, name, "")
@@ -21,13 +22,9 @@ fn role_request(method: Method, name: &str) -> Request {
 pub(crate) async fn run_role_command(session: &mut Session, command: &RoleCommand) -> Result<(), CliError> {
     match command {
         RoleCommand::List => {
-            let describe: fn(&Value) -> String = if session.out.is_terminal() { describe_rule } else { format_rule };
-            let row = |role: &Value| {
-                vec![
-                    format_cell(&role["name"]),
-                    array_items(&role["rules"]).iter().map(describe).collect::<Vec<_>>().join("; "),
-                ]
-            };
+            let describe: fn(&Rule) -> String = if session.out.is_terminal() { describe_rule } else { format_rule };
+            let row =
+                |role: &Role| vec![role.name.clone(), role.rules.iter().map(describe).collect::<Vec<_>>().join("; ")];
             fetch_and_print_list(session, ROLES, "roles", &["NAME", "ALLOWS"], row).await
         }
         RoleCommand::Show(role) => show_role(session, &role.name).await,
@@ -45,7 +42,7 @@ pub(crate) async fn run_role_command(session: &mut Session, command: &RoleComman
         RoleCommand::Rename { name, new_name } => {
             let request = role_request(Method::Patch, name).with_json_body(&json!({"name": new_name}));
             send_and_report(session, &request, &format!("renamed role {name} to {new_name}")).await?;
-            if fetch_or_null(session, &Request::new(Method::Get, "/v1/auth/login")).await["oidc"].is_object() {
+            if try_get::<LoginMethods>(session, "/v1/auth/login").await.is_some_and(|methods| methods.oidc.is_some()) {
                 print_note(&format!("if a rule in oidc-roles assigns the role {name}, change it there too"));
             }
             Ok(())
@@ -58,16 +55,14 @@ pub(crate) async fn run_role_command(session: &mut Session, command: &RoleComman
 }
 
 async fn show_role(session: &mut Session, name: &str) -> Result<(), CliError> {
-    let found = fetch_or_null(session, &Request::new(Method::Get, USERS)).await;
-    let holders = array_items(&found["users"]).iter().filter(|user| array_items(&user["roles"]).contains(&json!(name)));
-    let holders: Value = holders.map(|user| user["name"].clone()).collect();
+    let mut lines = format_field("role", [name.to_owned()]);
     // The caller may lack the permission to list users.
-    let users = if found.is_null() { Vec::new() } else { format_names_field("users", &holders) };
-    send_and_print(session, &role_request(Method::Get, name), |role| {
-        [format_field("role", [name.to_owned()]), users, format_permissions_field(&role["rules"])].concat()
-    })
-    .await
-    .map(drop)
+    if let Some(UserList { users }) = try_get(session, USERS).await {
+        let holders = users.into_iter().filter(|user| user.roles.iter().any(|role| role == name));
+        lines.extend(format_names_field("users", &holders.map(|user| user.name).collect::<Vec<_>>()));
+    }
+    let describe = |role: &Role| [lines, format_permissions_field(Some(&role.rules))].concat();
+    send_and_print(session, &role_request(Method::Get, name), describe).await.map(drop)
 }
 
 /// Sends the rules as `field`, and shows which rights were added and removed.
@@ -78,14 +73,14 @@ async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, fiel
             "specify the permission to {field}, such as --read app/ or --take-lock deploy"
         )));
     }
-    let before = fetch_or_null(session, &role_request(Method::Get, name)).await;
+    let before = try_fetch::<Role>(session, &role_request(Method::Get, name)).await;
     let request = role_request(method, name).with_json_body(&json!({field: rules}));
-    let verb = if before.is_null() && method == Method::Put { "created" } else { "updated" };
-    let after = send_and_print(session, &request, |_| vec![format!("{verb} role {name}")]).await?;
+    let verb = if before.is_none() && method == Method::Put { "created" } else { "updated" };
+    let after = send_and_print(session, &request, |_: &Role| vec![format!("{verb} role {name}")]).await?;
     // A new role has no difference to show.
-    let Some(after) = after.filter(|_| before["builtin"] == false) else { return Ok(()) };
-    let (before, after) = (split_rules_by_action(&before["rules"]), split_rules_by_action(&after["rules"]));
-    let removed: Vec<&Value> = before.iter().filter(|rule| !after.contains(rule)).collect();
+    let (Some(before), Some(after)) = (before.filter(|role| !role.builtin), after) else { return Ok(()) };
+    let (before, after) = (split_rules_by_action(&before.rules), split_rules_by_action(&after.rules));
+    let removed: Vec<&Rule> = before.iter().filter(|rule| !after.contains(rule)).collect();
     after
         .iter()
         .filter(|rule| !before.contains(rule))

@@ -4,7 +4,8 @@
 
 use crate::args::RoleSet;
 use crate::client::quote;
-use crate::commands::listing::{array_items, format_cell, join_cells};
+use crate::client::replies::Rule;
+use crate::commands::listing::{format_cell, join_cells};
 use crate::model::key::{COMPACT_KEY, RATE_LIMIT_PREFIX};
 use serde_json::{Value, json};
 
@@ -45,39 +46,33 @@ pub(super) fn options_to_rules(set: &RoleSet) -> Vec<Value> {
 }
 
 /// Turns a list of rules into rules with one action each.
-pub(super) fn split_rules_by_action(rules: &Value) -> Vec<Value> {
-    let mut single = Vec::new();
-    for rule in array_items(rules) {
-        for action in array_items(&rule["actions"]) {
-            let mut rule = rule.clone();
-            rule["actions"] = json!([action]);
-            single.push(rule);
-        }
-    }
-    single
+pub(super) fn split_rules_by_action(rules: &[Rule]) -> Vec<Rule> {
+    let with_action =
+        |rule: &Rule, action: &String| Rule { actions: vec![action.clone()], target: rule.target.clone() };
+    rules.iter().flat_map(|rule| rule.actions.iter().map(move |action| with_action(rule, action))).collect()
 }
 
 /// Returns the option that grants a rule with one action, quoted for a shell.
-pub(super) fn rule_to_option(rule: &Value) -> String {
-    let action = format_cell(&rule["actions"][0]);
-    let target = rule.as_object().into_iter().flatten().find(|(name, _)| *name != "actions");
+pub(super) fn rule_to_option(rule: &Rule) -> String {
+    let action = join_cells(&rule.actions);
+    let target = rule.target.iter().next();
     let (kind, name) = target.map_or(("", String::new()), |(kind, name)| (kind, format_cell(name)));
     let (option, value) = match (&*action, kind) {
-        _ if name.contains(char::is_control) || name.starts_with('-') => ("rule".to_owned(), rule.to_string()),
+        _ if name.contains(char::is_control) || name.starts_with('-') => ("rule".to_owned(), json!(rule).to_string()),
         ("read" | "write", "all") => (action, "*".to_owned()),
         ("read" | "write", "key" | "prefix") if parse_key_pattern(&name) == (kind, json!(name)) => (action, name),
         ("read" | "write", "prefix") => (action, format!("{name}*")),
         ("lock", _) => (kind.trim_end_matches('s').to_owned(), name),
         ("take", "locks" | "semaphores" | "elections") => (format!("take-{}", kind.trim_end_matches('s')), name),
-        _ => ("rule".to_owned(), rule.to_string()),
+        _ => ("rule".to_owned(), json!(rule).to_string()),
     };
     format!("--{option} {}", quote(value.as_bytes()))
 }
 
 /// Formats a rule with the API's names for its actions, such as `take locks deploy`. Scripts read this form.
-pub(super) fn format_rule(rule: &Value) -> String {
-    let mut said = join_cells(&rule["actions"]);
-    for (name, value) in rule.as_object().into_iter().flatten().filter(|(name, _)| *name != "actions") {
+pub(super) fn format_rule(rule: &Rule) -> String {
+    let mut said = join_cells(&rule.actions);
+    for (name, value) in &rule.target {
         said += &match (&**name, format_cell(value)) {
             ("all", _) => " *".to_owned(),
             ("key", key) => format!(" {key}"),
@@ -102,13 +97,13 @@ fn describe_action(action: &str) -> &str {
 }
 
 /// Describes a rule for people, such as `read app/*` or `acquire lock 'deploy*'`.
-pub(super) fn describe_rule(rule: &Value) -> String {
-    if *rule == json!({"actions": ["write"], "key": COMPACT_KEY}) {
+pub(super) fn describe_rule(rule: &Rule) -> String {
+    if json!(rule) == json!({"actions": ["write"], "key": COMPACT_KEY}) {
         return "compact history".to_owned();
     }
-    let actions = array_items(&rule["actions"]).iter().filter_map(Value::as_str).map(describe_action);
+    let actions = rule.actions.iter().map(|action| describe_action(action));
     let mut text = actions.collect::<Vec<_>>().join(" and ");
-    for (name, value) in rule.as_object().into_iter().flatten().filter(|(name, _)| *name != "actions") {
+    for (name, value) in &rule.target {
         text += &match (&**name, format_cell(value)) {
             ("all", _) => " all keys".to_owned(),
             ("key", key) => format!(" {key}"),
@@ -123,8 +118,8 @@ pub(super) fn describe_rule(rule: &Value) -> String {
 }
 
 /// Describes a list of roles within a sentence, such as `no roles` or `the role reader`.
-pub(super) fn describe_roles(roles: &Value) -> String {
-    match array_items(roles).len() {
+pub(super) fn describe_roles(roles: &[String]) -> String {
+    match roles.len() {
         0 => "no roles".to_owned(),
         1 => format!("the role {}", join_cells(roles)),
         _ => format!("the roles {}", join_cells(roles)),
@@ -138,14 +133,14 @@ pub(super) fn format_field(label: &str, values: impl IntoIterator<Item = String>
 }
 
 /// Formats a list of names as a field on one line.
-pub(super) fn format_names_field(label: &str, names: &Value) -> Vec<String> {
-    format_field(label, [if array_items(names).is_empty() { "none".to_owned() } else { join_cells(names) }])
+pub(super) fn format_names_field(label: &str, names: &[String]) -> Vec<String> {
+    format_field(label, [if names.is_empty() { "none".to_owned() } else { join_cells(names) }])
 }
 
 /// Formats the rules as a field, one line each. Returns no lines if the member did not send the rules.
-pub(super) fn format_permissions_field(rules: &Value) -> Vec<String> {
-    let none = (*rules == json!([])).then(|| "none".to_owned());
-    format_field("permissions", array_items(rules).iter().map(describe_rule).chain(none))
+pub(super) fn format_permissions_field(rules: Option<&[Rule]>) -> Vec<String> {
+    let none = rules.is_some_and(<[Rule]>::is_empty).then(|| "none".to_owned());
+    format_field("permissions", rules.unwrap_or_default().iter().map(describe_rule).chain(none))
 }
 
 #[cfg(test)]
@@ -155,11 +150,12 @@ mod tests {
     #[test]
     fn permissions_are_listed_below_one_label() {
         let rules = json!([{"actions": ["read", "write"], "prefix": "app/"}, {"actions": ["take"], "locks": "deploy"}]);
+        let rules: Vec<Rule> = serde_json::from_value(rules).unwrap();
         assert_eq!(
-            format_permissions_field(&rules),
+            format_permissions_field(Some(&rules)),
             ["permissions  read and write app/*", "             acquire lock 'deploy'"]
         );
-        assert_eq!(format_permissions_field(&json!([])), ["permissions  none"]);
+        assert_eq!(format_permissions_field(Some(&[])), ["permissions  none"]);
         assert_eq!(format_rule(&rules[1]), "take locks deploy");
     }
 }

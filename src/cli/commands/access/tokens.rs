@@ -1,12 +1,15 @@
 //! `token`, and the requests that it shares with `user`, `role` and `namespace`.
 
 use crate::args::{TokenAdd, TokenCommand};
+use crate::client::replies::{Role, Token};
 use crate::client::{Kind, Method, Request, encode_component, format_api_duration};
-use crate::commands::listing::{fetch_and_print_list, format_cell};
+use crate::commands::listing::{fetch_and_print_list, format_optional};
 use crate::exit::CliError;
 use crate::internal::locate_token;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use std::io::Read as _;
 
@@ -16,6 +19,12 @@ const TOKENS: &str = "/v1/tokens";
 /// Every token is at least this long, and every id is shorter.
 const TOKEN_TEXT_BYTES_MIN: usize = 32;
 const TOKEN_INPUT_BYTES_MAX: u64 = 64 << 10;
+
+#[derive(Debug, Deserialize)]
+struct NewToken {
+    id: String,
+    token: String,
+}
 
 pub(in crate::commands) fn resource_path(root: &str, name: &str) -> String {
     format!("{root}/{}", encode_component(name.as_bytes()))
@@ -28,8 +37,16 @@ pub(in crate::commands) fn json_request(method: Method, path: impl Into<String>,
 pub(crate) async fn run_token_command(session: &mut Session, command: &TokenCommand) -> Result<(), CliError> {
     match command {
         TokenCommand::List => {
-            let names = ["id", "name", "user", "created_at", "expires_at", "last_used_at"];
-            let row = |token: &Value| names.map(|name| format_cell(&token[name])).to_vec();
+            let row = |token: &Token| {
+                vec![
+                    token.id.clone(),
+                    token.name.clone(),
+                    token.user.clone(),
+                    token.created_at.clone(),
+                    format_optional(token.expires_at.as_ref()),
+                    format_optional(token.last_used_at.as_ref()),
+                ]
+            };
             let expiry = if session.out.is_terminal() { "EXPIRES" } else { "ENDS" };
             let columns = ["ID", "NAME", "USER", "CREATED", expiry, "LAST USED"];
             fetch_and_print_list(session, TOKENS, "tokens", &columns, row).await
@@ -91,13 +108,12 @@ async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError
     if mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
     }
-    let made: Value = answer.json()?;
-    session.out.print_line(format_cell(&made["token"]))?;
+    let made: NewToken = answer.json()?;
+    session.out.print_line(made.token)?;
     session.out.flush()?;
     print_note(&format!(
         "created token {}. Save it now, because it will not be shown again. To revoke it, run `tenure token revoke {}`",
-        add.name,
-        format_cell(&made["id"])
+        add.name, made.id
     ));
     Ok(())
 }
@@ -108,16 +124,16 @@ pub(in crate::commands) async fn send_and_report(
     request: &Request,
     said: &str,
 ) -> Result<(), CliError> {
-    send_and_print(session, request, |_| vec![said.to_owned()]).await.map(drop)
+    send_and_print(session, request, |_: &IgnoredAny| vec![said.to_owned()]).await.map(drop)
 }
 
 /// Sends a request and prints the response; in human mode, as the lines that `describe` returns. Returns `None` with
 /// `--curl`.
-pub(in crate::commands) async fn send_and_print(
+pub(in crate::commands) async fn send_and_print<T: DeserializeOwned>(
     session: &mut Session,
     request: &Request,
-    describe: impl FnOnce(&Value) -> Vec<String>,
-) -> Result<Option<Value>, CliError> {
+    describe: impl FnOnce(&T) -> Vec<String>,
+) -> Result<Option<T>, CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let Some(answer) = session.send_or_print_curl(request).await? else { return Ok(None) };
     let found = answer.json()?;
@@ -130,12 +146,16 @@ pub(in crate::commands) async fn send_and_print(
     Ok(Some(found))
 }
 
-/// Fetches something that only adds to a command's report. Returns null if that fails, and after `--curl`.
-pub(in crate::commands) async fn fetch_or_null(session: &Session, request: &Request) -> Value {
+/// Fetches something that only adds to a command's report. Returns `None` if that fails, and after `--curl`.
+pub(in crate::commands) async fn try_fetch<T: DeserializeOwned>(session: &Session, request: &Request) -> Option<T> {
     if session.is_curl_mode() {
-        return Value::Null;
+        return None;
     }
-    session.client.send(request).await.and_then(|answer| answer.json()).unwrap_or_default()
+    session.client.send(request).await.ok()?.json().ok()
+}
+
+pub(in crate::commands) async fn try_get<T: DeserializeOwned>(session: &Session, path: &str) -> Option<T> {
+    try_fetch(session, &Request::new(Method::Get, path)).await
 }
 
 /// Returns whether the resource exists. After `--curl`, it asks nothing and returns `false`.
@@ -154,10 +174,7 @@ pub(super) async fn warn_about_operator_role(session: &Session, roles: &[String]
     // A namespace's operator cannot change members, and a store may have its own role of that name.
     let is_granted =
         roles.iter().any(|role| role == "operator") && session.client.namespace().is_none_or(|name| name == "default");
-    if is_granted
-        && fetch_or_null(session, &Request::for_named_resource(Method::Get, ROLES, "operator", "")).await["builtin"]
-            != false
-    {
+    if is_granted && try_get::<Role>(session, "/v1/roles/operator").await.is_none_or(|role| role.builtin) {
         print_note(
             "warning: the role operator is as powerful as root: its users can add their own member, and use it to \
              read all data or reset root's password. The role on-call cannot do that",

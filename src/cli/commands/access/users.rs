@@ -6,14 +6,15 @@ use super::auth::WHOAMI;
 use super::guests::{guest_request, list_namespace_roles};
 use super::holdings::{describe_leases, describe_tokens, report_leases};
 use super::rules::{describe_roles, format_field, format_names_field, format_permissions_field};
-use super::tokens::{USERS, fetch_or_null, json_request, send_and_print, send_and_report, warn_about_operator_role};
+use super::tokens::{USERS, json_request, send_and_print, send_and_report, try_fetch, warn_about_operator_role};
 use crate::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
+use crate::client::replies::{Caller, Removal, User};
 use crate::client::{Kind, Method, Request, quote};
-use crate::commands::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
+use crate::commands::listing::{fetch_and_print_list, format_optional, join_cells};
 use crate::exit::CliError;
 use crate::session::credentials::{Login, ask_current_password, read_new_login};
 use crate::session::{Session, print_note};
-use serde_json::{Value, json};
+use serde_json::json;
 
 const PASSWORD_OPTIONS_HINT: &str = "--new-password-file FILE, or as NAME:PASSWORD";
 
@@ -47,29 +48,23 @@ pub(crate) async fn run_user_command(session: &mut Session, command: &UserComman
     }
 }
 
-fn user_table_row(user: &Value) -> Vec<String> {
-    let password = if user["has_password"] == true { "yes" } else { "no" };
-    let roles =
-        array_items(&user["roles"]).iter().cloned().chain(list_namespace_roles(user).into_iter().map(Value::from));
-    vec![
-        format_cell(&user["name"]),
-        join_cells(&roles.collect()),
-        password.to_owned(),
-        format_cell(&user["last_login_at"]),
-    ]
+fn user_table_row(user: &User) -> Vec<String> {
+    let password = if user.has_password { "yes" } else { "no" };
+    let roles = user.roles.iter().cloned().chain(list_namespace_roles(&user.namespace_roles));
+    vec![user.name.clone(), join_cells(roles), password.to_owned(), format_optional(user.last_login_at.as_ref())]
 }
 
-fn describe_user(user: &Value) -> Vec<String> {
-    let password = if user["has_password"] == true { "set" } else { "not set" };
-    let guest_roles = Some(list_namespace_roles(user).join(", ")).filter(|roles| !roles.is_empty());
+fn describe_user(user: &User) -> Vec<String> {
+    let password = if user.has_password { "set" } else { "not set" };
+    let guest_roles = Some(list_namespace_roles(&user.namespace_roles).join(", ")).filter(|roles| !roles.is_empty());
     [
-        format_field("user", [format_cell(&user["name"])]),
+        format_field("user", [user.name.clone()]),
         format_field("password", [password.to_owned()]),
-        format_field("last login", [user["last_login_at"].as_str().unwrap_or("none").to_owned()]),
-        format_names_field("roles", &user["roles"]),
-        format_permissions_field(&user["rules"]),
+        format_field("last login", [user.last_login_at.as_deref().unwrap_or("none").to_owned()]),
+        format_names_field("roles", &user.roles),
+        format_permissions_field(user.rules.as_deref()),
         format_field("guest roles", guest_roles),
-        format_field("owns", [describe_tokens(&user["holdings"]), describe_leases(&user["holdings"])].concat()),
+        format_field("owns", [describe_tokens(&user.holdings), describe_leases(&user.holdings)].concat()),
     ]
     .concat()
 }
@@ -86,31 +81,31 @@ fn warn_if_empty_password(name: &str, password: &str) {
 
 async fn add_user(session: &mut Session, add: &UserAdd) -> Result<(), CliError> {
     session.reject_curl_with_secrets()?;
-    let mut user = json!({"name": add.login.0, "roles": add.roles});
-    if !add.no_password {
-        let Login { name, password, .. } =
-            read_new_login(&add.login.0, add.new_password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
-        (user["name"], user["password"]) = (json!(name), json!(password));
+    let (name, password) = if add.no_password {
+        (add.login.0.clone(), None)
+    } else {
+        let login = read_new_login(&add.login.0, add.new_password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
+        (login.name, Some(login.password))
+    };
+    let mut user = json!({"name": name, "roles": add.roles});
+    if let Some(password) = &password {
+        user["password"] = json!(password);
     }
-    let name = format_cell(&user["name"]);
     send_and_report(session, &json_request(Method::Post, USERS, &user), &format!("created user {name}")).await?;
-    user["password"].as_str().into_iter().for_each(|password| warn_if_empty_password(&name, password));
+    password.iter().for_each(|password| warn_if_empty_password(&name, password));
     warn_about_operator_role(session, &add.roles).await;
     Ok(())
 }
 
 async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRoles) -> Result<(), CliError> {
-    let before: Vec<String> = array_items(&fetch_or_null(session, &user_request(Method::Get, name)).await["roles"])
-        .iter()
-        .map(format_cell)
-        .collect();
+    let before = try_fetch::<User>(session, &user_request(Method::Get, name)).await;
     let request = user_request(Method::Patch, name).with_json_body(&json!({"roles": roles}));
-    send_and_report(session, &request, &format!("user {name} now has {}", describe_roles(&json!(roles)))).await?;
-    let removed: Vec<&String> = before.iter().filter(|role| !roles.contains(role)).collect();
+    send_and_report(session, &request, &format!("user {name} now has {}", describe_roles(roles))).await?;
+    let removed: Vec<_> = before.into_iter().flat_map(|user| user.roles).filter(|role| !roles.contains(role)).collect();
     if !removed.is_empty() {
-        print_note(&format!("removed {}", describe_roles(&json!(removed))));
+        print_note(&format!("removed {}", describe_roles(&removed)));
         let words: Vec<String> =
-            [name].into_iter().chain(roles).chain(removed).map(|word| quote(word.as_bytes())).collect();
+            [name].into_iter().chain(roles).chain(&removed).map(|word| quote(word.as_bytes())).collect();
         print_note(&format!("to undo this: tenure user roles {}", words.join(" ")));
     }
     if roles.is_empty() {
@@ -121,12 +116,13 @@ async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRo
 }
 
 async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemove) -> Result<(), CliError> {
-    let account = fetch_or_null(session, &user_request(Method::Get, name)).await;
+    let account = try_fetch::<User>(session, &user_request(Method::Get, name)).await;
     let request = user_request(Method::Delete, name).flag("all", *all);
-    let answer = send_and_print(session, &request, |_| vec![format!("deleted user {name}")]).await?.unwrap_or_default();
-    describe_tokens(&answer["holdings"]).iter().for_each(|token| print_note(&format!("revoked {token}")));
-    report_leases(&answer["holdings"], *all, "user", name);
-    for namespace in account["namespace_roles"].as_object().into_iter().flat_map(serde_json::Map::keys) {
+    let answer: Removal =
+        send_and_print(session, &request, |_| vec![format!("deleted user {name}")]).await?.unwrap_or_default();
+    describe_tokens(&answer.holdings).iter().for_each(|token| print_note(&format!("revoked {token}")));
+    report_leases(&answer.holdings, *all, "user", name);
+    for namespace in account.iter().flat_map(|account| account.namespace_roles.keys()) {
         if *all {
             end_leases_as_guest(session, namespace, name).await?;
         } else {
@@ -143,7 +139,7 @@ async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemov
 async fn end_leases_as_guest(session: &mut Session, namespace: &str, name: &str) -> Result<(), CliError> {
     match session.send(&guest_request(Method::Delete, name).with("ns", namespace).flag("all", true)).await {
         Ok(answer) => {
-            let leases = describe_leases(&answer.json::<Value>()?["holdings"]);
+            let leases = describe_leases(&answer.json::<Removal>()?.holdings);
             leases.iter().for_each(|lease| print_note(&format!("revoked {lease} in namespace {namespace}")));
             Ok(())
         }
@@ -160,14 +156,14 @@ async fn end_leases_as_guest(session: &mut Session, namespace: &str, name: &str)
 
 pub(crate) async fn change_own_password(session: &mut Session, args: &Passwd) -> Result<(), CliError> {
     session.reject_curl_with_secrets()?;
-    let me: Value = session.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
-    let Some(name) = me["user"].as_str() else {
+    let me: Caller = session.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
+    let Some(name) = me.user.as_deref() else {
         return Err(CliError::Usage("authentication is off: name the user with `tenure user passwd NAME`".to_owned()));
     };
-    let on_account = |method| user_request(method, name).with_optional_param("ns", me["user_namespace"].as_str());
-    let account = session.client.send(&on_account(Method::Get)).await.and_then(|answer| answer.json::<Value>());
+    let on_account = |method| user_request(method, name).with_optional_param("ns", me.user_namespace.as_deref());
+    let account = session.client.send(&on_account(Method::Get)).await.and_then(|answer| answer.json::<User>());
     match account {
-        Ok(account) if account["has_password"] == true && !name.contains(':') => {}
+        Ok(account) if account.has_password && !name.contains(':') => {}
         Err(error) if error.kind() != Kind::NotFound => return Err(error.into()),
         _ => {
             return Err(CliError::other(format!(
@@ -176,7 +172,7 @@ pub(crate) async fn change_own_password(session: &mut Session, args: &Passwd) ->
         }
     }
     let mut body = json!({});
-    if me["via"] != "password" {
+    if me.via.as_deref() != Some("password") {
         body["current_password"] = json!(ask_current_password(name)?);
     }
     let Login { password, .. } = read_new_login(name, args.new_password_file.as_deref(), "--new-password-file FILE")?;
@@ -185,7 +181,7 @@ pub(crate) async fn change_own_password(session: &mut Session, args: &Passwd) ->
     }
     body["password"] = json!(password);
     send_and_report(session, &on_account(Method::Patch).with_json_body(&body), &describe_new_password(name)).await?;
-    if me["via"] == "token" {
+    if me.via.as_deref() == Some("token") {
         print_note(&format!("log in again: tenure login {}", quote(name.as_bytes())));
     }
     Ok(())

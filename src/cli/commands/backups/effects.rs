@@ -6,10 +6,10 @@
 use super::outcome::{restore_error_to_cli, warn_about_missing_namespaces};
 use super::restore_groups::{index_groups_by_namespace, is_confirmed};
 use crate::args::RestoreTarget;
+use crate::client::replies::{AuthStatus, Caller, TokenList};
 use crate::client::{Method, Request};
 use crate::commands::access::auth::WHOAMI;
-use crate::commands::access::tokens::fetch_or_null;
-use crate::commands::listing::format_cell;
+use crate::commands::access::tokens::try_fetch;
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND};
 use crate::internal::{CLUSTER_NAME, NamespaceContents, inspect_snapshot};
 use crate::model::namespace::DEFAULT_NAME;
@@ -57,12 +57,11 @@ pub(super) async fn fetch_target_namespace(session: &Session) -> Result<String, 
     if let Some(name) = session.client.namespace() {
         return Ok(name.to_owned());
     }
-    let caller: Value = match session.client.send(&Request::new(Method::Get, WHOAMI)).await {
+    match session.client.send(&Request::new(Method::Get, WHOAMI)).await {
         // A member of 0.1.0 has neither this route nor namespaces.
-        Err(error) if error.has_code("no-such-route") => Value::Null,
-        answer => answer?.json()?,
-    };
-    Ok(caller["namespace"].as_str().unwrap_or(DEFAULT_NAME).to_owned())
+        Err(error) if error.has_code("no-such-route") => Ok(DEFAULT_NAME.to_owned()),
+        answer => Ok(answer?.json::<Caller>()?.namespace),
+    }
 }
 
 impl Scope {
@@ -98,10 +97,9 @@ impl Scope {
             let add_tokens = async {
                 for effect in &mut effects {
                     let request = Request::new(Method::Get, "/v1/tokens").with_namespace(&effect.name);
-                    let listed = fetch_or_null(session, &request).await;
-                    effect.revoked_tokens = listed["tokens"]
-                        .as_array()
-                        .map(|tokens| tokens.iter().map(|token| format_cell(&token["name"])).collect());
+                    let listed = try_fetch::<TokenList>(session, &request).await;
+                    effect.revoked_tokens =
+                        listed.map(|list| list.tokens.into_iter().map(|token| token.name).collect());
                 }
             };
             timeout(LISTING_TIMEOUT, add_tokens).await.ok();
@@ -178,7 +176,7 @@ pub(super) async fn print_dry_run(
 ) -> Result<(), CliError> {
     session.reject_curl("a dry run of a restore")?;
     let scope = Scope::fetch(session, target).await?;
-    let auth: Value = session.send(&Request::new(Method::Get, "/v1/auth")).await?.json()?;
+    let auth: AuthStatus = session.send(&Request::new(Method::Get, "/v1/auth")).await?.json()?;
     scope.require_confirmation(session, target).await?;
     let (names, backup) = (scope.fetch_namespaces(session).await?, read_namespaces(file)?);
     if names.is_empty() {
@@ -188,7 +186,7 @@ pub(super) async fn print_dry_run(
     let find_store = |name: &str| backup.iter().find(|saved| saved.name == name).and_then(|saved| saved.store);
     if scope == Scope::Cluster {
         let default = find_store(DEFAULT_NAME).ok_or_else(|| CliError::other("the backup has only one group"))?;
-        if auth["enabled"] == true && !default.is_auth_enabled && !target.without_auth {
+        if auth.enabled && !default.is_auth_enabled && !target.without_auth {
             return Err(CliError::other(
                 "this restore of the whole cluster would turn authentication off, so it needs --without-auth. If the \
                  file holds a single namespace, add --ns NAME instead",

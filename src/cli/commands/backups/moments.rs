@@ -2,6 +2,7 @@
 
 use super::outcome::{describe_time, print_warning};
 use crate::client::{Method, Request};
+use crate::commands::keys::pages::Page;
 use crate::env::{Clock as _, SystemClock, format_timestamp};
 use crate::exit::CliError;
 use crate::internal::{Ending, RestoreSummary, RestoredNamespace};
@@ -109,9 +110,8 @@ async fn has_all_writes(session: &mut Session, of: &RestoredNamespace, at_ms: u6
     if session.client.namespace().is_none() && of.name != "default" {
         request = request.with("ns", &of.name);
     }
-    let mut is_covered = async |request: &Request| {
-        Some(session.send(request).await.ok()?.json::<Value>().ok()?["revision"].as_i64()? <= of.revision)
-    };
+    let mut is_covered =
+        async |request: &Request| Some(session.send(request).await.ok()?.json::<Page>().ok()?.revision <= of.revision);
     // History may have been compacted since that time.
     Some(is_covered(&request).await? || is_covered(&request.with("at", format_timestamp(at_ms))).await == Some(true))
 }

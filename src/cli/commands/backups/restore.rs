@@ -7,8 +7,10 @@ use super::restore_keys::{self, RestoreCounts};
 use super::snapshot::{build_restore_plan, create_dry_run_dir, restore_running_cluster};
 use super::status::open_location;
 use crate::args::{Global, Restore, parse_cluster_id};
+use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
-use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::access::tokens::try_get;
+use crate::commands::cluster::status::Facts;
 use crate::commands::keys::write::format_key_count;
 use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
 use crate::exit::{CONDITION_FAILED, CliError};
@@ -34,10 +36,9 @@ pub(super) struct RunningCluster {
 }
 
 impl RunningCluster {
-    /// `backups` is the answer of `/v1/backups`. Members of 0.3.0 know only the first timeline.
-    pub(super) async fn from_status(session: &mut Session, backups: &Value) -> Result<Self, CliError> {
-        let timeline = backups["timeline"].as_u64().and_then(|number| number.try_into().ok()).unwrap_or(1);
-        Ok(Self { id: fetch_cluster_id(session).await?, timeline })
+    /// Members of 0.3.0 know only the first timeline.
+    pub(super) async fn from_status(session: &mut Session, backups: &BackupStatus) -> Result<Self, CliError> {
+        Ok(Self { id: fetch_cluster_id(session).await?, timeline: backups.timeline.unwrap_or(1) })
     }
 }
 
@@ -97,8 +98,8 @@ async fn choose_running_cluster(place: &Place, global: &Global) -> Result<Option
 }
 
 async fn fetch_cluster_id(session: &mut Session) -> Result<u64, CliError> {
-    let status: Value = session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
-    parse_cluster_id(status["cluster_id"].as_str().unwrap_or_default()).map_err(CliError::other)
+    let status: Facts = session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
+    parse_cluster_id(&status.cluster_id).map_err(CliError::other)
 }
 
 /// The member checks `--confirm` only for a whole restore. It gets the keys of a prefix as ordinary writes.
@@ -167,9 +168,9 @@ pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, gl
     // The member takes any file that it gets for `default` as the whole cluster.
     wanted.namespace.take_if(|name| name == DEFAULT_NAME);
     // A user of one namespace may not ask this.
-    let backups = fetch_or_null(session, &Request::new(Method::Get, "/v1/backups")).await;
+    let backups: BackupStatus = try_get(session, "/v1/backups").await.unwrap_or_default();
     let running = RunningCluster::from_status(session, &backups).await.ok();
-    if let Some(running) = running.filter(|_| args.timeline.is_none() && !backups["timeline"].is_null()) {
+    if let Some(running) = running.filter(|_| args.timeline.is_none() && backups.timeline.is_some()) {
         wanted.timeline = TimelineChoice::Prefer { cluster: running.id, timeline: running.timeline };
     }
     // A lost group has no writes after the end of its backup that could still be had.

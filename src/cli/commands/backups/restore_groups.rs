@@ -7,15 +7,17 @@
 use super::outcome::{describe_time, restore_error_to_cli, warn_about_missing_namespaces};
 use super::upload::{build_restore_request, upload_backup};
 use crate::args::RestoreTarget;
+use crate::client::replies::{AuthStatus, Cluster, NamespaceList};
 use crate::client::{Answer, Method, Request};
-use crate::commands::access::tokens::fetch_or_null;
-use crate::commands::listing::array_items;
+use crate::commands::access::tokens::try_get;
+use crate::commands::cluster::groups::fetch_groups;
 use crate::exit::{CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN, UNAVAILABLE};
 use crate::node::restore_parts::SnapshotSplitter;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use crate::temp_dir::TempDir;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -24,13 +26,18 @@ const MOVE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a restore begins, if moves keep interrupting it.
 const ATTEMPTS_MAX: u32 = 3;
 
+#[derive(Debug, Deserialize)]
+struct RestoredPart {
+    revision: i64,
+    backup_time: String,
+}
+
 fn get(path: &str) -> Request {
     Request::new(Method::Get, path)
 }
 
-pub(super) fn index_groups_by_namespace(listed: &Value) -> BTreeMap<String, u64> {
-    let placement = |namespace: &Value| Some((namespace["name"].as_str()?.to_owned(), namespace["group"].as_u64()?));
-    array_items(&listed["namespaces"]).iter().filter_map(placement).collect()
+pub(super) fn index_groups_by_namespace(listed: &NamespaceList) -> BTreeMap<String, u64> {
+    listed.namespaces.iter().filter_map(|namespace| Some((namespace.name.clone(), namespace.group?))).collect()
 }
 
 /// Restores all groups while no namespace is moving, and begins again if a move gets in the way.
@@ -60,16 +67,16 @@ pub(super) async fn restore_between_moves(
 }
 
 async fn fetch_placements(session: &Session) -> BTreeMap<String, u64> {
-    index_groups_by_namespace(&fetch_or_null(session, &get("/v1/namespaces")).await)
+    index_groups_by_namespace(&try_get(session, "/v1/namespaces").await.unwrap_or_default())
 }
 
 /// Returns whether there was a move to wait for. Group 0 ends each move in time, unless it has no leader.
 async fn wait_for_move(session: &Session) -> bool {
     let mut has_waited = false;
     loop {
-        let listed = fetch_or_null(session, &get("/v1/groups")).await;
-        let moving = array_items(&listed["groups"]).iter().find_map(|group| group["move"]["namespace"].as_str());
-        let Some(name) = moving.filter(|_| listed["groups"][0]["leader"].is_string()) else { return has_waited };
+        let groups = fetch_groups(session).await;
+        let moving = groups.iter().find_map(|group| group.r#move.as_ref()?.namespace.as_ref());
+        let Some(name) = moving.filter(|_| groups[0].leader.is_some()) else { return has_waited };
         if !std::mem::replace(&mut has_waited, true) {
             print_note(&format!("waiting for namespace {name} to finish moving"));
         }
@@ -104,21 +111,21 @@ async fn restore_other_groups(
     if target.lost_namespace.is_some() || session.client.namespace().is_some_and(|name| name != "default") {
         return Ok(file.to_owned());
     }
-    let groups = fetch_or_null(session, &get("/v1/groups")).await;
-    let groups = array_items(&groups["groups"]);
-    if !groups.iter().any(|group| group["id"] != 0 && group["namespaces"] != 0) || !is_confirmed(session, target).await
-    {
+    let groups = fetch_groups(session).await;
+    if !groups.iter().any(|group| group.id != 0 && group.namespaces != 0) || !is_confirmed(session, target).await {
         return Ok(file.to_owned());
     }
-    if let Some(down) = groups.iter().find(|group| group["namespaces"] != 0 && group["leader"].is_null()) {
-        let message = format!("group {} has no leader, so nothing was restored", down["id"]);
+    if let Some(down) = groups.iter().find(|group| group.namespaces != 0 && group.leader.is_none()) {
+        let message = format!("group {} has no leader, so nothing was restored", down.id);
         return Err(CliError::new(UNAVAILABLE, message)
             .with_hint("bring it back first, or restore it with --lost-group".to_owned()));
     }
     let scratch = scratch.insert(TempDir::create("parts")?);
     let mut backup = SnapshotSplitter::open(file, scratch.path()).map_err(restore_error_to_cli)?;
     let may_open = target.without_auth || backup.is_auth_enabled();
-    if !backup.is_whole_cluster() || !(may_open || fetch_or_null(session, &get("/v1/auth")).await["enabled"] == false) {
+    if !backup.is_whole_cluster()
+        || !(may_open || try_get::<AuthStatus>(session, "/v1/auth").await.is_some_and(|auth| !auth.enabled))
+    {
         return Ok(file.to_owned());
     }
     let running = index_groups_by_namespace(&session.send(&get("/v1/namespaces")).await?.json()?);
@@ -142,8 +149,8 @@ async fn restore_other_groups(
 }
 
 pub(super) async fn is_confirmed(session: &Session, target: &RestoreTarget) -> bool {
-    let cluster = fetch_or_null(session, &get("/v1/cluster")).await;
-    target.confirm.as_deref().is_some_and(|confirmed| cluster["name"] == confirmed || cluster["id"] == confirmed)
+    let Some(cluster) = try_get::<Cluster>(session, "/v1/cluster").await else { return false };
+    target.confirm.as_deref().is_some_and(|confirmed| cluster.name == confirmed || cluster.id == confirmed)
 }
 
 /// Restores the namespaces of a lost group into group 0.
@@ -173,16 +180,15 @@ pub(super) async fn restore_lost_group(
         };
         let request = build_restore_request(target.confirm.as_deref(), false, target.keep_leases);
         let request = request.with("lost_namespace", &name);
-        let answer: Value = upload_backup(session, &request, &part).await?.json()?;
+        let RestoredPart { revision, backup_time } = upload_backup(session, &request, &part).await?.json()?;
         if mode == Mode::Human {
-            let (time, revision) = (answer["backup_time"].as_str().unwrap_or_default(), &answer["revision"]);
-            let time = describe_time(time);
+            let time = describe_time(&backup_time);
             session
                 .out
                 .print_line(format!("restored namespace {name} into group 0 as of {time}, at revision {revision}"))?;
             session.out.flush()?;
         }
-        restored.push(json!({ "name": name, "revision": answer["revision"], "backup_time": answer["backup_time"] }));
+        restored.push(json!({ "name": name, "revision": revision, "backup_time": backup_time }));
     }
     if !missing.is_empty() {
         let message = format!("the backup lacks these namespaces of group {group}: {}", missing.join(", "));

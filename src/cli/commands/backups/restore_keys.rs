@@ -6,6 +6,7 @@
 
 use crate::client::{Answer, Entry, Error, Lines, Method, Request, bytes_to_json_field};
 use crate::commands::keys::copy::{build_item, with_bytes};
+use crate::commands::keys::pages::Page;
 use crate::exit::{CONDITION_FAILED, CliError};
 use crate::internal::APPLY_BODY_BYTES_MAX;
 use crate::model::KeyValue;
@@ -16,6 +17,7 @@ use crate::session::fence::Fence;
 use crate::session::{Session, print_note};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use tenure_client::TxnResult;
 
 /// Well below the default limit of a request.
 const BATCH_BYTES: usize = 1 << 20;
@@ -48,8 +50,8 @@ async fn fetch_current_entries(session: &mut Session, prefix: &[u8]) -> Result<(
     for (key, entry) in &mut entries {
         match session.send(&list(key).with("limit", "1")).await {
             Ok(response) => {
-                let first = serde_json::from_value::<Entry>(response.json::<Value>()?["items"][0].take());
-                if let Some(whole) = first.ok().filter(|first| first.key_bytes() == *key) {
+                let first = response.json::<Page>()?.items.into_iter().next();
+                if let Some(whole) = first.filter(|first| first.key_bytes() == *key) {
                     *entry = whole;
                 }
             }
@@ -250,8 +252,8 @@ async fn send_changes(session: &mut Session, changes: &[Change]) -> Result<(), C
         let (compares, ops): (Vec<&Value>, Vec<&Value>) =
             part.iter().map(|change| (&change.compare, &change.op)).unzip();
         let request = Request::new(Method::Post, "/v1/txn").with_json_body(&json!({ "if": compares, "then": ops }));
-        let answer: Value = send_write(session, request).await?.json()?;
-        if answer["succeeded"] != true {
+        let answer: TxnResult = send_write(session, request).await?.json()?;
+        if !answer.succeeded {
             return Err(CliError::Failed {
                 message: "a key was changed during the restore".to_owned(),
                 hint: Some("some keys are not restored yet: run the command again".to_owned()),

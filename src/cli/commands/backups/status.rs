@@ -2,6 +2,7 @@
 
 use super::outcome::{describe_time, print_warning, restore_error_to_cli};
 use crate::args::OwnBackups;
+use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
 use crate::env::format_timestamp;
@@ -22,9 +23,8 @@ pub(super) fn open_location(from: &str) -> Result<Place, CliError> {
     Ok(Place::open(from).map_err(|error| restore_error_to_cli(error.into()))?.with_warnings(print_warning))
 }
 
-/// `status` is the answer of `/v1/backups`.
-pub(super) fn choose_location<'a>(args: &'a OwnBackups, status: &'a Value) -> Result<&'a str, CliError> {
-    args.from.as_deref().or(status["location"].as_str()).ok_or_else(|| {
+pub(super) fn choose_location<'a>(args: &'a OwnBackups, status: &'a BackupStatus) -> Result<&'a str, CliError> {
+    args.from.as_deref().or(status.location.as_deref()).ok_or_else(|| {
         CliError::other("this member has no continuous backup")
             .with_hint("start all members with --backup-to, or name the location with --from".to_owned())
     })
@@ -42,7 +42,7 @@ fn suggest_naming_location(error: CliError) -> CliError {
 pub(crate) async fn show_own_backup_status(session: &mut Session, args: &OwnBackups) -> Result<(), CliError> {
     session.reject_curl("listing the backups")?;
     let answer = session.send(&Request::new(Method::Get, "/v1/backups")).await.map_err(suggest_naming_location)?;
-    let status: Value = answer.json()?;
+    let status: BackupStatus = answer.json()?;
     let from = choose_location(args, &status)?;
     show_backup_status(from, args.backup_key_file.as_deref(), session.mode, &mut session.out).await
 }

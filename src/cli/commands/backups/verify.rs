@@ -8,6 +8,7 @@ use super::restore::{RunningCluster, show_progress};
 use super::snapshot::download_snapshot;
 use super::status::{choose_location, open_location};
 use crate::args::OwnBackups;
+use crate::client::replies::BackupStatus;
 use crate::client::{Method, Request};
 use crate::commands::listing::format_count;
 use crate::env::{TaskSet, format_timestamp};
@@ -32,7 +33,7 @@ const DAMAGE_HINT: &str = "if an object is damaged, delete it. The leader then a
 pub(crate) async fn verify_backup(session: &mut Session, args: &OwnBackups) -> Result<(), CliError> {
     session.reject_curl("verifying a backup")?;
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    let status: Value = session.send(&Request::new(Method::Get, "/v1/backups")).await?.json()?;
+    let status: BackupStatus = session.send(&Request::new(Method::Get, "/v1/backups")).await?.json()?;
     let from = choose_location(args, &status)?;
     let running = RunningCluster::from_status(session, &status).await?;
     let request = RestoreRequest {

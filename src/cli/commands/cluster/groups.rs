@@ -3,16 +3,17 @@
 //! This module must not know how the server changes a group.
 
 use super::MEMBER_CHANGE_TIMEOUT;
-use super::autopilot::AUTOPILOT;
+use super::autopilot::{AUTOPILOT, AutopilotStatus};
 use crate::args::{GroupCommand, GroupPlacement};
+use crate::client::replies::{Group, GroupList, Move, NewLeader, Replica};
 use crate::client::{Method, Request, format_api_duration};
-use crate::commands::access::tokens::{fetch_or_null, json_request, send_and_print};
-use crate::commands::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
+use crate::commands::access::tokens::{json_request, send_and_print, send_and_report, try_get};
+use crate::commands::listing::{fetch_or_print_items, format_optional, join_cells};
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::output::Mode;
 use crate::output::units::format_size;
 use crate::session::{Session, print_note};
-use serde_json::{Value, json};
+use serde_json::json;
 
 const GROUPS: &str = "/v1/groups";
 
@@ -26,15 +27,20 @@ pub(crate) async fn run_group_command(session: &mut Session, command: &GroupComm
         }
         GroupCommand::Remove { group } => {
             let request = Request::new(Method::Delete, format!("{GROUPS}/{group}"));
-            send_and_print(session, &request, |_| vec![format!("deleted group {group}")]).await.map(drop)
+            send_and_report(session, &request, &format!("deleted group {group}")).await
         }
         GroupCommand::Leader { group, to } => move_leader(session, *group, to.as_deref()).await,
     }
 }
 
+/// Returns nothing if the member cannot list the groups, as before release 0.3.0.
+pub(in crate::commands) async fn fetch_groups(session: &Session) -> Vec<Group> {
+    try_get::<GroupList>(session, GROUPS).await.map(|list| list.groups).unwrap_or_default()
+}
+
 async fn note_if_managed(session: &Session, group: u64) {
-    let status = fetch_or_null(session, &Request::new(Method::Get, AUTOPILOT)).await;
-    if status["state"] != "off" && array_items(&status["managed_groups"]).contains(&json!(group)) {
+    let Some(status) = try_get::<AutopilotStatus>(session, AUTOPILOT).await else { return };
+    if status.state != "off" && status.managed_groups.contains(&group) {
         print_note(&format!(
             "this pins group {group} to the members that you named: autopilot will stop moving it, and will add \
              another group to replace it"
@@ -44,12 +50,12 @@ async fn note_if_managed(session: &Session, group: u64) {
 
 async fn list_groups(session: &mut Session) -> Result<(), CliError> {
     let request = Request::new(Method::Get, GROUPS);
-    let Some(groups) = fetch_or_print_items(session, &request, "groups").await? else { return Ok(()) };
+    let Some(groups) = fetch_or_print_items::<Group>(session, &request, "groups").await? else { return Ok(()) };
     let (members, replicas) =
         if session.out.is_terminal() { ("ASSIGNED MEMBERS", "CURRENT REPLICAS") } else { ("MEMBERS", "REPLICAS") };
     let columns = ["GROUP", "STATE", "LEADER", "NAMESPACES", members, replicas];
     session.out.print_table(&columns, groups.iter().map(group_table_row).collect())?;
-    match groups.iter().find_map(|group| group.get("move")) {
+    match groups.iter().find_map(|group| group.r#move.as_ref()) {
         Some(current) => session.out.print_line(format_move(current)),
         None => Ok(()),
     }
@@ -61,10 +67,9 @@ pub(super) async fn note_other_groups(session: &mut Session) -> Result<(), CliEr
         return Ok(());
     }
     session.out.flush()?;
-    let listed = fetch_or_null(session, &Request::new(Method::Get, GROUPS)).await;
-    let others = array_items(&listed["groups"]).iter().skip(1).map(|group| {
-        let leader = group["leader"].as_str().map_or_else(|| "no leader".to_owned(), |name| format!("leader {name}"));
-        format!("\n  group {} runs on {} ({leader})", group["id"], join_cells(&group["members"]))
+    let others = fetch_groups(session).await.into_iter().skip(1).map(|group| {
+        let leader = group.leader.as_deref().map_or_else(|| "no leader".to_owned(), |name| format!("leader {name}"));
+        format!("\n  group {} runs on {} ({leader})", group.id, join_cells(&group.members))
     });
     let others = others.collect::<Vec<_>>().concat();
     if !others.is_empty() {
@@ -73,25 +78,19 @@ pub(super) async fn note_other_groups(session: &mut Session) -> Result<(), CliEr
     Ok(())
 }
 
-pub(super) fn format_move(current: &Value) -> String {
+pub(super) fn format_move(current: &Move) -> String {
     let what =
-        current["namespace"].as_str().map_or_else(|| "a namespace".to_owned(), |name| format!("namespace {name}"));
-    let sent = match (current["sent_bytes"].as_u64(), current["total_bytes"].as_u64()) {
+        current.namespace.as_deref().map_or_else(|| "a namespace".to_owned(), |name| format!("namespace {name}"));
+    let sent = match (current.sent_bytes, current.total_bytes) {
         (Some(sent), Some(total)) => format!(", {} of {} sent", format_size(sent), format_size(total)),
         _ => String::new(),
     };
-    format!(
-        "{what} is moving from group {} to group {}: {}{sent}",
-        current["from"],
-        current["to"],
-        format_cell(&current["stage"])
-    )
+    format!("{what} is moving from group {} to group {}: {}{sent}", current.from, current.to, current.stage)
 }
 
 async fn move_leader(session: &mut Session, group: u64, to: Option<&str>) -> Result<(), CliError> {
     let request = Request::new(Method::Post, format!("{GROUPS}/{group}/leader")).with_optional_param("to", to);
-    let describe =
-        |moved: &Value| vec![format!("{} is now the leader of group {group}", format_cell(&moved["leader"]))];
+    let describe = |moved: &NewLeader| vec![format!("{} is now the leader of group {group}", moved.leader)];
     match send_and_print(session, &request, describe).await {
         // The usual hint is to promote the member, which gives it no vote in this group.
         Err(CliError::Client(error)) if group > 0 && error.has_code("not-a-voter") => Err(CliError::from(error)
@@ -102,28 +101,25 @@ async fn move_leader(session: &mut Session, group: u64, to: Option<&str>) -> Res
     }
 }
 
-fn group_table_row(group: &Value) -> Vec<String> {
-    let mut row = ["id", "state", "leader", "namespaces"].map(|name| format_cell(&group[name])).to_vec();
+fn group_table_row(group: &Group) -> Vec<String> {
     // The API's state is about the voters alone.
-    if group["state"] == "ready" && group["leader"].is_null() {
-        "no-leader".clone_into(&mut row[1]);
-    }
-    row.extend([join_cells(&group["members"]), format_replicas(group)]);
-    row
+    let state = if group.state == "ready" && group.leader.is_none() { "no-leader" } else { &group.state };
+    let (leader, members) = (format_optional(group.leader.as_ref()), join_cells(&group.members));
+    vec![group.id.to_string(), state.to_owned(), leader, group.namespaces.to_string(), members, format_replicas(group)]
 }
 
 /// Lists the members that have a replica, and labels learners and unreachable replicas.
-fn format_replicas(group: &Value) -> String {
-    let format_replica = |replica: &Value| {
-        let member = format_cell(&replica["member"]);
-        match (replica["role"] == "learner", replica["state"] == "unreachable") {
+fn format_replicas(group: &Group) -> String {
+    let format_replica = |replica: &Replica| {
+        let member = replica.member.clone();
+        match (replica.role == "learner", replica.state == "unreachable") {
             (false, false) => member,
             (true, false) => format!("{member} (learner)"),
             (false, true) => format!("{member} (unreachable)"),
             (true, true) => format!("{member} (learner, unreachable)"),
         }
     };
-    join_cells(&array_items(&group["replicas"]).iter().map(format_replica).collect())
+    join_cells(group.replicas.iter().map(format_replica))
 }
 
 /// Adds or changes a group, and fails unless it is ready in time.
@@ -136,19 +132,16 @@ async fn place_group(
     let body = json!({ "members": placement.members, "wait": format_api_duration(placement.wait) });
     let is_new = method == Method::Post;
     let request = json_request(method, path, &body).with_wait(placement.wait + MEMBER_CHANGE_TIMEOUT);
-    let describe = |group: &Value| match group["state"].as_str() {
-        Some("ready") => {
-            let (id, members) = (&group["id"], join_cells(&group["members"]));
-            vec![if is_new {
-                format!("created Raft group {id} with replicas on {members}")
-            } else {
-                format!("Raft group {id} now has replicas on {members}")
-            }]
+    let describe = |group: &Group| {
+        let (id, members) = (group.id, join_cells(&group.members));
+        match group.state.as_str() {
+            "ready" if is_new => vec![format!("created Raft group {id} with replicas on {members}")],
+            "ready" => vec![format!("Raft group {id} now has replicas on {members}")],
+            _ => Vec::new(),
         }
-        _ => Vec::new(),
     };
     match send_and_print(session, &request, describe).await {
-        Ok(Some(group)) if group["state"] != "ready" => Err(unfinished_error(&group)),
+        Ok(Some(group)) if group.state != "ready" => Err(unfinished_error(&group)),
         Ok(_) => Ok(()),
         // The usual hint names --idempotency-key, which these requests do not take.
         Err(error) if error.exit_code() == OUTCOME_UNKNOWN => {
@@ -160,12 +153,12 @@ async fn place_group(
 
 /// The exit code is not `UNAVAILABLE`, which promises that nothing happened: a script that then repeated `group add`
 /// would add a second group.
-fn unfinished_error(group: &Value) -> CliError {
+fn unfinished_error(group: &Group) -> CliError {
     let message = format!(
         "group {} is still {}: it should run on {}; its replicas so far: {}",
-        group["id"],
-        format_cell(&group["state"]),
-        join_cells(&group["members"]),
+        group.id,
+        group.state,
+        join_cells(&group.members),
         format_replicas(group)
     );
     let hint = "it continues by itself while those members are running, so do not repeat this command; `tenure group \
@@ -176,19 +169,20 @@ fn unfinished_error(group: &Value) -> CliError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::Value;
 
     #[test]
     fn unfinished_change_names_its_replicas_and_does_not_claim_that_nothing_happened() {
-        let replica = |member, role, state| json!({"member": member, "role": role, "state": state});
+        let replica = |member, role, state| json!({"id": "1", "member": member, "role": role, "state": state});
         let replicas = [
             replica("n4", "voter", "leader"),
             replica("n5", "voter", "unreachable"),
             replica("n6", "learner", "follower"),
             replica("n7", "learner", "unreachable"),
         ];
-        let error = unfinished_error(
-            &json!({"id": 2, "state": "changing", "members": ["n4", "n6", "n7"], "replicas": replicas}),
-        );
+        let group =
+            json!({"id": 2, "state": "changing", "namespaces": 0, "members": ["n4", "n6", "n7"], "replicas": replicas});
+        let error = unfinished_error(&serde_json::from_value(group).unwrap());
         assert_eq!(
             error.message(),
             "group 2 is still changing: it should run on n4, n6, n7; its replicas so far: n4, n5 (unreachable), \

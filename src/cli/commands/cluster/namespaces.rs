@@ -2,9 +2,10 @@
 
 use super::groups::format_move;
 use crate::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceName, NamespaceSet};
+use crate::client::replies::{Group, Namespace, NamespaceList};
 use crate::client::{Client, Method, Request, format_api_duration};
-use crate::commands::access::tokens::{json_request, resource_path, send_and_print, send_and_report};
-use crate::commands::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
+use crate::commands::access::tokens::{json_request, resource_path, send_and_report};
+use crate::commands::listing::{fetch_or_print_items, format_optional, join_cells};
 use crate::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
 use crate::output::units::format_size;
 use crate::session::{Session, print_note};
@@ -18,16 +19,8 @@ const MOVE_OVERHEAD: Duration = Duration::from_secs(30);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Formats a usage as `USED of LIMIT`, or as `USED` if there is no limit.
-fn format_usage(namespace: &Value, name: &str, is_terminal: bool) -> String {
-    let format_amount = |amount: &Value| match amount.as_u64() {
-        Some(bytes) if is_terminal && name == "bytes" => format_size(bytes),
-        _ => format_cell(amount),
-    };
-    let used = format_amount(&namespace[name]);
-    match &namespace[format!("max_{name}")] {
-        Value::Null => used,
-        limit => format!("{used} of {}", format_amount(limit)),
-    }
+fn format_usage(used: u64, limit: Option<u64>) -> String {
+    limit.map_or_else(|| used.to_string(), |limit| format!("{used} of {limit}"))
 }
 
 /// Returns the names of the cells of `namespace_table_row`.
@@ -39,33 +32,24 @@ fn list_column_names(is_terminal: bool) -> [&'static str; 7] {
     }
 }
 
-fn namespace_table_row(namespace: &Value, is_terminal: bool) -> Vec<String> {
+fn namespace_table_row(namespace: &Namespace, is_terminal: bool) -> Vec<String> {
+    let Namespace { name, revision, keys, max_keys, bytes, max_bytes, leases, max_leases, hosts, .. } = namespace;
+    let size = if is_terminal {
+        format!("{} of {}", format_size(*bytes), format_size(*max_bytes))
+    } else {
+        format!("{bytes} of {max_bytes}")
+    };
+    let usage = [revision.to_string(), format_usage(*keys, *max_keys), size, format_usage(*leases, *max_leases)];
     // The server reports zeros if no member of the namespace's group responds.
-    let is_unavailable = namespace["unavailable"] == true;
-    let [revision, keys, bytes, leases] = ["revision", "keys", "bytes", "leases"]
-        .map(|name| if is_unavailable { "unavailable".to_owned() } else { format_usage(namespace, name, is_terminal) });
-    vec![
-        format_cell(&namespace["name"]),
-        revision,
-        keys,
-        bytes,
-        leases,
-        if is_terminal && namespace["max_history"].is_null() {
-            "default".to_owned()
-        } else {
-            format_cell(&namespace["max_history"])
-        },
-        if is_terminal && array_items(&namespace["hosts"]).is_empty() {
-            "none".to_owned()
-        } else {
-            join_cells(&namespace["hosts"])
-        },
-    ]
+    let [revision, keys, size, leases] =
+        if namespace.unavailable { ["unavailable"; 4].map(str::to_owned) } else { usage };
+    let history = namespace.max_history.as_deref().unwrap_or(if is_terminal { "default" } else { "-" });
+    let hosts = if is_terminal && hosts.is_empty() { "none".to_owned() } else { join_cells(hosts) };
+    vec![name.clone(), revision, keys, size, leases, history.to_owned(), hosts]
 }
 
-/// Members before 0.3.0 do not report a group.
-fn is_outside_group_zero(namespace: &Value) -> bool {
-    namespace["group"].as_u64().is_some_and(|group| group > 0)
+fn is_outside_group_zero(namespace: &Namespace) -> bool {
+    namespace.group.is_some_and(|group| group > 0)
 }
 
 fn settings_to_json(set: &NamespaceSet) -> Value {
@@ -140,17 +124,17 @@ async fn list_namespaces(session: &mut Session) -> Result<(), CliError> {
         let at = columns.len() - 1;
         columns.insert(at, "GROUP");
         for (row, namespace) in rows.iter_mut().zip(&namespaces) {
-            row.insert(at, format_cell(&namespace["group"]));
+            row.insert(at, format_optional(namespace.group));
         }
     }
     session.out.print_table(&columns, rows)?;
     namespaces.iter().try_for_each(|namespace| warn_if_stopped(session, namespace))
 }
 
-fn warn_if_stopped(session: &mut Session, namespace: &Value) -> Result<(), CliError> {
-    if namespace["stopped"] == true {
+fn warn_if_stopped(session: &mut Session, namespace: &Namespace) -> Result<(), CliError> {
+    if namespace.stopped {
         session.out.flush()?;
-        let name = format_cell(&namespace["name"]);
+        let name = &namespace.name;
         print_note(&format!("warning: namespace {name} is damaged, and is read-only until you restore it"));
     }
     Ok(())
@@ -164,7 +148,7 @@ async fn create_namespace(session: &mut Session, create: &NamespaceCreate) -> Re
         body["group"] = json!(group);
     }
     let said = format!("created namespace {name}. Select it with --ns {name}");
-    send_and_print(session, &json_request(Method::Post, NAMESPACES, &body), |_| vec![said]).await.map(drop)
+    send_and_report(session, &json_request(Method::Post, NAMESPACES, &body), &said).await
 }
 
 async fn move_namespace(session: &mut Session, wanted: &NamespaceMove) -> Result<(), CliError> {
@@ -175,7 +159,7 @@ async fn move_namespace(session: &mut Session, wanted: &NamespaceMove) -> Result
     let said = format!("moved namespace {} to group {group}", of.name);
     let progress = print_move_progress(session.client.clone(), *group);
     tokio::select! {
-        moved = send_and_print(session, &request, |_| vec![said]) => moved.map(drop).map_err(explain_failed_move),
+        moved = send_and_report(session, &request, &said) => moved.map_err(explain_failed_move),
         never = progress => match never {},
     }
 }
@@ -183,18 +167,18 @@ async fn move_namespace(session: &mut Session, wanted: &NamespaceMove) -> Result
 /// Moves each namespace of group 0 to the group that it would be created in today. Stops at the first failure.
 async fn spread_namespaces(session: &mut Session, max_pause: Duration) -> Result<(), CliError> {
     session.reject_curl("spreading namespaces")?;
-    let listed: Value = session.send(&Request::new(Method::Get, NAMESPACES)).await?.json()?;
-    let is_due = |namespace: &&Value| !is_outside_group_zero(namespace) && namespace["name"] != "default";
-    let due: Vec<&Value> = array_items(&listed["namespaces"]).iter().filter(is_due).collect();
+    let listed: NamespaceList = session.send(&Request::new(Method::Get, NAMESPACES)).await?.json()?;
+    let is_due = |namespace: &Namespace| !is_outside_group_zero(namespace) && namespace.name != "default";
+    let due: Vec<_> = listed.namespaces.into_iter().filter(is_due).collect();
     if due.is_empty() {
         print_note("nothing to move: group 0 holds only the default namespace");
     }
     for namespace in due {
-        let Some(group) = namespace["suggested_group"].as_u64().filter(|group| *group > 0) else {
+        let Some(group) = namespace.suggested_group.filter(|group| *group > 0) else {
             let hint = "run `tenure autopilot on`, and wait until `tenure group ls` shows the groups as ready";
             return Err(CliError::other("there is no group to move namespaces to").with_hint(hint.to_owned()));
         };
-        let of = NamespaceName { name: format_cell(&namespace["name"]) };
+        let of = NamespaceName { name: namespace.name };
         move_namespace(session, &NamespaceMove { of, group, max_pause }).await?;
     }
     Ok(())
@@ -205,8 +189,9 @@ async fn print_move_progress(client: Client, group: u64) -> Infallible {
     let (request, mut last_line) = (Request::new(Method::Get, format!("/v1/groups/{group}")), String::new());
     loop {
         tokio::time::sleep(PROGRESS_INTERVAL).await;
-        let found: Value = client.send(&request).await.and_then(|answer| answer.json()).unwrap_or_default();
-        if let Some(line) = found.get("move").map(format_move).filter(|line| *line != last_line) {
+        let found = client.send(&request).await.and_then(|answer| answer.json::<Group>());
+        let current = found.ok().and_then(|group| group.r#move);
+        if let Some(line) = current.as_ref().map(format_move).filter(|line| *line != last_line) {
             print_note(&line);
             last_line = line;
         }
@@ -235,7 +220,7 @@ async fn send_and_print_namespace(
     request: &Request,
     headline: Option<String>,
 ) -> Result<(), CliError> {
-    let Some(found) = session.fetch_or_print_json::<Value>(request).await? else { return Ok(()) };
+    let Some(found) = session.fetch_or_print_json::<Namespace>(request).await? else { return Ok(()) };
     let is_terminal = session.out.is_terminal();
     if let Some(headline) = headline.filter(|_| is_terminal) {
         session.out.print_line(headline)?;
@@ -243,8 +228,8 @@ async fn send_and_print_namespace(
     let mut lines: Vec<_> =
         list_column_names(is_terminal).into_iter().zip(namespace_table_row(&found, is_terminal)).collect();
     if is_outside_group_zero(&found) {
-        let members = array_items(&found["members"]).iter().map(|member| member["name"].clone()).collect();
-        lines.extend([("group", format_cell(&found["group"])), ("members", join_cells(&members))]);
+        let members = found.members.iter().map(|member| &member.name);
+        lines.extend([("group", format_optional(found.group)), ("members", join_cells(members))]);
     }
     let width = if is_terminal { 18 } else { 10 };
     lines.iter().try_for_each(|(name, value)| session.out.print_line(format!("{name:<width$} {value}")))?;
@@ -257,16 +242,16 @@ mod tests {
 
     #[test]
     fn unavailable_namespace_is_not_shown_as_empty() {
-        let mut namespace = json!({"name": "a", "revision": 0, "keys": 0, "max_keys": 9, "bytes": 0, "leases": 0});
-        assert_eq!(namespace_table_row(&namespace, false)[1..5], ["0", "0 of 9", "0", "0"]);
-        namespace["unavailable"] = json!(true);
+        let mut namespace = Namespace { max_keys: Some(9), max_bytes: 64, ..Namespace::default() };
+        assert_eq!(namespace_table_row(&namespace, false)[1..5], ["0", "0 of 9", "0 of 64", "0"]);
+        namespace.unavailable = true;
         assert_eq!(namespace_table_row(&namespace, false)[1..5], ["unavailable"; 4]);
     }
 
     #[test]
     fn sizes_have_units_only_on_a_terminal() {
-        let namespace = json!({"bytes": 980, "max_bytes": 9_708});
-        assert_eq!(format_usage(&namespace, "bytes", false), "980 of 9708");
-        assert_eq!(format_usage(&namespace, "bytes", true), "980 B of 9.48 KiB");
+        let namespace = Namespace { bytes: 980, max_bytes: 9_708, ..Namespace::default() };
+        assert_eq!(namespace_table_row(&namespace, false)[3], "980 of 9708");
+        assert_eq!(namespace_table_row(&namespace, true)[3], "980 B of 9.48 KiB");
     }
 }

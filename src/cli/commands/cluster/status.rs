@@ -2,10 +2,10 @@
 
 use super::own_member::{OwnMember, list_failed_checks};
 use crate::args::{Compact, Hash, Status};
+use crate::client::replies::{Caller, Compaction, NamespaceList};
 use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
 use crate::commands::access::auth::WHOAMI;
-use crate::commands::access::tokens::fetch_or_null;
-use crate::commands::listing::array_items;
+use crate::commands::access::tokens::try_get;
 use crate::exit::{self, CliError, is_member_down};
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Mode, escape_bytes};
@@ -14,11 +14,21 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
+#[derive(Debug, Deserialize)]
+struct StateHash {
+    hash: String,
+    revision: i64,
+    compacted_revision: i64,
+    applied_index: u64,
+}
+
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Facts {
+pub(in crate::commands) struct Facts {
     name: String,
-    cluster_id: String,
+    pub(in crate::commands) cluster_id: String,
+    pub(in crate::commands) feature_level: u64,
+    pub(super) autopilot: String,
     version: String,
     leader: Option<String>,
     is_leader: bool,
@@ -114,8 +124,8 @@ async fn print_scope_notes(session: &mut Session, answers: &[Reply]) -> Result<(
     let knows_leader = |answer: &Answer| answer.json::<Facts>().is_ok_and(|facts| facts.leader.is_some());
     if !session.client.credentials().is_anonymous() && answers.iter().flat_map(|reply| &reply.answer).all(knows_leader)
     {
-        let caller = fetch_or_null(session, &Request::new(Method::Get, WHOAMI)).await;
-        if let Some(name) = caller["user_namespace"].as_str().filter(|name| *name != "default") {
+        let caller = try_get::<Caller>(session, WHOAMI).await;
+        if let Some(name) = caller.and_then(|caller| caller.user_namespace).filter(|name| *name != "default") {
             session.out.flush()?;
             print_note(&format!("REVISION and KEYS are for your namespace, {name}"));
             return Ok(());
@@ -130,8 +140,8 @@ async fn note_other_namespaces(session: &Session) {
     let mut has_others = session.client.namespace().is_some_and(|name| name != "default");
     // Scripts that poll the status are spared the extra request.
     if !has_others && session.out.is_terminal() {
-        let listed = fetch_or_null(session, &Request::new(Method::Get, "/v1/namespaces")).await;
-        has_others = array_items(&listed["namespaces"]).len() > 1;
+        has_others =
+            try_get::<NamespaceList>(session, "/v1/namespaces").await.is_some_and(|list| list.namespaces.len() > 1);
     }
     if has_others {
         print_note("REVISION and KEYS are for the default namespace only; `tenure ns ls` shows all namespaces");
@@ -306,8 +316,8 @@ pub(crate) async fn compact_history(session: &mut Session, args: &Compact) -> Re
     if args.erase {
         return super::erase::compact_and_erase(session, &request).await;
     }
-    let Some(compacted) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
-    session.out.print_line(match compacted["compacted_revision"].as_i64().unwrap_or(0) {
+    let Some(compacted) = session.fetch_or_print_json::<Compaction>(&request).await? else { return Ok(()) };
+    session.out.print_line(match compacted.compacted_revision {
         ..=0 => "nothing was compacted: all history is still available".to_owned(),
         revision => format!("compacted history up to revision {revision}; older revisions can no longer be read"),
     })
@@ -324,10 +334,9 @@ pub(crate) async fn show_hashes(session: &mut Session, args: &Hash) -> Result<()
         let mut rows = Vec::new();
         for Reply { endpoint, answer } in &answers {
             let Ok(answer) = answer else { continue };
-            let hash: Value = answer.json()?;
-            let digits = hash["hash"].as_str().unwrap_or_default().to_owned();
-            let numbers = ["revision", "compacted_revision", "applied_index"].map(|name| hash[name].to_string());
-            rows.push([vec![endpoint.authority().to_owned(), digits], numbers.to_vec()].concat());
+            let StateHash { hash, revision, compacted_revision, applied_index } = answer.json()?;
+            let numbers = vec![revision.to_string(), compacted_revision.to_string(), applied_index.to_string()];
+            rows.push([vec![endpoint.authority().to_owned(), hash], numbers].concat());
         }
         if !rows.is_empty() {
             session.out.print_table(&["ENDPOINT", "HASH", "REVISION", "COMPACTED", "APPLIED"], rows)?;

@@ -4,7 +4,8 @@
 
 use super::sources::read_schema;
 use crate::args::{History, RawBytes, Reveal, SchemaCommand, SchemaSet, SecretCommand};
-use crate::client::{Body, Method, Request, TextOrBase64, bytes_to_json_field};
+use crate::client::replies::{SchemaInfo, SchemaList, WriteResult};
+use crate::client::{Body, Method, Request, bytes_to_json_field};
 use crate::commands::history::versions::show_history;
 use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
@@ -13,16 +14,9 @@ use crate::internal::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};
 use crate::model::KeyPattern;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 const KV: &str = "/v1/kv/";
-
-#[derive(Debug, Deserialize)]
-struct WriteResult {
-    revision: i64,
-    deleted: Option<u64>,
-}
 
 fn to_key(prefix: &str, name: &[u8]) -> Vec<u8> {
     [prefix.as_bytes(), name].concat()
@@ -107,23 +101,19 @@ async fn show_schema(session: &mut Session, scope: &[u8]) -> Result<(), CliError
 }
 
 async fn list_schemas(session: &mut Session) -> Result<(), CliError> {
-    let Some(list) =
-        session.fetch_or_print_json::<Value>(&Request::new(Method::Get, "/v1/schemas").flag("check", true)).await?
-    else {
-        return Ok(());
-    };
+    let request = Request::new(Method::Get, "/v1/schemas").flag("check", true);
+    let Some(list) = session.fetch_or_print_json::<SchemaList>(&request).await? else { return Ok(()) };
     let is_terminal = session.out.is_terminal();
-    let to_row = |item: &Value| {
-        let scope = TextOrBase64 { text: item["scope"].as_str(), base64: item["scope_base64"].as_str() };
-        let state = match (item["valid"] == true, is_terminal) {
+    let to_row = |item: &SchemaInfo| {
+        let state = match (item.valid == Some(true), is_terminal) {
             (true, true) => "all keys match",
             (false, true) => "some keys do not match",
             (true, false) => "valid",
             (false, false) => "invalid",
         };
-        vec![escape_bytes(&scope.to_bytes()), item["revision"].to_string(), state.to_owned()]
+        vec![escape_bytes(&item.scope_bytes()), item.revision.to_string(), state.to_owned()]
     };
-    let rows: Vec<Vec<String>> = list["items"].as_array().into_iter().flatten().map(to_row).collect();
+    let rows: Vec<Vec<String>> = list.items.iter().map(to_row).collect();
     let columns = if is_terminal { ["APPLIES TO", "REVISION", "STATUS"] } else { ["SCOPE", "REVISION", "KEYS"] };
     session.out.print_list("schemas", &columns, rows)
 }

@@ -1,9 +1,9 @@
 //! Fetches schemas from the cluster, for readers of a prefix's document and for `doctor`. This module must not know
 //! what a schema says.
 
-use crate::client::{Method, Request, TextOrBase64, quote};
-use crate::commands::keys::pages::Pager;
-use crate::commands::listing::array_items;
+use crate::client::replies::{NamespaceList, SchemaInfo, SchemaList};
+use crate::client::{Method, Request, quote};
+use crate::commands::keys::pages::{Page, Pager};
 use crate::exit::{CliError, DENIED, NOT_FOUND};
 use crate::formats::prefix_schema::PrefixSchema;
 use crate::internal::{SCHEMA_PREFIX, SECRET_PREFIX, Schema, has_secrets};
@@ -12,7 +12,6 @@ use crate::node::doctor::facts::ClusterFacts;
 use crate::node::doctor::{Finding, Level};
 use crate::output::escape_bytes;
 use crate::session::Session;
-use serde_json::Value;
 
 fn allow_stale(request: Request, is_stale: bool) -> Request {
     request.with_optional_param("consistency", is_stale.then_some("stale"))
@@ -28,9 +27,9 @@ pub(crate) async fn fetch_prefix_schema(
         return Ok(PrefixSchema::default());
     };
     let fetch = async {
-        let list: Value =
+        let list: SchemaList =
             session.client.send(&allow_stale(Request::new(Method::Get, "/v1/schemas"), is_stale)).await?.json()?;
-        let scopes = array_items(&list["items"]).iter().filter_map(|item| item["scope"].as_str());
+        let scopes = list.items.iter().filter_map(|item| item.scope.as_deref());
         let Some(scope) = scopes.filter(|scope| scope.ends_with('/') && prefix.starts_with(scope)).max() else {
             return Ok(None);
         };
@@ -56,8 +55,8 @@ fn is_unknown_route(error: &CliError) -> bool {
 pub(crate) async fn report_rule_problems(session: &mut Session, examined: &ClusterFacts, findings: &mut Vec<Finding>) {
     let mut unencrypted = describe_unencrypted_backups(examined);
     let listing = allow_stale(Request::new(Method::Get, "/v1/namespaces"), true);
-    let list: Value = session.client.send(&listing).await.and_then(|answer| answer.json()).unwrap_or_default();
-    let names = array_items(&list["namespaces"]).iter().filter_map(|namespace| namespace["name"].as_str());
+    let list: NamespaceList = session.client.send(&listing).await.and_then(|answer| answer.json()).unwrap_or_default();
+    let names = list.namespaces.iter().map(|namespace| namespace.name.as_str());
     for name in [DEFAULT_NAME].into_iter().chain(names.filter(|name| *name != DEFAULT_NAME)) {
         let request = allow_stale(Request::new(Method::Get, "/v1/kv").with("prefix", SCHEMA_PREFIX), true);
         let Ok(page) = Pager::new(request.with_namespace(name)).read_all(session).await else { continue };
@@ -107,15 +106,15 @@ fn describe_unencrypted_backups(examined: &ClusterFacts) -> Option<Finding> {
 async fn has_secret_patterns(session: &Session, namespace: &str) -> bool {
     let request = Request::new(Method::Get, "/v1/kv").with("prefix", SECRET_PREFIX).with("limit", "1");
     let answer = session.client.send(&allow_stale(request.with_namespace(namespace), true)).await;
-    answer.and_then(|answer| answer.json::<Value>()).is_ok_and(|page| !array_items(&page["items"]).is_empty())
+    answer.and_then(|answer| answer.json::<Page>()).is_ok_and(|page| !page.items.is_empty())
 }
 
 async fn find_invalid_trees(session: &Session, namespace: &str) -> Vec<Finding> {
     let request = Request::new(Method::Get, "/v1/schemas").flag("check", true).with_namespace(namespace);
     let answer = session.client.send(&allow_stale(request, true)).await;
-    let list: Value = answer.and_then(|answer| answer.json()).unwrap_or_default();
-    let describe = |item: &Value| {
-        let scope = TextOrBase64 { text: item["scope"].as_str(), base64: item["scope_base64"].as_str() }.to_bytes();
+    let list: SchemaList = answer.and_then(|answer| answer.json()).unwrap_or_default();
+    let describe = |item: &SchemaInfo| {
+        let scope = item.scope_bytes();
         Finding {
             level: Level::Soon,
             check: "schema-violation",
@@ -128,5 +127,5 @@ async fn find_invalid_trees(session: &Session, namespace: &str) -> Vec<Finding> 
             command: format!("tenure --ns {namespace} log --prefix={}", quote(&scope)),
         }
     };
-    array_items(&list["items"]).iter().filter(|item| item["valid"] == false).map(describe).collect()
+    list.items.iter().filter(|item| item.valid == Some(false)).map(describe).collect()
 }

@@ -1,7 +1,9 @@
 //! `tenure guard`: sets, removes and lists the guards of prefixes. They are ordinary keys (`model::guard`).
 
 use crate::args::GuardArgs;
+use crate::client::replies::WriteResult;
 use crate::client::{Body, Method, Request, bytes_to_json_field};
+use crate::commands::cluster::status::Facts;
 use crate::commands::keys::pages::Pager;
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{self, CliError};
@@ -9,17 +11,10 @@ use crate::model::guard::GUARD_PREFIX;
 use crate::model::{ClaimKind, ClaimName, Guard};
 use crate::output::{Mode, escape_bytes};
 use crate::session::Session;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// The feature level from which members enforce guards.
 const GUARDS_FEATURE_LEVEL: u64 = 4;
-
-#[derive(Debug, Deserialize)]
-struct WriteResult {
-    revision: i64,
-    deleted: Option<u64>,
-}
 
 pub(crate) async fn run_guard_command(session: &mut Session, args: &GuardArgs) -> Result<(), CliError> {
     let prefix = args.prefix.as_ref().map_or(&[][..], |prefix| &prefix.0);
@@ -43,8 +38,8 @@ async fn set_guard(session: &mut Session, prefix: &[u8], claim: &ClaimName) -> R
         return Ok(());
     }
     // An older member would store the key without knowing that it is a guard.
-    let status: Value = session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
-    if status["feature_level"].as_u64().is_none_or(|level| level < GUARDS_FEATURE_LEVEL) {
+    let status: Facts = session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
+    if status.feature_level < GUARDS_FEATURE_LEVEL {
         return Err(CliError::other("guards require all members to run release 0.3.0 or later".to_owned()));
     }
     let answer = session.send(&request).await?;

@@ -52,6 +52,7 @@ struct Item {
     reason: Option<String>,
     at: Option<String>,
     by: Option<String>,
+    by_namespace: Option<String>,
     message: Option<String>,
 }
 
@@ -147,10 +148,11 @@ pub(crate) async fn show_history(session: &mut Session, args: &History) -> Resul
 /// Notes which revisions were written by a user of the cluster, if the list also has a user of this namespace with the
 /// same name. The `BY` column has only names, because scripts parse it.
 pub(super) fn note_cluster_user_writes(items: &[Value]) {
-    let (visits, own): (Vec<_>, Vec<_>) = items.iter().partition(|item| item["by_namespace"].is_string());
-    let own: BTreeSet<_> = own.iter().map(|item| item["by"].as_str()).collect();
-    let visits = visits.iter().filter(|item| own.contains(&item["by"].as_str()));
-    let mut revisions: Vec<String> = visits.map(|item| item["revision"].to_string()).collect();
+    let (visits, own): (Vec<_>, Vec<_>) =
+        items.iter().flat_map(Item::deserialize).partition(|item| item.by_namespace.is_some());
+    let own: BTreeSet<_> = own.iter().map(|item| item.by.as_deref()).collect();
+    let visits = visits.iter().filter(|item| own.contains(&item.by.as_deref()));
+    let mut revisions: Vec<String> = visits.map(|item| item.revision.to_string()).collect();
     revisions.dedup();
     if !revisions.is_empty() {
         let (noun, verb) = if revisions.len() == 1 { ("revision", "was") } else { ("revisions", "were") };

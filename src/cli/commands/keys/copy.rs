@@ -7,6 +7,7 @@
 use super::pages::{Page, Pager};
 use super::write::{format_key_count, print_dry_run};
 use crate::args::CopyArgs;
+use crate::client::replies::WriteResult;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
 use crate::commands::masking::{MarkedEntry, hide_copied_values, mark_secrets, warn_about_unmarked_copy};
 use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
@@ -16,7 +17,6 @@ use crate::output::{Mode, escape_bytes};
 use crate::session::Session;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -27,11 +27,6 @@ const TXN_KEYS_MAX: usize = TXN_OPS_MAX - 2;
 pub(crate) enum Action {
     Copy,
     Move,
-}
-
-#[derive(Debug, Deserialize)]
-struct Committed {
-    revision: i64,
 }
 
 struct Source {
@@ -72,7 +67,7 @@ pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action:
     if args.trial.dry_run {
         return print_dry_run(session, mode, &answer);
     }
-    let Committed { revision } = answer.json()?;
+    let WriteResult { revision, .. } = answer.json()?;
     let (verb, count) = (if action == Action::Copy { "copied" } else { "moved" }, entries.len());
     let document = json!({ verb: count, "revision": revision });
     match mode {

@@ -1,6 +1,7 @@
 //! `edit`: opens a value in `$EDITOR`, and writes it back only if the key has not changed in the meantime.
 
 use crate::args::Edit;
+use crate::client::replies::WriteResult;
 use crate::client::{Body, Entry, Kind, Method, Request};
 use crate::commands::history::versions::print_diff;
 use crate::exit::CliError;
@@ -150,12 +151,11 @@ async fn save_if_unchanged(
         request = request.header("Content-Type", content_type.to_owned());
     }
     let request = args.fence.add_to_request(request.flag("keep_ttl", base.has_lease));
-    let saved: serde_json::Value = session.send(&request).await?.json()?;
-    Ok(saved["revision"].as_i64().unwrap_or(0))
+    Ok(session.send(&request).await?.json::<WriteResult>()?.revision)
 }
 
-/// `apply` stores a null, or a word such as `True`, as YAML. Text that replaces it loses that type, or `We are #1` would
-/// end at the comment. The console does the same in `chooseContentType`.
+/// `apply` stores a null, or a word such as `True`, as YAML. Text that replaces it loses that type, or `We are #1`
+/// would end at the comment. The console does the same in `chooseContentType`.
 fn choose_content_type<'a>(base: &'a OriginalValue, text: &[u8]) -> Option<&'a str> {
     let content_type = base.content_type.as_deref()?;
     if !is_type_mark(content_type, &base.value) || is_type_mark(content_type, text) {

@@ -3,9 +3,10 @@
 //!
 //! This module must not know what the keys are used for.
 
+use crate::client::replies::Items;
 use crate::client::{Client, Error, Method, Request, WatchUpdate};
 use crate::session::print_note;
-use serde_json::Value;
+use serde::Deserialize;
 use std::time::Duration;
 use tenure_client::internal::follow::{Follower, Position, Step, Update};
 use tokio::time::{sleep, timeout};
@@ -15,6 +16,11 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 pub(in crate::commands) const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Changes that keep coming delay the next read by at most this many debounce periods.
 const DEBOUNCE_PERIODS_MAX: u32 = 10;
+
+#[derive(Debug, Deserialize)]
+struct LogItem {
+    revision: i64,
+}
 
 /// A follower that says on standard error when it is not current, and when it is again.
 pub(in crate::commands) struct Feed {
@@ -122,7 +128,7 @@ pub(in crate::commands) async fn find_last_change(
     for target in targets {
         let request = Request::new(Method::Get, "/v1/log").with(target.parameter, target.name).flag("keys_only", true);
         match client.send(&request.with("before", (revision + 1).to_string()).with("limit", "1")).await {
-            Ok(answer) => newest = newest.max(answer.json::<Value>()?["items"][0]["revision"].as_i64()),
+            Ok(answer) => newest = newest.max(answer.json::<Items<LogItem>>()?.items.first().map(|item| item.revision)),
             Err(error) if error.is_transient() => return Err(error),
             // The revision may have been compacted meanwhile.
             Err(_) => {}

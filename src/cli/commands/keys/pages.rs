@@ -1,5 +1,6 @@
 //! Reads a listing page by page, all at the revision of the first page.
 
+use crate::client::replies::Items;
 use crate::client::{Entry, Request, TextOrBase64};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{MarkedEntry, TENURE_SECRETS};
@@ -21,11 +22,6 @@ pub(in crate::commands) struct Page {
     /// Filled only if the request asks for marks. `Entry` is a released type, so it cannot carry one.
     #[serde(skip)]
     pub(in crate::commands) secret_keys: BTreeSet<Vec<u8>>,
-}
-
-#[derive(Debug, Deserialize)]
-struct MarkedPage {
-    items: Vec<MarkedEntry>,
 }
 
 impl Page {
@@ -74,7 +70,7 @@ impl Pager {
         let answer = session.send(&self.request).await?;
         let mut page: Page = answer.json()?;
         if self.request.headers.iter().any(|(name, _)| *name == TENURE_SECRETS) {
-            let marked = answer.json::<MarkedPage>()?.items.into_iter().filter(|item| item.is_secret);
+            let marked = answer.json::<Items<MarkedEntry>>()?.items.into_iter().filter(|item| item.is_secret);
             page.secret_keys = marked.map(|item| item.entry.key_bytes()).collect();
         }
         match &page.next {

@@ -1,9 +1,10 @@
 //! `txn`: runs a transaction from a file, from standard input, or from interactive prompts.
 
+use super::pages::Page;
 use super::txn_prompt;
 use super::write::{format_key_count, print_dry_run};
 use crate::args::Txn;
-use crate::client::{Body, Entry, Method, Request, TextOrBase64};
+use crate::client::{Body, Entry, Method, Request};
 use crate::exit::CliError;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, with_idempotency_key};
@@ -71,40 +72,38 @@ fn print_txn_result(session: &mut Session, txn: &TxnResult) -> Result<(), CliErr
     Ok(())
 }
 
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum OperationResult {
+    Put { key: Option<String>, key_base64: Option<String>, version: i64, created: bool },
+    Add { key: Option<String>, key_base64: Option<String>, value: i64 },
+    Delete { deleted: u64 },
+    Get(Option<Entry>),
+    List(Page),
+}
+
+/// A result of an unknown kind is shown as JSON.
 fn format_operation_result(result: &Value, is_terminal: bool) -> Vec<String> {
-    let Some((kind, body)) = result.as_object().and_then(|members| members.iter().next()) else {
-        return vec![result.to_string()];
-    };
-    let key = || {
-        let form = TextOrBase64 { text: body["key"].as_str(), base64: body["key_base64"].as_str() };
-        escape_bytes(&form.to_bytes())
-    };
-    let entry_line = |entry: &Value| match serde_json::from_value::<Entry>(entry.clone()) {
-        Ok(entry) => format!("{} = {}", escape_bytes(&entry.key_bytes()), escape_bytes(&entry.value_bytes())),
-        Err(_) => entry.to_string(),
-    };
-    let keys = |count: &Value| format_key_count(count.as_u64().unwrap_or(0));
-    match kind.as_str() {
-        "put" if body["created"] == true => vec![format!("put {}: created", key())],
-        "put" => vec![format!("put {}: version {}", key(), body["version"])],
-        "delete" if is_terminal => vec![format!("deleted {}", keys(&body["deleted"]))],
-        "delete" => vec![format!("deleted {}", body["deleted"])],
-        "add" if is_terminal => vec![format!("add {}: now {}", key(), body["value"])],
-        "add" => vec![format!("{} = {}", key(), body["value"])],
-        "get" if is_terminal && !body.is_null() => vec![format!("get {}", entry_line(body))],
-        "get" if body.is_null() => vec!["not found".to_owned()],
-        "get" => vec![entry_line(body)],
-        "list" => {
-            let items = body["items"].as_array().map(Vec::as_slice).unwrap_or_default();
-            match (items.is_empty(), body.get("count")) {
-                (true, Some(count)) if is_terminal => vec![keys(count)],
-                (true, Some(count)) => vec![format!("{count} keys")],
-                (true, None) => vec!["no keys".to_owned()],
-                (false, _) => items.iter().map(entry_line).collect(),
-            }
-        }
-        _ => vec![result.to_string()],
-    }
+    use OperationResult::{Add, Delete, Get, List, Put};
+    let format_key = |key, key_base64| escape_bytes(&Entry { key, key_base64, ..Entry::default() }.key_bytes());
+    let format_entry =
+        |entry: &Entry| format!("{} = {}", escape_bytes(&entry.key_bytes()), escape_bytes(&entry.value_bytes()));
+    let Ok(known) = OperationResult::deserialize(result) else { return vec![result.to_string()] };
+    vec![match known {
+        Put { key, key_base64, created: true, .. } => format!("put {}: created", format_key(key, key_base64)),
+        Put { key, key_base64, version, .. } => format!("put {}: version {version}", format_key(key, key_base64)),
+        Delete { deleted } if is_terminal => format!("deleted {}", format_key_count(deleted)),
+        Delete { deleted } => format!("deleted {deleted}"),
+        Add { key, key_base64, value } if is_terminal => format!("add {}: now {value}", format_key(key, key_base64)),
+        Add { key, key_base64, value } => format!("{} = {value}", format_key(key, key_base64)),
+        Get(None) => "not found".to_owned(),
+        Get(Some(entry)) if is_terminal => format!("get {}", format_entry(&entry)),
+        Get(Some(entry)) => format_entry(&entry),
+        List(page) if !page.items.is_empty() => return page.items.iter().map(format_entry).collect(),
+        List(Page { count: Some(count), .. }) if is_terminal => format_key_count(count),
+        List(Page { count: Some(count), .. }) => format!("{count} keys"),
+        List(_) => "no keys".to_owned(),
+    }]
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! `put`, `patch`, `del` and `incr`.
 
 use crate::args::{Del, Incr, Patch, Put};
-use crate::client::{self, Answer, Body, Method, Request, TextOrBase64, format_api_duration};
+use crate::client::replies::Items;
+use crate::client::{self, Answer, Body, Entry, Method, Request, TextOrBase64, format_api_duration};
 use crate::commands::access::rights::can_read_key;
 use crate::commands::folder_hints::note_folder_hint;
 use crate::commands::listing::format_count;
@@ -87,8 +88,8 @@ async fn find_former_content_type(session: &Session, key: &[u8], put: &Answer) -
     }
     let request = Request::new(Method::Get, "/v1/kv").with("start", key).with("end", [key, b"\0"].concat());
     let request = request.with("revision", revision.to_string()).flag("keys_only", true);
-    let page: Value = session.client.send(&request).await.ok()?.json().ok()?;
-    page["items"][0]["content_type"].as_str().map(str::to_owned)
+    let page: Items<Entry> = session.client.send(&request).await.ok()?.json().ok()?;
+    page.items.into_iter().next()?.content_type
 }
 
 /// The error of a failed condition has the current value, and `-o json` prints it.
@@ -246,8 +247,23 @@ struct Tried {
     written: u64,
     deleted: u64,
     revision: i64,
-    keys: Vec<Value>,
-    watched: Vec<Value>,
+    keys: Vec<TriedKey>,
+    watched: Vec<WatchedRange>,
+}
+
+#[derive(Debug, Deserialize)]
+struct TriedKey {
+    #[serde(flatten)]
+    name: Entry,
+    change: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct WatchedRange {
+    watchers: u64,
+    /// `key`, `prefix`, or `start` and `end`, each as text or as base64.
+    #[serde(flatten)]
+    range: Value,
 }
 
 /// Prints the result of a dry run: which keys would change, and which watches would see it.
@@ -278,29 +294,29 @@ pub(in crate::commands) fn print_dry_run(session: &mut Session, mode: Mode, answ
         None => "would change nothing".to_owned(),
     })?;
     for key in &tried.keys {
-        let change = match key["change"].as_str().unwrap_or_default() {
+        let change = match key.change.as_str() {
             "added" | "created" if is_terminal => "would create",
             "changed" if is_terminal => "would update",
             "removed" | "deleted" if is_terminal => "would delete",
             change => change,
         };
-        session.out.print_line(format!("  {change:<8} {}", bytes(key, "key").unwrap_or_default()))?;
+        session.out.print_line(format!("  {change:<8} {}", escape_bytes(&key.name.key_bytes())))?;
     }
     for watched in &tried.watched {
-        let what = match (bytes(watched, "key"), bytes(watched, "prefix")) {
+        let what = match (bytes(&watched.range, "key"), bytes(&watched.range, "prefix")) {
             (Some(key), _) => format!("key {key}"),
             (None, Some(prefix)) if prefix.is_empty() => "every key".to_owned(),
             (None, Some(prefix)) => format!("prefix {prefix}"),
             (None, None) => {
-                let [start, end] = ["start", "end"].map(|name| bytes(watched, name).unwrap_or_default());
+                let [start, end] = ["start", "end"].map(|name| bytes(&watched.range, name).unwrap_or_default());
                 format!("range {start} to {end}")
             }
         };
         session.out.print_line(if is_terminal {
-            let watchers = format_count(watched["watchers"].as_u64().unwrap_or(0), "watcher", "watchers");
+            let watchers = format_count(watched.watchers, "watcher", "watchers");
             format!("would notify {watchers} of {what}")
         } else {
-            format!("  watched  {what}, by {}", watched["watchers"])
+            format!("  watched  {what}, by {}", watched.watchers)
         })?;
     }
     Ok(())

@@ -1,9 +1,10 @@
 //! An instance's turn, which is a claim on a semaphore. This module must not know what happens during a turn.
 
 use crate::args::Rollout;
+use crate::client::replies::PermissionCheck;
 use crate::client::{Client, Method, Request};
 use crate::session::print_note;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::convert::Infallible;
 use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
@@ -93,7 +94,7 @@ impl Turn {
         let name = &self.plan.name;
         let question = json!({ "action": "take", "semaphores": name });
         let answer = self.client.send(&Request::new(Method::Post, "/v1/auth/check").with_json_body(&question)).await;
-        if answer.and_then(|answer| answer.json::<Value>()).is_ok_and(|answer| answer["allowed"] == false) {
+        if answer.and_then(|answer| answer.json::<PermissionCheck>()).is_ok_and(|answer| !answer.allowed) {
             print_note(&format!(
                 "{}: cannot take turns, so no change will arrive: the role needs --take-semaphore {name}",
                 self.label

@@ -2,9 +2,9 @@
 //! persist.
 
 use super::members::{DiscoveredCluster, MemberEndpoint, describe_unless_denied, fetch_cluster_view};
+use crate::client::replies::{Grant, GroupList, LoginMethods};
 use crate::client::{Endpoint, Error, Kind, Method, Request};
 use crate::commands::access::rights::who_can_request;
-use crate::commands::listing::{array_items, format_cell};
 use crate::env::host_time;
 use crate::exit::CliError;
 use crate::node::doctor::Metrics;
@@ -13,7 +13,13 @@ use crate::node::doctor::facts::{
 };
 use crate::session::Session;
 use futures_util::future::{join, join_all};
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
+
+#[derive(Debug, Default, Deserialize)]
+struct GrantList {
+    grants: Vec<Grant>,
+}
 
 /// Examines all members that were found.
 ///
@@ -62,17 +68,16 @@ pub(super) async fn collect_facts(session: &Session, found: DiscoveredCluster) -
 async fn fetch_groups(session: &Session, endpoint: Option<&Endpoint>) -> Vec<GroupFacts> {
     let Some(endpoint) = endpoint else { return Vec::new() };
     let answer = session.client.send_to(endpoint, &Request::new(Method::Get, "/v1/groups")).await;
-    let mut found: Value = answer.and_then(|answer| answer.json()).unwrap_or_default();
-    serde_json::from_value(found.get_mut("groups").map(Value::take).unwrap_or_default()).unwrap_or_default()
+    answer.and_then(|answer| answer.json::<GroupList<GroupFacts>>()).map(|list| list.groups).unwrap_or_default()
 }
 
 /// Returns the users and OIDC claims with the role `operator`, or nothing if the member is too old to list them.
 async fn list_operators(session: &Session, endpoint: &Endpoint) -> Vec<String> {
     let request = who_can_request(&json!({"action": "operate"})).with("ns", "default");
-    let found: Value =
+    let found: GrantList =
         session.client.send_to(endpoint, &request).await.and_then(|answer| answer.json()).unwrap_or_default();
-    let grants = array_items(&found["grants"]).iter().filter(|grant| grant["role"] == "operator");
-    grants.flat_map(|grant| [&grant["users"], &grant["oidc_claims"]]).flat_map(array_items).map(format_cell).collect()
+    let grants = found.grants.into_iter().filter(|grant| grant.role == "operator");
+    grants.flat_map(|grant| [grant.users, grant.oidc_claims]).flatten().flatten().collect()
 }
 
 async fn examine_member(session: &Session, place: &MemberEndpoint, cluster_id: &str) -> Result<MemberFacts, CliError> {
@@ -147,8 +152,8 @@ async fn fetch_status_and_clock(session: &Session, endpoint: &Endpoint) -> Resul
 async fn has_authentication(session: &Session, endpoints: impl Iterator<Item = &Endpoint>) -> bool {
     for endpoint in endpoints {
         let answer = session.client.send_to(endpoint, &Request::new(Method::Get, "/v1/auth/login")).await;
-        if let Ok(ways) = answer.and_then(|answer| answer.json::<Value>()) {
-            return ways["password"] == true;
+        if let Ok(ways) = answer.and_then(|answer| answer.json::<LoginMethods>()) {
+            return ways.password;
         }
     }
     false

@@ -4,10 +4,8 @@
 
 use super::replace::MEMBERS;
 use crate::args::MemberDrain;
-use crate::client::{Method, Request, quote};
-use crate::commands::access::tokens::fetch_or_null;
-use crate::commands::cluster::autopilot::{AUTOPILOT, describe_wait};
-use crate::commands::listing::{array_items, format_cell};
+use crate::client::{Answer, Method, Request, quote};
+use crate::commands::cluster::autopilot::{AUTOPILOT, AutopilotStatus, MemberStatus, describe_wait};
 use crate::env::host_time;
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::output::Mode;
@@ -19,14 +17,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) async fn drain_members(session: &mut Session, args: &MemberDrain) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    let (mut status, mut accepted) = (Value::Null, Vec::new());
+    let (mut last_answer, mut accepted) = (None, Vec::new());
     for member in &args.members {
         let method = if args.cancel { Method::Delete } else { Method::Post };
         let request = Request::for_named_resource(method, MEMBERS, member, "/drain");
         match session.send_or_print_curl(&request.flag("remove", args.remove).flag("force", args.force)).await {
             Ok(None) => {}
             Ok(Some(answer)) => {
-                status = answer.json()?;
+                last_answer = Some(answer);
                 accepted.push(member.as_str());
             }
             Err(CliError::Client(error)) if args.ignore_missing && error.has_code("member-not-found") => {
@@ -35,11 +33,12 @@ pub(super) async fn drain_members(session: &mut Session, args: &MemberDrain) -> 
             Err(error) => return Err(explain_refusal(error, if args.cancel { &[] } else { &accepted })),
         }
     }
-    if !args.cancel && !accepted.is_empty() {
-        status = wait_until_drained(session, &accepted, status, args.wait).await?;
+    let Some(mut answer) = last_answer else { return Ok(()) };
+    if !args.cancel {
+        answer = wait_until_drained(session, &accepted, answer, args.wait).await?;
     }
     if mode != Mode::Human {
-        return if accepted.is_empty() { Ok(()) } else { session.out.print_json(&status) };
+        return session.out.print_json(&answer.json::<Value>()?);
     }
     accepted.iter().try_for_each(|member| {
         session.out.print_line(match args {
@@ -74,19 +73,20 @@ fn explain_refusal(error: CliError, draining: &[&str]) -> CliError {
 async fn wait_until_drained(
     session: &Session,
     members: &[&str],
-    mut status: Value,
+    mut answer: Answer,
     wait: Duration,
-) -> Result<Value, CliError> {
+) -> Result<Answer, CliError> {
     let (deadline, mut printed) = (host_time() + wait, Vec::new());
     loop {
-        let is_named = |known: &&Value| {
-            let id = u64::from_str_radix(&format_cell(&known["id"]), 16).ok();
-            members.iter().any(|member| known["name"] == *member || u64::from_str_radix(member, 16).ok() == id)
+        let status: AutopilotStatus = answer.json()?;
+        let is_named = |known: &&MemberStatus| {
+            let id = u64::from_str_radix(&known.id, 16).ok();
+            members.iter().any(|member| known.name == *member || u64::from_str_radix(member, 16).ok() == id)
         };
-        let left = array_items(&status["members"]).iter().filter(is_named);
-        let Some(busy) = left.into_iter().find(|known| known["drain"] != "drained") else { return Ok(status) };
-        let name = format_cell(&busy["name"]);
-        if busy["drain"].is_null() {
+        let mut left = status.members.iter().filter(is_named);
+        let Some(busy) = left.find(|known| known.drain.as_deref() != Some("drained")) else { return Ok(answer) };
+        let name = &busy.name;
+        if busy.drain.is_none() {
             return Err(CliError::other(format!("the drain of {name} was cancelled")));
         }
         if host_time() >= deadline {
@@ -95,19 +95,18 @@ async fn wait_until_drained(
             let message = format!("{name} is not drained yet");
             return Err(CliError::Failed { message, hint: Some(hint.to_owned()), code: OUTCOME_UNKNOWN });
         }
-        let lines = match status["state"].as_str() {
-            Some("on") => {
-                let next =
-                    status.get("next").map(|step| format!("waiting for autopilot to {}", format_cell(&step["text"])));
-                next.into_iter().chain(array_items(&status["waiting"]).iter().map(describe_wait)).collect()
+        let lines = match status.state.as_str() {
+            "on" => {
+                let next = status.next.map(|step| format!("waiting for autopilot to {}", step.text));
+                next.into_iter().chain(status.waiting.iter().map(describe_wait)).collect()
             }
-            _ => vec![format!("waiting: autopilot is {}", format_cell(&status["state"]))],
+            _ => vec![format!("waiting: autopilot is {}", status.state)],
         };
         lines.iter().filter(|line| !printed.contains(*line)).for_each(|line| print_note(line));
         printed = lines;
         tokio::time::sleep(POLL_INTERVAL).await;
         // The cluster may be between two leaders.
-        let newer = fetch_or_null(session, &Request::new(Method::Get, AUTOPILOT)).await;
-        status = if newer.is_null() { status } else { newer };
+        let newer = session.client.send(&Request::new(Method::Get, AUTOPILOT)).await.ok();
+        answer = newer.filter(|newer| newer.json::<AutopilotStatus>().is_ok()).unwrap_or(answer);
     }
 }

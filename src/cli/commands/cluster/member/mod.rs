@@ -5,15 +5,16 @@ mod remove;
 mod replace;
 
 use super::MEMBER_CHANGE_TIMEOUT;
+use super::status::Facts;
 use crate::args::{LeaderCommand, MemberAdd, MemberCommand};
+use crate::client::replies::{Cluster, Member, NewLeader};
 use crate::client::{Method, Request, format_api_duration, quote};
-use crate::commands::access::tokens::fetch_or_null;
-use crate::commands::listing::{fetch_or_print_items, format_cell};
+use crate::commands::access::tokens::{send_and_report, try_get};
+use crate::commands::listing::{fetch_or_print_items, format_optional};
 use crate::exit::CliError;
 use crate::output::Mode;
 use crate::session::{Session, print_note};
 use replace::{MEMBERS, SYSTEMD_HINT};
-use serde_json::Value;
 use tenure_dial::Address;
 
 const CLIENT_PORT: u16 = 2379;
@@ -29,12 +30,12 @@ pub(crate) async fn run_member_command(session: &mut Session, command: &MemberCo
                 .with("name", name)
                 .with("peer_url", &peer_url)
                 .with_optional_param("client_url", client_url.as_ref());
-            let Some(added) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
+            let Some(added) = session.fetch_or_print_json::<Member>(&request).await? else { return Ok(()) };
             session.out.print_line(format!("added {name} as a learner. On its host, run:"))?;
-            session.out.print_line(format!("  {}", format_cell(&added["join"])))?;
+            session.out.print_line(format!("  {}", format_optional(added.join)))?;
             session.out.flush()?;
             print_note(SYSTEMD_HINT);
-            if fetch_or_null(session, &Request::new(Method::Get, "/v1/status")).await["autopilot"] != "on" {
+            if try_get::<Facts>(session, "/v1/status").await.is_none_or(|facts| facts.autopilot != "on") {
                 print_note(&format!(
                     "once it has caught up, make it a voter: tenure member promote {}",
                     quote(name.as_bytes())
@@ -47,10 +48,7 @@ pub(crate) async fn run_member_command(session: &mut Session, command: &MemberCo
                 .with("wait", format_api_duration(promote.wait))
                 .with_optional_param("max_lag", promote.max_lag)
                 .with_wait(promote.wait + MEMBER_CHANGE_TIMEOUT);
-            if session.fetch_or_print_json::<Value>(&request).await?.is_some() {
-                session.out.print_line(format!("promoted {} to voter", promote.member))?;
-            }
-            Ok(())
+            send_and_report(session, &request, &format!("promoted {} to voter", promote.member)).await
         }
         MemberCommand::Drain(args) => drain::drain_members(session, args).await,
         MemberCommand::Remove(args) => remove::remove_member(session, args).await,
@@ -77,27 +75,28 @@ pub(crate) async fn show_or_move_leader(
 ) -> Result<(), CliError> {
     if let Some(LeaderCommand::Move { to }) = command {
         let request = Request::new(Method::Post, "/v1/cluster/leader").with_optional_param("to", to.as_ref());
-        let Some(moved) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
-        return session.out.print_line(format!("{} is now the leader", format_cell(&moved["leader"])));
+        let Some(moved) = session.fetch_or_print_json::<NewLeader>(&request).await? else { return Ok(()) };
+        return session.out.print_line(format!("{} is now the leader", moved.leader));
     }
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/cluster");
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
-    let cluster: Value = answer.json()?;
-    let leader = cluster["leader"].as_str();
+    let cluster: Cluster = answer.json()?;
+    let leader = cluster.leader.as_deref();
     match (mode, leader) {
         (Mode::Human, Some(leader)) => session.out.print_line(leader),
         (Mode::Human, None) => Err(CliError::other("the member that responded does not know of a leader")),
-        _ => session.out.print_json(&serde_json::json!({ "leader": leader, "term": cluster["term"] })),
+        _ => session.out.print_json(&serde_json::json!({ "leader": leader, "term": cluster.term })),
     }
 }
 
 async fn list_members(session: &mut Session) -> Result<(), CliError> {
-    let names = ["name", "id", "role", "state", "lag_entries", "peer_url", "client_url"];
-    let row = |member: &Value| names.map(|name| format_cell(&member[name])).to_vec();
+    let row = |Member { name, id, role, state, lag_entries, peer_url, client_url, .. }| {
+        vec![name, id, role, state, format_optional(lag_entries), peer_url, client_url]
+    };
     let request = Request::new(Method::Get, MEMBERS);
     let Some(members) = fetch_or_print_items(session, &request, "members").await? else { return Ok(()) };
-    let mut rows: Vec<Vec<String>> = members.iter().map(row).collect();
+    let mut rows: Vec<Vec<String>> = members.into_iter().map(row).collect();
     if session.out.is_terminal() {
         rows.sort();
     }

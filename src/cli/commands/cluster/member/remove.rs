@@ -4,13 +4,13 @@
 
 use super::replace::MEMBERS;
 use crate::args::MemberRemove;
+use crate::client::replies::{Group, NamespaceList};
 use crate::client::{Method, Request};
-use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::access::tokens::{send_and_report, try_get};
+use crate::commands::cluster::groups::fetch_groups;
 use crate::commands::keys::write::{ask_confirmation, can_prompt};
-use crate::commands::listing::{array_items, format_cell};
 use crate::exit::{self, CliError};
 use crate::session::{Session, print_note};
-use serde_json::Value;
 
 pub(super) async fn remove_member(session: &mut Session, args: &MemberRemove) -> Result<(), CliError> {
     let MemberRemove { member, force, yes } = args;
@@ -20,43 +20,38 @@ pub(super) async fn remove_member(session: &mut Session, args: &MemberRemove) ->
         return Err(CliError::SilentExit(exit::OTHER));
     }
     let request = Request::for_named_resource(Method::Delete, MEMBERS, member, "").flag("force", *force);
-    if session.fetch_or_print_json::<Value>(&request).await?.is_some() {
-        session.out.print_line(format!("removed member {member} from the cluster"))?;
-    }
-    Ok(())
+    send_and_report(session, &request, &format!("removed member {member} from the cluster")).await
 }
 
 /// Returns whether any namespace would be lost.
 async fn warn_about_lost_groups(session: &Session, member: &str) -> bool {
-    let fetch = async |path| fetch_or_null(session, &Request::new(Method::Get, path)).await;
-    let listed = fetch("/v1/groups").await;
-    let [all, others @ ..] = array_items(&listed["groups"]) else { return false };
+    let groups = fetch_groups(session).await;
+    let [all, others @ ..] = groups.as_slice() else { return false };
     // The replicas of group 0 are the cluster's members, and have their ids.
-    let staying =
-        array_items(&all["replicas"]).iter().filter(|known| known["member"] != member && known["id"] != member);
-    let staying: Vec<&Value> = staying.map(|known| &known["member"]).collect();
-    let lost: Vec<&Value> = others.iter().filter(|group| loses_namespaces(group, &staying)).collect();
+    let staying = all.replicas.iter().filter(|known| known.member != member && known.id != member);
+    let staying: Vec<_> = staying.map(|known| &known.member).collect();
+    let lost: Vec<_> = others.iter().filter(|group| loses_namespaces(group, &staying)).collect();
     for group in &lost {
-        let listed = fetch("/v1/namespaces").await;
-        let inside = array_items(&listed["namespaces"]).iter().filter(|namespace| namespace["group"] == group["id"]);
-        let names: Vec<String> = inside.map(|namespace| format_cell(&namespace["name"])).collect();
+        let listed: NamespaceList = try_get(session, "/v1/namespaces").await.unwrap_or_default();
+        let inside = listed.namespaces.into_iter().filter(|namespace| namespace.group == Some(group.id));
+        let names: Vec<String> = inside.map(|namespace| namespace.name).collect();
         // An operator may not have the right to list them.
-        let names = if names.is_empty() { group["namespaces"].to_string() } else { names.join(", ") };
+        let names = if names.is_empty() { group.namespaces.to_string() } else { names.join(", ") };
         print_note(&format!(
             "warning: without {member}, group {} loses its quorum. Its namespaces ({names}) are lost until you restore \
              them",
-            group["id"]
+            group.id
         ));
     }
     !lost.is_empty()
 }
 
-fn loses_namespaces(group: &Value, staying: &[&Value]) -> bool {
-    let replicas = array_items(&group["replicas"]);
-    let voters = replicas.iter().filter(|replica| replica["role"] == "voter");
-    let left = voters.clone().filter(|voter| staying.contains(&&voter["member"])).count();
+fn loses_namespaces(group: &Group, staying: &[&String]) -> bool {
+    let replicas = &group.replicas;
+    let voters = replicas.iter().filter(|replica| replica.role == "voter");
+    let left = voters.clone().filter(|voter| staying.contains(&&voter.member)).count();
     // A voter that has lost its files is not listed, but still counts.
-    let size = voters.count().max(array_items(&group["members"]).len());
-    let is_affected = replicas.iter().any(|replica| !staying.contains(&&replica["member"]));
-    is_affected && left <= size / 2 && group["namespaces"] != 0 && group["state"] != "lost"
+    let size = voters.count().max(group.members.len());
+    let is_affected = replicas.iter().any(|replica| !staying.contains(&&replica.member));
+    is_affected && left <= size / 2 && group.namespaces != 0 && group.state != "lost"
 }

@@ -4,15 +4,15 @@
 //! replacement. It keeps no state: running the command again continues where it was interrupted.
 
 use crate::args::MemberReplace;
+use crate::client::replies::{GroupList, Member};
 use crate::client::{Answer, Error, Kind, Method, Request, format_api_duration};
-use crate::commands::access::tokens::fetch_or_null;
+use crate::commands::access::tokens::try_fetch;
 use crate::commands::cluster::MEMBER_CHANGE_TIMEOUT;
-use crate::commands::listing::{array_items, format_cell};
 use crate::env::host_time;
 use crate::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::output::Mode;
 use crate::session::{Session, print_note};
-use serde_json::Value;
+use serde::Deserialize;
 use std::time::Duration;
 
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
@@ -24,6 +24,17 @@ const WAIT_WITH_NAME: Duration = Duration::from_secs(60);
 /// One request waits at most this long, which is below the idle timeouts of proxies.
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_millis(300);
+
+/// A new member that has not taken the place of the old one yet.
+#[derive(Debug, Deserialize)]
+struct Replacement {
+    id: String,
+    name: String,
+    peer_url: String,
+    /// The id of the old member.
+    replaces: String,
+    join: Option<String>,
+}
 
 pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) -> Result<(), CliError> {
     let (mode, is_in_place) = (session.mode.require_one_of(Mode::BASIC)?, args.name.is_none());
@@ -44,7 +55,7 @@ pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) 
         .await
     {
         Ok(answer) => {
-            let new: Value = answer.json()?;
+            let new: Replacement = answer.json()?;
             // With three arguments, scripts expect one line on standard output.
             print_start_command(session, &new, is_in_place && mode == Mode::Human)?;
             print_note(&format!("waiting up to {} for the new member to catch up", humantime::format_duration(wait)));
@@ -67,13 +78,12 @@ pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) 
         }
         Err(error) => return Err(error.into()),
     };
-    let new: Value = answer.json()?;
-    let name = format_cell(&new["name"]);
+    let Member { name, role, .. } = answer.json()?;
     wait_for_replicas(session, &name, wait).await?;
     if mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
     }
-    let role = if new["role"] == "voter" { "voter" } else { "learner" };
+    let role = if role == "voter" { "voter" } else { "learner" };
     let old = &args.old;
     session.out.print_line(if is_in_place {
         format!("replaced member {name}; the new member is a {role}")
@@ -88,11 +98,10 @@ async fn wait_for_replicas(session: &Session, name: &str, wait: Duration) -> Res
     loop {
         let (obstacle, is_final) = match session.client.send(&Request::new(Method::Get, "/v1/groups")).await {
             Ok(answer) => {
-                let found: Value = answer.json()?;
-                let is_held = |group: &&Value| array_items(&group["members"]).contains(&name.into());
-                let mut held = array_items(&found["groups"]).iter().filter(is_held);
-                let Some(group) = held.find(|group| group["state"] != "ready") else { return Ok(()) };
-                (format!("group {} is {}", group["id"], format_cell(&group["state"])), group["state"] == "lost")
+                let found: GroupList = answer.json()?;
+                let mut held = found.groups.iter().filter(|group| group.members.iter().any(|member| member == name));
+                let Some(group) = held.find(|group| group.state != "ready") else { return Ok(()) };
+                (format!("group {} is {}", group.id, group.state), group.state == "lost")
             }
             // Releases before 0.3.0 have no groups.
             Err(error) if error.problem().is_some_and(|problem| problem.status == 404) => return Ok(()),
@@ -115,9 +124,9 @@ fn with_wait(request: &Request, wait: Duration) -> Request {
     request.clone().with("wait", format_api_duration(wait)).with_wait(wait + MEMBER_CHANGE_TIMEOUT)
 }
 
-fn print_start_command(session: &mut Session, new: &Value, is_for_stdout: bool) -> Result<(), CliError> {
-    let name = format_cell(&new["name"]);
-    let Some(command) = new["join"].as_str() else {
+fn print_start_command(session: &mut Session, new: &Replacement, is_for_stdout: bool) -> Result<(), CliError> {
+    let name = &new.name;
+    let Some(command) = new.join.as_deref() else {
         print_note(&format!("the new {name} has already joined"));
         return Ok(());
     };
@@ -135,12 +144,11 @@ fn print_start_command(session: &mut Session, new: &Value, is_for_stdout: bool) 
     Ok(())
 }
 
-async fn wait_for_swap(session: &Session, new: &Value, wait: Duration) -> Result<Answer, Error> {
-    let swap = replace_request(&format_cell(&new["replaces"]))
-        .with("name", format_cell(&new["name"]))
-        .with("peer_url", format_cell(&new["peer_url"]));
-    let old = Request::for_named_resource(Method::Get, MEMBERS, &format_cell(&new["replaces"]), "");
-    let (was_voter, deadline) = (fetch_or_null(session, &old).await["role"] != "learner", host_time() + wait);
+async fn wait_for_swap(session: &Session, new: &Replacement, wait: Duration) -> Result<Answer, Error> {
+    let swap = replace_request(&new.replaces).with("name", &new.name).with("peer_url", &new.peer_url);
+    let old = Request::for_named_resource(Method::Get, MEMBERS, &new.replaces, "");
+    let was_voter = try_fetch::<Member>(session, &old).await.is_none_or(|old| old.role != "learner");
+    let deadline = host_time() + wait;
     loop {
         let error = match session
             .client
@@ -152,11 +160,8 @@ async fn wait_for_swap(session: &Session, new: &Value, wait: Duration) -> Result
         };
         if error.kind() == Kind::NotFound {
             // The old member is gone: an earlier request may have made the swap and lost its answer.
-            let found = session
-                .client
-                .send(&Request::for_named_resource(Method::Get, MEMBERS, &format_cell(&new["id"]), ""))
-                .await?;
-            let is_swapped = found.json::<Value>()?["role"] == "voter" || !was_voter;
+            let found = session.client.send(&Request::for_named_resource(Method::Get, MEMBERS, &new.id, "")).await?;
+            let is_swapped = found.json::<Member>()?.role == "voter" || !was_voter;
             return if is_swapped { Ok(found) } else { Err(error) };
         }
         let is_busy =
@@ -168,8 +173,8 @@ async fn wait_for_swap(session: &Session, new: &Value, wait: Duration) -> Result
     }
 }
 
-fn explain_replace_failure(error: Error, new: &Value) -> CliError {
-    let (name, id) = (format_cell(&new["name"]), format_cell(&new["id"]));
+fn explain_replace_failure(error: Error, new: &Replacement) -> CliError {
+    let (name, id) = (&new.name, &new.id);
     let is_late = error.has_code("learner-behind");
     let error = if is_late {
         CliError::from(error).with_message(format!("the new {name} has not started, or has not caught up yet"))

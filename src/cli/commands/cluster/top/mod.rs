@@ -5,9 +5,9 @@ mod sum;
 
 use super::doctor::members::{self, DiscoveredCluster, MemberEndpoint, describe_unless_denied};
 use crate::args::Top;
+use crate::client::replies::GroupList;
 use crate::client::{Endpoint, Kind, Method, Request, format_api_duration, without_namespace};
-use crate::commands::access::tokens::fetch_or_null;
-use crate::commands::listing::array_items;
+use crate::commands::access::tokens::try_get;
 use crate::exit::{self, CliError};
 use crate::output::Mode;
 use crate::session::{Session, print_note};
@@ -117,9 +117,8 @@ async fn collect_report(session: &Session, args: &Top) -> Result<Report, CliErro
 
 /// Returns nothing if the cluster has only group 0.
 async fn fetch_groups(session: &Session, timeout: Duration) -> Vec<Value> {
-    let request = Request::new(Method::Get, "/v1/groups");
-    let found = tokio::time::timeout(timeout, fetch_or_null(session, &request)).await.unwrap_or_default();
-    Some(array_items(&found["groups"])).filter(|groups| groups.len() > 1).unwrap_or_default().to_vec()
+    let found = tokio::time::timeout(timeout, try_get::<GroupList<Value>>(session, "/v1/groups")).await;
+    found.ok().flatten().map(|list| list.groups).filter(|groups| groups.len() > 1).unwrap_or_default()
 }
 
 /// Returns a member's statistics. The inner error says why they are unavailable.

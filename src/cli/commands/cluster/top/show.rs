@@ -1,11 +1,13 @@
 //! Prints a `top` report for people: one list below the other, with the widest column last.
 
 use super::sum::{Count, Report, Size, Thing, Watch};
+use crate::client::replies::Group;
 use crate::commands::cluster::groups::format_move;
 use crate::exit::CliError;
 use crate::output::units::{format_duration_ms, format_size};
 use crate::output::{Printer, escape_bytes};
 use indicatif::HumanCount;
+use serde::Deserialize as _;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -65,12 +67,14 @@ pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> R
 }
 
 fn print_groups(out: &mut Printer, groups: &[Value]) -> Result<(), CliError> {
+    let groups: Vec<Group> = groups.iter().flat_map(Group::deserialize).collect();
     if groups.is_empty() {
         return Ok(());
     }
-    let describe = |group: &Value| format!("{} (group {})", group["leader"].as_str().unwrap_or("none"), group["id"]);
+    let describe = |group: &Group| format!("{} (group {})", group.leader.as_deref().unwrap_or("none"), group.id);
     let leaders = groups.iter().map(describe).collect::<Vec<_>>().join(", ");
-    let moving = groups.iter().find_map(|group| group.get("move")).map(|current| format!("; {}", format_move(current)));
+    let moving =
+        groups.iter().find_map(|group| group.r#move.as_ref()).map(|current| format!("; {}", format_move(current)));
     out.print_line(format!("leaders: {leaders}{}", moving.unwrap_or_default()))
 }
 

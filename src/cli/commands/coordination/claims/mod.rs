@@ -5,6 +5,7 @@ mod mistaken_name;
 mod observe;
 
 use crate::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
+use crate::client::replies::Items;
 use crate::client::{Body, Method, Request};
 use crate::commands::keys::write::{Summary, print_response};
 use crate::exit::{CliError, NOT_FOUND};
@@ -16,6 +17,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tenure_client::internal::claim::ClaimKind;
 use tenure_client::internal::lease::LEASES;
+use tenure_client::internal::lease::Lease;
 
 /// Each lookup takes a request.
 const LEASE_LOOKUPS_MAX: usize = 20;
@@ -154,8 +156,7 @@ async fn list_claims(session: &mut Session, kind: ClaimKind, args: &ClaimLs) -> 
         match mode {
             Mode::Json => session.out.print_raw_json(&answer.body)?,
             Mode::Ndjson => {
-                let raw: Value = answer.json()?;
-                for item in raw["items"].as_array().into_iter().flatten() {
+                for item in &answer.json::<Items<Value>>()?.items {
                     session.out.print_json_line(item)?;
                 }
             }
@@ -182,7 +183,7 @@ async fn list_claims(session: &mut Session, kind: ClaimKind, args: &ClaimLs) -> 
 /// Asks for the time that a lease has left. A member that is not the leader omits it from a queue.
 async fn fetch_remaining_ms(session: &mut Session, lease: &str) -> Option<u64> {
     let answer = session.send(&Request::new(Method::Get, format!("{LEASES}/{lease}"))).await.ok()?;
-    answer.json::<Value>().ok()?["remaining_ms"].as_u64()
+    Some(answer.json::<Lease>().ok()?.remaining_ms)
 }
 
 async fn print_queue_on_terminal(session: &mut Session, kind: ClaimKind, queue: &Queue) -> Result<(), CliError> {

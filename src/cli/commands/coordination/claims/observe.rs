@@ -6,9 +6,19 @@ use crate::commands::keys::follow::Feed;
 use crate::exit::CliError;
 use crate::output::Mode;
 use crate::session::Session;
+use serde::Deserialize;
 use serde_json::Value;
 use tenure_client::internal::claim::ClaimKind;
 use tenure_client::internal::follow::Follower;
+
+#[derive(Debug, PartialEq, Deserialize)]
+struct ElectionState {
+    r#type: String,
+    #[serde(default)]
+    token: i64,
+    #[serde(default)]
+    value: String,
+}
 
 pub(super) async fn observe_election(session: &mut Session, name: &str) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
@@ -21,17 +31,24 @@ pub(super) async fn observe_election(session: &mut Session, name: &str) -> Resul
         for event in events {
             let said: Value =
                 serde_json::from_slice(&event.line).map_err(|error| CliError::other(error.to_string()))?;
-            let state = Some(["type", "token", "value"].map(|field| said[field].clone()));
+            let state = ElectionState::deserialize(&said).map_err(|error| CliError::other(error.to_string()))?;
             // Each stream starts with the current state.
-            if std::mem::replace(&mut printed, state.clone()) != state {
-                print_election_change(session, mode, name, &said)?;
+            if printed.as_ref() != Some(&state) {
+                print_election_change(session, mode, name, &state, &said)?;
+                printed = Some(state);
             }
         }
     }
 }
 
-fn print_election_change(session: &mut Session, mode: Mode, name: &str, said: &Value) -> Result<(), CliError> {
-    let (is_vacant, value) = (said["type"] == "vacant", said["value"].as_str().unwrap_or_default());
+fn print_election_change(
+    session: &mut Session,
+    mode: Mode,
+    name: &str,
+    state: &ElectionState,
+    said: &Value,
+) -> Result<(), CliError> {
+    let (is_vacant, value) = (state.r#type == "vacant", &state.value);
     match mode {
         Mode::Json | Mode::Ndjson => session.out.print_json_line(said)?,
         Mode::Value => session.out.print_value_line(value)?,
@@ -39,7 +56,7 @@ fn print_election_change(session: &mut Session, mode: Mode, name: &str, said: &V
             session.out.print_line(format!("election '{name}' has no leader"))?
         }
         _ if is_vacant => session.out.print_line("vacant")?,
-        _ => session.out.print_line(format!("leader {value} (token {})", said["token"]))?,
+        _ => session.out.print_line(format!("leader {value} (token {})", state.token))?,
     }
     session.out.flush()
 }

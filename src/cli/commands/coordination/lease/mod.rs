@@ -22,6 +22,12 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const QUEUED_EVENTS_MAX: usize = 16;
 
 #[derive(Debug, Deserialize)]
+struct LeasePage {
+    items: Vec<Value>,
+    next: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
 struct KeyTtl {
     ttl_ms: Option<u64>,
     remaining_ms: Option<u64>,
@@ -107,11 +113,9 @@ async fn list_leases(session: &mut Session, args: &LeaseLs) -> Result<(), CliErr
     }
     let mut items: Vec<Value> = Vec::new();
     loop {
-        let mut page: Value = session.send(&request).await?.json()?;
-        if let Some(Value::Array(more)) = page.get_mut("items").map(Value::take) {
-            items.extend(more);
-        }
-        match page.get("next").and_then(Value::as_str) {
+        let page: LeasePage = session.send(&request).await?.json()?;
+        items.extend(page.items);
+        match page.next {
             Some(next) => request = request.with("cursor", next),
             None => break,
         }

@@ -4,6 +4,7 @@ mod namespaces;
 
 use super::versions::{describe_event_type, print_diff as line_diff, print_message, print_table_with_messages};
 use crate::args::{Below, Diff, Log, Revert, Undelete};
+use crate::client::replies::Items;
 use crate::client::{Answer, Method, Request, TextOrBase64};
 use crate::commands::exclusions::warn_about_secrets;
 use crate::commands::folder_hints::{folder_hint, note_folder_hint};
@@ -391,11 +392,6 @@ pub(crate) async fn revert(session: &mut Session, args: &Revert) -> Result<(), C
     Done::print(session, mode, &answer)
 }
 
-#[derive(Debug, Deserialize)]
-struct Newest {
-    items: Vec<Item>,
-}
-
 pub(crate) async fn undelete(session: &mut Session, args: &Undelete) -> Result<(), CliError> {
     let (command, effect) = ("revert --to TIME", "restores");
     let Err(error) = undelete_key(session, args).await else {
@@ -415,7 +411,7 @@ async fn undelete_key(session: &mut Session, args: &Undelete) -> Result<(), CliE
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     session.reject_curl("undelete")?;
     let request = Request::for_key(Method::Get, "/v1/history/", &args.key.0).with("limit", "2").flag("keys_only", true);
-    let newest: Newest = session.send(&request).await?.json()?;
+    let newest: Items<Item> = session.send(&request).await?.json()?;
     let key = escape_bytes(&args.key.0);
     let deleted = match newest.items.as_slice() {
         [newest, ..] if newest.r#type == "put" => {

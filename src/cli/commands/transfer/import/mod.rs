@@ -13,7 +13,7 @@ use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note};
 use bytes::Bytes;
 use clap::ValueEnum as _;
-use serde_json::Value;
+use serde::Deserialize;
 use std::io::Cursor;
 use std::path::Path;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
@@ -23,6 +23,13 @@ const EXAMPLE_LINE: &str = r#"{"key":"app/host","value":"db1"}"#;
 const HEAD_BYTES: u64 = 64 << 10;
 /// A file with a longer first line is read whole.
 const FIRST_LINE_BYTES_MAX: u64 = 32 << 20;
+
+#[derive(Debug, Deserialize)]
+struct ImportResult {
+    imported: u64,
+    skipped: u64,
+    revision: i64,
+}
 
 /// An input that is ready to be sent.
 struct PreparedUpload {
@@ -106,19 +113,15 @@ pub(crate) async fn import(session: &mut Session, args: &Import) -> Result<(), C
     if mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
     }
-    let result: Value = answer.json()?;
+    let ImportResult { imported, skipped, revision } = answer.json()?;
     if session.out.is_terminal() {
-        let [imported, skipped] = ["imported", "skipped"].map(|name| result[name].as_u64().unwrap_or(0));
         let mut text = format!("imported {}", format_key_count(imported));
         if skipped > 0 {
             text += &format!(" and skipped {}", format_count(skipped, "existing key", "existing keys"));
         }
-        return session.out.print_line(format!("{text}, revision {}", result["revision"]));
+        return session.out.print_line(format!("{text}, revision {revision}"));
     }
-    session.out.print_line(format!(
-        "imported {}, skipped {}, revision {}",
-        result["imported"], result["skipped"], result["revision"]
-    ))
+    session.out.print_line(format!("imported {imported}, skipped {skipped}, revision {revision}"))
 }
 
 fn warn_if_prefix_is_glued(prefix: &[u8], name: &[u8], separator: &str) {
