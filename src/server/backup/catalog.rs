@@ -16,8 +16,8 @@ use super::markers::Markers;
 use super::names::{
     ENCRYPTED_SUFFIX, cluster_folder, parse_name_numbers, strip_encryption_suffix, with_encryption_suffix,
 };
-use crate::model::Revision;
 use crate::model::backup_periods::{GroupCoverage, IdleNotice, Period};
+use crate::model::{Revision, to_millis};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -382,7 +382,7 @@ impl Catalog {
     /// Returns the stored names of the objects that can be deleted: those that are needed neither to restore a moment
     /// within `keep` nor for the newest `count` images.
     pub(super) fn list_expired_objects(&self, now_ms: u64, keep: Duration, count: usize) -> Vec<String> {
-        let since_ms = now_ms.saturating_sub(u64::try_from(keep.as_millis()).unwrap_or(u64::MAX));
+        let since_ms = now_ms.saturating_sub(to_millis(keep));
         let proved: Vec<&Image> = self.images.iter().filter(|image| image.is_proved).collect();
         // Keep the newest image that is old enough to restore every moment within `keep`, and at least `count` images.
         let by_age = proved.iter().rposition(|image| image.at_ms <= since_ms);

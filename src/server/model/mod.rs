@@ -67,3 +67,8 @@ pub type LeaseId = i64;
 
 /// A namespace's id. It is never used twice.
 pub type NamespaceId = u64;
+
+/// Rounds down to whole milliseconds, and saturates.
+pub(crate) fn to_millis(duration: std::time::Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,6 +1,6 @@
 //! The gRPC message encodings: raw bytes, and the calls and responses of an exchange.
 
-use crate::model::limits;
+use crate::model::{limits, to_millis};
 use crate::telemetry::peers::PeerMetrics;
 use bytes::{Buf, BufMut, Bytes};
 use std::marker::PhantomData;
@@ -42,7 +42,7 @@ impl Message for Call {
     fn encode_into(self, buffer: &mut EncodeBuf<'_>) {
         buffer.reserve(Self::HEADER_BYTES + self.request.len());
         buffer.put_u64(self.number);
-        buffer.put_u64(u64::try_from(self.timeout.as_millis()).unwrap_or(u64::MAX));
+        buffer.put_u64(to_millis(self.timeout));
         buffer.put(self.request);
     }
 

@@ -344,10 +344,6 @@ pub struct MemberPatch {
     pub client_url: Option<String>,
 }
 
-pub(crate) fn to_millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
 /// Reports a fault of this member to the caller.
 pub(super) fn fault_to_failure(fault: &Fault) -> Failure {
     fault.clone().into()

@@ -4,6 +4,7 @@
 //! responses. Progress needs feature level 5, because an older member would start the request again from the beginning.
 //! This module must not know how a handler uses its progress.
 
+use crate::model::to_millis;
 use crate::service::Service;
 use crate::service::claims::SavedClaim;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
@@ -51,7 +52,7 @@ pub(in crate::api) struct ImportProgress {
 
 impl Continuation {
     pub(super) fn new(elapsed: Duration, progress: Option<Progress>) -> Self {
-        Self { elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX), progress }
+        Self { elapsed_ms: to_millis(elapsed), progress }
     }
 
     /// Reads what a request has brought along. An older member would relay a header that a client has made up.

@@ -13,7 +13,7 @@ use crate::api::receive;
 use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::env::format_timestamp;
 use crate::model::limits::{LEASE_TTL_MAX_MS, LEASE_TTL_MIN_MS};
-use crate::model::{LeaseChoice, LeaseId};
+use crate::model::{LeaseChoice, LeaseId, to_millis};
 use crate::service::{Answer, KeyTtl};
 use hyper::StatusCode;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(crate) type LeaseIdGenerator<'a> = &'a dyn Fn() -> LeaseId;
 const GRANULARITY_MS: u64 = 100;
 
 pub(crate) fn validate_and_round_ttl(name: &str, ttl: Duration) -> Result<u64, Problem> {
-    let ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+    let ms = to_millis(ttl);
     if !(LEASE_TTL_MIN_MS..=LEASE_TTL_MAX_MS).contains(&ms) {
         return Err(Problem::new(Code::BadTtl, format!("`{name}` is {ms} ms")).with_string_field("parameter", name));
     }

@@ -140,17 +140,7 @@ impl Machine {
         reason: DeleteReason,
         events: &mut Vec<RevisionEvents>,
     ) -> Result<u64, MachineError> {
-        let mut work = OpenTxn::begin(self);
-        match work.revoke_lease(id, reason) {
-            Ok(deleted) => {
-                events.extend(work.commit());
-                Ok(deleted)
-            }
-            Err(stop) => {
-                work.abort();
-                Err(stop)
-            }
-        }
+        self.run_in_txn(events, |txn| txn.revoke_lease(id, reason))
     }
 
     /// Rejects a proposal from another term. Only the leader of the entry's own term tracked these leases' time.
@@ -230,16 +220,6 @@ impl Machine {
     }
 
     fn attach_lease(&mut self, key: &Bytes, choice: LeaseChoice) -> Result<(), MachineError> {
-        let mut work = OpenTxn::begin(self);
-        match work.attach_lease(key, choice) {
-            Ok(()) => {
-                work.commit();
-                Ok(())
-            }
-            Err(stop) => {
-                work.abort();
-                Err(stop)
-            }
-        }
+        self.run_in_txn(&mut Vec::new(), |txn| txn.attach_lease(key, choice))
     }
 }

@@ -38,7 +38,6 @@ use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::log::{Batch, Command, NamespaceLimits, Outcome, Proposal, Reply};
 use crate::model::{Fault, LogPosition, Rejection, RejectionKind, Revision, RevisionEvents};
 use std::sync::Arc;
-use txn_in_progress::OpenTxn;
 use validate::reject_cluster_command;
 
 /// The result of applying a batch.
@@ -167,17 +166,7 @@ impl Machine {
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
         if let Some(txn) = command.as_txn() {
-            let mut work = OpenTxn::begin(self);
-            return match work.run_txn(txn) {
-                Ok(reply) => {
-                    events.extend(work.commit());
-                    Ok(Reply::Txn(reply))
-                }
-                Err(stop) => {
-                    work.abort();
-                    Err(stop)
-                }
-            };
+            return self.run_in_txn(events, |open| open.run_txn(txn)).map(Reply::Txn);
         }
         match command.get() {
             Command::Txn(_) | Command::Fenced { .. } | Command::Annotated { .. } | Command::Checked { .. } => {

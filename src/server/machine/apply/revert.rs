@@ -15,17 +15,8 @@ impl Machine {
         reverts: &[Revert],
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
-        let mut work = OpenTxn::begin(self);
-        match work.revert_keys(reverts) {
-            Ok(RevertCounts { written, deleted }) => {
-                events.extend(work.commit());
-                Ok(Reply::Reverted { written, deleted, revision: self.root.numbers.revision })
-            }
-            Err(stop) => {
-                work.abort();
-                Err(stop)
-            }
-        }
+        let RevertCounts { written, deleted } = self.run_in_txn(events, |txn| txn.revert_keys(reverts))?;
+        Ok(Reply::Reverted { written, deleted, revision: self.root.numbers.revision })
     }
 }
 

@@ -65,7 +65,7 @@ struct SavedTables {
 }
 
 impl<'m> OpenTxn<'m> {
-    pub(super) fn begin(machine: &'m mut Machine) -> Self {
+    fn begin(machine: &'m mut Machine) -> Self {
         let Root { numbers, sum, leases, lease_bytes, lease_starts, attached, index, .. } = &machine.root;
         Self {
             main: numbers.revision + 1,
@@ -203,7 +203,7 @@ impl<'m> OpenTxn<'m> {
     }
 
     /// Commits the transaction and returns its events, or `None` if it wrote nothing.
-    pub(super) fn commit(self) -> Option<RevisionEvents> {
+    fn commit(self) -> Option<RevisionEvents> {
         if self.superseded.is_empty() {
             return None;
         }
@@ -229,7 +229,7 @@ impl<'m> OpenTxn<'m> {
         Some(RevisionEvents { revision: self.main, stamp, events })
     }
 
-    pub(super) fn abort(self) {
+    fn abort(self) {
         let machine = self.machine;
         machine.pending_records.truncate(self.first_pending);
         for IndexChange { new, old } in self.undo.into_iter().rev() {
@@ -257,6 +257,21 @@ impl<'m> OpenTxn<'m> {
 }
 
 impl Machine {
+    /// Runs `write` in a transaction. Commits it and adds its events to `events`, or rolls it back if `write` fails.
+    pub(super) fn run_in_txn<T>(
+        &mut self,
+        events: &mut Vec<RevisionEvents>,
+        write: impl FnOnce(&mut OpenTxn<'_>) -> Result<T, MachineError>,
+    ) -> Result<T, MachineError> {
+        let mut txn = OpenTxn::begin(self);
+        let result = write(&mut txn);
+        match result {
+            Ok(_) => events.extend(txn.commit()),
+            Err(_) => txn.abort(),
+        }
+        result
+    }
+
     fn reset_rule_index_for(&mut self, changed_key: &[u8]) {
         if is_rule_key(changed_key) {
             self.root.rules = Arc::default();

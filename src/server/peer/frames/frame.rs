@@ -4,7 +4,7 @@
 //! Invariant: decoding never panics, and refuses a length above the limit before it reserves memory. This module must
 //! not know in which order frames may come.
 
-use crate::model::limits;
+use crate::model::{limits, to_millis};
 use crate::peer::codec::{Call, CallResponse};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::io;
@@ -70,7 +70,7 @@ impl Encoder<Frame> for FrameCodec {
         match frame {
             Frame::KeepAlive => put(KEEP_ALIVE, 0, &[], &[]),
             Frame::Call(Call { number, timeout, request }) => {
-                put(CALL, number, &u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX).to_be_bytes(), &request)
+                put(CALL, number, &to_millis(timeout).to_be_bytes(), &request)
             }
             Frame::Response(CallResponse { number, outcome: Ok(result) }) => put(RESULT, number, &[], &result),
             Frame::Response(CallResponse { number, outcome: Err(why) }) => put(CALL_ERROR, number, &[], why.as_bytes()),

@@ -13,12 +13,12 @@
 //! nothing until a comparison confirms its new state, even across a restart. Its snapshots after the last agreed entry
 //! are discarded once the peer's is on its disk.
 
-use crate::model::{Failure, Fault, LogPosition, Why};
+use crate::model::{Failure, Fault, LogPosition, Why, to_millis};
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
 use crate::raft::link::agreement::compute_verdicts;
-use crate::raft::link::{send_snapshot, to_millis};
+use crate::raft::link::send_snapshot;
 use crate::raft::protocol::message::{Call, Purpose, Verdict};
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::{MemberId, Types};

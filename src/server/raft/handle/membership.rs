@@ -6,11 +6,10 @@
 use crate::machine::FEATURE_LEVEL_0_5;
 use crate::model::group::autopilot::FormerVoters;
 use crate::model::log::{Command, Proposal};
-use crate::model::{Caller, Failure, Fault, Outcome, Rejection, Why};
+use crate::model::{Caller, Failure, Fault, Outcome, Rejection, Why, to_millis};
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::{Replica, retry_until_leader};
 use crate::raft::handle::roster::{REACHABLE_WINDOW_FACTOR, Roster};
-use crate::raft::link::to_millis;
 use crate::raft::proposals::batcher::Route;
 use crate::raft::protocol::incarnation::Incarnation;
 use crate::raft::protocol::message::{About, Call, Change, MemberState};

@@ -1,9 +1,8 @@
 //! Questions that higher layers ask the leader or all other members. It must not know what they mean.
 
-use crate::model::{Failure, Fault, Why};
+use crate::model::{Failure, Fault, Why, to_millis};
 use crate::raft::handle::replica::{Replica, retry_until_leader};
 use crate::raft::handle::roster::Roster;
-use crate::raft::link::to_millis;
 use crate::raft::proposals::batcher::Route;
 use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer, TransportError};

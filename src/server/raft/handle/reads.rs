@@ -73,7 +73,7 @@ impl Reads {
         }
         let barrier = if leads { &self.barrier } else { &self.remote_barrier };
         barrier.wait(timeout).await?;
-        let lease_ms = if leads { crate::raft::link::to_millis(self.replica.options.election_max) } else { 0 };
+        let lease_ms = if leads { crate::model::to_millis(self.replica.options.election_max) } else { 0 };
         self.lease_until_ms.store(wall_ms + lease_ms, Ordering::SeqCst);
         Ok(())
     }

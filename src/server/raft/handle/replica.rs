@@ -3,9 +3,9 @@
 //! It must not know any of those components.
 
 use crate::env::{Clock, TaskSet};
-use crate::model::{Failure, Outcome, Why};
+use crate::model::{Failure, Outcome, Why, to_millis};
 use crate::raft::handle::backup_work::BackupWork;
-use crate::raft::link::{Link, time_since_quorum_ack, to_millis};
+use crate::raft::link::{Link, time_since_quorum_ack};
 use crate::raft::proposals::batcher::Batcher;
 use crate::raft::protocol::types::{Member, MemberId};
 use crate::raft::settings::{DiskStall, Options};

@@ -2,9 +2,8 @@
 //! membership.
 
 use crate::model::group::GroupMembership;
-use crate::model::{Failure, Why};
+use crate::model::{Failure, Why, to_millis};
 use crate::raft::handle::replica::Replica;
-use crate::raft::link::to_millis;
 use crate::raft::proposals::batcher::Route;
 use crate::raft::protocol::message::{About, Call, MemberState};
 use crate::raft::protocol::transport::{Lane, Peer, TransportError};

@@ -3,7 +3,7 @@
 //! It must not know who leads, or what follows from a leader's silence.
 
 use crate::env::Clock;
-use crate::raft::link::to_millis;
+use crate::model::to_millis;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

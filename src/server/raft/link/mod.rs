@@ -262,7 +262,3 @@ impl Link {
 fn no_leader_error() -> Failure {
     Failure::not_proposed(Why::NoLeader)
 }
-
-pub(crate) fn to_millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}

@@ -4,9 +4,9 @@
 //! needs, where openraft's own would ask all. Invariant: every member that counts towards the quorum reported its latest
 //! term after the read arrived. It must not know who reads, or which reads share a round.
 
-use crate::model::{Failure, LogPosition, Why};
+use crate::model::{Failure, LogPosition, Why, to_millis};
 use crate::raft::link::barrier::ReadIndex;
-use crate::raft::link::{Link, no_leader_error, to_millis};
+use crate::raft::link::{Link, no_leader_error};
 use crate::raft::proposals::batcher::Route;
 use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer, TransportError};

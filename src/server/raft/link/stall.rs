@@ -9,7 +9,7 @@
 //! keep their own deadlines.
 
 use crate::env::start_aligned_interval;
-use crate::model::Fault;
+use crate::model::{Fault, to_millis};
 use crate::raft::settings::DiskStall;
 use crate::storage::Fatal;
 use crate::telemetry::metrics::Metrics;
@@ -105,10 +105,6 @@ pub(crate) async fn run_watchdog(stall: DiskStall, raft: Arc<impl TransferLeader
             }
         }
     }
-}
-
-fn to_millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

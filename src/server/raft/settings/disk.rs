@@ -2,6 +2,7 @@
 //! once.
 
 use crate::env::Clock;
+use crate::model::to_millis;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -47,7 +48,7 @@ impl DiskStall {
 
     /// Changes the abort limit. It also applies to a stall that is in progress.
     pub fn set_abort_after(&self, abort_after: Option<Duration>) {
-        let millis = abort_after.map_or(0, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX).max(1));
+        let millis = abort_after.map_or(0, |after| to_millis(after).max(1));
         self.0.abort_after_ms.store(millis, Ordering::Relaxed);
     }
 

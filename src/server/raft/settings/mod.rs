@@ -4,7 +4,7 @@ mod disk;
 
 pub use disk::DiskStall;
 
-use crate::model::Fault;
+use crate::model::{Fault, to_millis};
 use crate::raft::protocol::types::MemberId;
 use crate::storage::mutant::Mutant;
 use openraft::{Config, SnapshotPolicy};
@@ -79,10 +79,6 @@ pub(crate) fn build_raft_config(options: &Options) -> Result<Arc<Config>, Fault>
     };
     let config = config.validate().map_err(|error| Fault::Invariant(format!("raft settings: {error}")))?;
     Ok(Arc::new(config))
-}
-
-fn to_millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

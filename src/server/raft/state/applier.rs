@@ -134,8 +134,7 @@ pub(crate) struct ApplierOptions {
 impl Applier {
     pub(crate) fn new(restored: Restored, options: ApplierOptions) -> Self {
         let Restored { machine, store } = restored;
-        let ApplierOptions { flush_tracker: flushed, tail, health, voided, mutant, publisher, clock, metrics, fatal } =
-            options;
+        let ApplierOptions { flush_tracker, tail, health, voided, mutant, publisher, clock, metrics, fatal } = options;
         let readers = machine.readers();
         let progress = measure_applied_progress(&machine, &readers);
         notify_replaced(&*publisher, &readers);
@@ -153,7 +152,7 @@ impl Applier {
             blockage: Blockage::new(voided, health.clone()),
             health,
             prepared: Mutex::new(None),
-            flush_tracker: flushed,
+            flush_tracker,
             mutant,
             store: ArcSwap::new(store),
             publisher,

@@ -11,9 +11,9 @@ use super::{AUTHENTICATE_TIMEOUT, JwtConfig, PresentedCredentials, jwt, reject_a
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::log::{AuthCommand, Command};
-use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, TokenHash, Why};
+use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, TokenHash, Why, to_millis};
 use crate::service::audit::{AuthMethod, Trail};
-use crate::service::{Answer, Context, Login, Sender, Service, to_millis};
+use crate::service::{Answer, Context, Login, Sender, Service};
 use std::net::IpAddr;
 use std::time::Duration;
 

@@ -8,8 +8,8 @@
 use super::acquire::{ClaimProposal, Submitted, missing_claim_error};
 use super::queue_position::{Confirmed, QueuedClaim};
 use super::{Claim, ClaimRequest, Session, txns};
-use crate::model::{Failure, LeaseId, Rejection, Revision};
-use crate::service::{Answer, Claims, Context, mark_outcome_unknown, to_millis};
+use crate::model::{Failure, LeaseId, Rejection, Revision, to_millis};
+use crate::service::{Answer, Claims, Context, mark_outcome_unknown};
 use std::time::Duration;
 
 /// How many times to try if the lease keeps appearing or ending between the look and the write.

@@ -2,11 +2,11 @@
 
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::group::GROUP_0;
-use crate::model::{Failure, Outcome, Rejection, Why, limits};
+use crate::model::{Failure, Outcome, Rejection, Why, limits, to_millis};
 use crate::raft::{Change, Incarnation, Member, member_of_replica};
 use crate::service::{
     Answer, ClusterMember, ClusterReply, Context, KnownMember, MemberPatch, MemberRole, MemberStanding, Membership,
-    NewMember, to_millis,
+    NewMember,
 };
 use std::time::Duration;
 

@@ -5,9 +5,9 @@
 //! repeated after an interruption. It must not know how the new member is started.
 
 use super::membership::CHANGE_TIMEOUT;
-use crate::model::{Failure, Rejection};
+use crate::model::{Failure, Rejection, to_millis};
 use crate::raft::{Change, Member};
-use crate::service::{Answer, ClusterMember, Context, MemberPatch, MemberStanding, Membership, NewMember, to_millis};
+use crate::service::{Answer, ClusterMember, Context, MemberPatch, MemberStanding, Membership, NewMember};
 use std::time::Duration;
 
 /// Names are unique, so a member whose successor keeps its name gets this suffix until the swap.

@@ -10,6 +10,7 @@ use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::{EraseError, Eraser};
 use crate::service::Service;
 use crate::service::groups::GroupState;
+use crate::service::observe::health::prefix_with_group;
 use crate::service::questions::EraseOrder;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,11 +33,7 @@ fn eraser_of(replica: &Service) -> Eraser<'_> {
 async fn run_in_group(replica: &Service, work: impl Future<Output = Result<(), EraseError>>) -> Result<(), String> {
     let ended = replica.core.parts().tasks.stopping().run_until_cancelled(Box::pin(work)).await;
     let ended = ended.unwrap_or_else(|| Err(EraseError("the replica has stopped".to_owned())));
-    ended.map_err(|error| name_group(replica.core.group_id(), &error.0))
-}
-
-fn name_group(group: GroupId, text: &str) -> String {
-    if group == GROUP_0 { text.to_owned() } else { format!("group {group}: {text}") }
+    ended.map_err(|error| prefix_with_group(replica.core.group_id(), &error.0))
 }
 
 impl Job<'_> {
@@ -148,6 +145,6 @@ impl Job<'_> {
     }
 
     fn show_step(&self, group: GroupId, step: &str) {
-        self.service.erasure().state.report.lock().progress.step = Some(name_group(group, step));
+        self.service.erasure().state.report.lock().progress.step = Some(prefix_with_group(group, step));
     }
 }

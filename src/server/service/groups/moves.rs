@@ -6,9 +6,9 @@
 use super::mover::PREPARE_TIMEOUT;
 use super::{CopyProgress, MoveStage};
 use crate::model::group::{GroupCommand, GroupId};
-use crate::model::{Failure, NamespaceId, Rejection, RejectionKind};
+use crate::model::{Failure, NamespaceId, Rejection, RejectionKind, to_millis};
 use crate::service::questions::{Question, ReportRequest};
-use crate::service::{Context, Groups, mark_outcome_unknown, to_millis};
+use crate::service::{Context, Groups, mark_outcome_unknown};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::time::Duration;

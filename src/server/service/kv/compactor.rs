@@ -2,8 +2,8 @@
 //! Above the quota's pressure threshold, a configured age is capped at one minute, and a number of revisions at 1,000.
 
 use crate::machine::View;
-use crate::model::{Revision, limits};
-use crate::service::{CompactTarget, Context, Service, to_millis};
+use crate::model::{Revision, limits, to_millis};
+use crate::service::{CompactTarget, Context, Service};
 use std::time::Duration;
 use tokio::sync::watch;
 

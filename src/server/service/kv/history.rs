@@ -6,9 +6,9 @@ use crate::model::failure::TooMany;
 use crate::model::log::{Command, Reply};
 use crate::model::{
     Caller, Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency,
-    KeyPattern, KeyRange, KeyValue, Rejection, Revert, Reverted, Revision, limits,
+    KeyPattern, KeyRange, KeyValue, Rejection, Revert, Reverted, Revision, limits, to_millis,
 };
-use crate::service::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, to_millis};
+use crate::service::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,8 +5,8 @@
 
 use super::member_usage::NamespaceShare;
 use super::request_budget::{Exhausted, SECOND_MS, Sender};
-use crate::model::{NamespaceId, Rejection, RejectionKind};
-use crate::service::{NamespaceTable, to_millis};
+use crate::model::{NamespaceId, Rejection, RejectionKind, to_millis};
+use crate::service::NamespaceTable;
 use std::sync::Arc;
 
 /// How long a namespace counts as being at its limit after a refusal.

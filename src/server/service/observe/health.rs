@@ -9,10 +9,10 @@ use crate::machine::{LimitUsage, View};
 use crate::model::backup_policy::{BackupAlarm, BackupTrouble};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Caller, NamespaceId, Revision};
+use crate::model::{Caller, NamespaceId, Revision, to_millis};
 use crate::raft::{DamageReport, DivergenceStatus, LISTED_KEYS_MAX};
 use crate::service::cluster::capacity::Resource;
-use crate::service::{Certificates, Check, Context, Health, Service, Status, to_millis};
+use crate::service::{Certificates, Check, Context, Health, Service, Status};
 use crate::telemetry::damage::DamageSample;
 use crate::telemetry::limits::LimitSample;
 use bytes::Bytes;
@@ -421,7 +421,7 @@ impl<'a> Health<'a> {
     }
 }
 
-fn prefix_with_group(group: GroupId, text: &str) -> String {
+pub(in crate::service) fn prefix_with_group(group: GroupId, text: &str) -> String {
     if group == GROUP_0 { text.to_owned() } else { format!("group {group}: {text}") }
 }
 

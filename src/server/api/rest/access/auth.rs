@@ -14,7 +14,7 @@ use crate::model::auth::qualified_names::SEPARATOR;
 use crate::model::auth::rule::Action;
 use crate::model::limits::{AUTH_TOKEN_TTL_MAX_S, AUTH_TOKEN_TTL_MIN_S};
 use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Access, Caller, Need, ROOT};
+use crate::model::{Access, Caller, Need, ROOT, to_millis};
 use crate::service::auth::Grant;
 use crate::service::auth::jwt;
 use crate::service::{Coverage, Header, NarrowRight, Password, RequiredRights};
@@ -95,7 +95,7 @@ pub(crate) async fn login(call: &mut Call) -> Outcome {
     let from = client_ip(&call.parts.extensions);
     let answer = call.service.login().authenticate(&context, from, user, Password::new(password), Some(ttl)).await?;
     let token = answer.body.into_text();
-    let left_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+    let left_ms = to_millis(ttl);
     let mut json = Writer::with_capacity(160);
     json.begin_object();
     json.write_string("token", &token);

@@ -13,8 +13,8 @@ use crate::api::receive;
 use crate::api::relay::{HoldTtl, Progress, ResumePoint};
 use crate::api::rest::codec::idempotency;
 use crate::api::rest::codec::streaming::{NDJSON, reply_with_stream};
-use crate::model::ClaimKind;
 use crate::model::limits::HOLD_TIMEOUT_S;
+use crate::model::{ClaimKind, to_millis};
 use crate::net::AckTimeout;
 use crate::service::Service;
 use crate::service::claims::{Acquired, Hold, HoldStep, SavedClaim};
@@ -41,7 +41,7 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     let admission = call.reserve_response_budget(0)?;
     let continuation = call.continuation();
     let mut saved = continuation.saved_claim();
-    let wait_ms = wait.map_or(0, |wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
+    let wait_ms = wait.map_or(0, |wait| to_millis(wait));
     // A stream that has begun reports the end of its wait in a line, which a wait of zero would not do.
     let least = if saved.is_some() { Duration::from_millis(1) } else { Duration::ZERO };
     let wait = wait.map(|wait| continuation.remaining_wait(wait).max(least.min(wait)));

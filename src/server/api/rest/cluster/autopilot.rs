@@ -14,8 +14,9 @@ use crate::api::rest::codec::idempotency::reject_if_present;
 use crate::api::rest::codec::query::AllowedParams;
 use crate::env::format_timestamp;
 use crate::model::group::autopilot::{AutopilotMode, AutopilotPatch, Departure, StepRecord};
+use crate::model::to_millis;
 use crate::service::autopilot::{AutopilotStatus, DrainOptions, MemberStatus, StepDescription};
-use crate::service::{Context, mark_outcome_unknown, to_millis};
+use crate::service::{Context, mark_outcome_unknown};
 use hyper::StatusCode;
 
 const DRAIN: AllowedParams = AllowedParams { allowed: &[&["remove", "force"], ALWAYS] };

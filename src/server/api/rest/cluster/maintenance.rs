@@ -12,8 +12,8 @@ use crate::api::rest::codec::fields::QueryOrBodyParams;
 use crate::api::rest::codec::query::{AllowedParams, parse_choice};
 use crate::api::{ETCD_VERSION, receive};
 use crate::env::format_timestamp as wall_moment;
-use crate::model::Caller;
 use crate::model::group::autopilot::AutopilotMode;
+use crate::model::{Caller, to_millis};
 use crate::net::tls::format_unix_seconds;
 use crate::service::{
     CompactTarget, FEATURE_LEVEL_MAX, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service,
@@ -233,7 +233,7 @@ pub(crate) async fn set_log_level(call: &mut Call) -> Outcome {
     json.write_string("level", level);
     json.write_string("previous", &previous);
     if let Some(duration) = duration {
-        json.write_u64("for_ms", u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
+        json.write_u64("for_ms", to_millis(duration));
     }
     json.end_object();
     call.json_response(StatusCode::OK, None, json)

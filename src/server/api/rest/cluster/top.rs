@@ -4,7 +4,7 @@ use crate::api::call::{ALWAYS, Call, Outcome};
 use crate::api::errors::problem::Problem;
 use crate::api::json::Writer;
 use crate::api::rest::codec::query::AllowedParams;
-use crate::model::KeyRange;
+use crate::model::{KeyRange, to_millis};
 use crate::service::audit::{FrequentItems, OperationStats};
 use crate::service::{PrefixSize, SlowWatch, Top};
 use hyper::StatusCode;
@@ -27,7 +27,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let mut json = Writer::with_capacity(16 << 10);
     json.begin_object();
     json.write_string("member", &call.service.header().member_name);
-    json.write_u64("for_ms", u64::try_from(took.as_millis()).unwrap_or(u64::MAX));
+    json.write_u64("for_ms", to_millis(took));
     json.write_u64("requests", seen.requests);
     json.write_field_name("operations");
     json.begin_array();

@@ -2,7 +2,7 @@
 
 use crate::env::parse_timestamp;
 use crate::model::backup_policy::BackupTrouble;
-use crate::model::quote;
+use crate::model::{quote, to_millis};
 use crate::node::config::{KEYS, parse};
 use crate::node::doctor::facts::{Certificate, ClusterFacts, MemberReport};
 use crate::node::doctor::finding::{Finding, Level, format_count, join_with_and};
@@ -45,10 +45,6 @@ const PER_MEMBER_SETTINGS: &[&str] = &[
 ];
 /// The defaults of these settings follow each member's memory limit, so they may differ.
 const MEMORY_SIZED_SETTINGS: &[&str] = &["value-cache-bytes", "admission-bytes"];
-
-pub(super) fn to_millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
 
 pub(super) fn format_rough_duration(ms: u64) -> String {
     let (days, hours) = (ms / to_millis(DAY), ms / 3_600_000);

@@ -10,7 +10,7 @@
 
 use crate::env::{Clock, TaskSet};
 use crate::model::log::{Command, Proposal, join_proposals};
-use crate::model::{Failure, Fault, Outcome, Why, limits};
+use crate::model::{Failure, Fault, Outcome, Why, limits, to_millis};
 use crate::raft::proposals::answer::{ProposalResult, ResultReceiver, result_channel};
 use crate::raft::proposals::fair_queue::QueuedProposal;
 use crate::raft::proposals::log_clock::LogClock;
@@ -325,7 +325,7 @@ impl<L: Log> Worker<L> {
         // The call waits for the latest deadline, or one impatient caller would leave all outcomes unknown.
         let longest = live.iter().map(|item| item.deadline.saturating_sub(now)).max().unwrap_or_default();
         let batch = live.iter().map(|item| Forwarded {
-            remaining_ms: u64::try_from(item.deadline.saturating_sub(now).as_millis()).unwrap_or(u64::MAX),
+            remaining_ms: to_millis(item.deadline.saturating_sub(now)),
             encoded: item.encoded.clone(),
         });
         let batch = batch.collect();
