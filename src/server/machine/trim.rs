@@ -145,6 +145,7 @@ impl Machine {
         let (gone, whole) = record.plan_trim(main, compacted);
         dead.extend((0..gone).map(|at| record.history.get(at)));
         if whole {
+            debug_assert!(!record.head.is_live(), "trimming must not remove a key that exists");
             dead.push(record.head.place());
             index.remove(key);
         } else if gone > 0 {

@@ -208,6 +208,7 @@ impl<'m> OpenTxn<'m> {
             return None;
         }
         let (history_bytes, machine) = (self.count_history_bytes(), self.machine);
+        debug_assert!(self.main > machine.root.numbers.revision, "a write must raise the revision");
         machine.root.numbers.revision = self.main;
         if let Some(message) = machine.message.take() {
             machine.root.messages.insert(self.main, message, &mut machine.root.sum);
@@ -217,6 +218,10 @@ impl<'m> OpenTxn<'m> {
         machine.root.timeline.record_revision(self.main, now_ms, history_bytes, by_size);
         machine.dead_versions.extend(self.dead_versions);
         let records = &machine.pending_records[self.first_pending..];
+        debug_assert!(
+            records.iter().zip(0..).all(|(record, sub)| record.main == self.main && record.sub == sub),
+            "the writes of a transaction must share its revision, and have consecutive sub-revisions"
+        );
         let events: Arc<[Event]> =
             records.iter().zip(&self.superseded).map(|(record, former)| build_event(record, former.place)).collect();
         for IndexChange { old, .. } in self.undo {
@@ -246,7 +251,8 @@ impl<'m> OpenTxn<'m> {
             }
         }
         machine.lease_changes.truncate(self.first_change);
-        let SavedTables { numbers, sum, leases, lease_bytes, lease_starts, attached, keys: _ } = self.before;
+        let SavedTables { numbers, sum, leases, lease_bytes, lease_starts, attached, keys } = self.before;
+        debug_assert_eq!(machine.root.index.live_key_count(), keys, "a rollback must restore the index");
         machine.root.numbers = numbers;
         machine.root.sum = sum;
         machine.root.leases = leases;

@@ -62,6 +62,8 @@ impl State {
     /// Takes the next batch, which is never empty. Returns `None` if everything has to wait for a long command.
     fn take_batch(&mut self) -> Option<Vec<QueuedProposal>> {
         let items = self.waiting.take_batch();
+        debug_assert!(items.len() <= limits::BATCH_PROPOSALS_MAX, "a batch must stay within its limit");
+        debug_assert!(items.len() == 1 || !items.iter().any(|item| item.is_long), "a long command must be alone");
         if items.first()?.is_long {
             // It does not count as a batch, or it would take a slot from the other namespaces for as long as it runs.
             self.is_long_in_flight = true;

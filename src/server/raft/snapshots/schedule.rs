@@ -122,7 +122,9 @@ impl Snapshots {
             let asked = if !is_purge_due {
                 raft.trigger().snapshot().await
             } else if let Some(index) = self.find_purge_index().await {
-                raft.trigger().purge_log(limit_purge(index)).await
+                let upto = limit_purge(index);
+                debug_assert!(upto <= index, "only entries that two snapshots cover may be purged");
+                raft.trigger().purge_log(upto).await
             } else {
                 Ok(())
             };

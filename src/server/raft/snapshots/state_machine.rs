@@ -30,6 +30,10 @@ pub(crate) struct StateMachine {
 impl StateMachine {
     fn apply_entry(&self, at: &LogId, payload: &Payload) -> Result<Step, Fault> {
         let at = to_position(at);
+        debug_assert!(
+            at.index < self.applier.flush_tracker.first_unflushed() || self.applier.planted_bug().is_some(),
+            "the state must not run ahead of the flushed log"
+        );
         match payload {
             EntryPayload::Normal(batch) => self.applier.apply_batch(at, &batch.bytes),
             EntryPayload::Blank => self.applier.apply_raft_entry(at, None),

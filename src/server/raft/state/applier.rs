@@ -288,6 +288,7 @@ impl Applier {
     /// Applies the long command of a detached namespace, notifies the watchers and reattaches the namespace. If it
     /// needs a damaged value, it comes back as a `Step::LongCommand`.
     pub(crate) fn apply_long_command(&self, mut away: Box<DetachedEntry>) -> Result<Step, Fault> {
+        debug_assert!(self.is_applying_long_command(away.namespace()), "the namespace must still be detached");
         let (begun, index) = (self.clock.monotonic(), away.index());
         // The state was given up for a peer's snapshot, which is not installed until this store is back.
         if self.blockage.skips_through().is_some() {

@@ -11,6 +11,7 @@ pub(crate) struct HashHistory(Mutex<VecDeque<(LogPosition, u128)>>);
 impl HashHistory {
     pub(crate) fn record(&self, at: LogPosition, hash: u128) {
         let mut hashes = self.0.lock();
+        debug_assert!(hashes.back().is_none_or(|(last, _)| last.index <= at.index), "hashes must be in log order");
         if hashes.len() == limits::STATE_HASHES_KEPT_MAX {
             hashes.pop_front();
         }

@@ -317,6 +317,7 @@ impl<L: Log> Worker<L> {
         now: Duration,
         leader: Peer,
     ) {
+        debug_assert!(!live.iter().any(|item| item.forwarded), "a proposal must not be forwarded twice");
         // Mark before sending, or a caller that times out would hear "not proposed" of a write that the leader commits.
         if !mark_all_proposed(&mut live) {
             return;
