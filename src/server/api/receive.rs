@@ -31,6 +31,12 @@ pub(crate) async fn read_whole_body(call: &mut Call) -> Result<Bytes, Problem> {
     read_body_up_to(call, call.state.options.request_bytes_max).await
 }
 
+/// Like `read_whole_body`, but refuses a content type other than JSON.
+pub(crate) async fn read_json_body(call: &mut Call) -> Result<Bytes, Problem> {
+    call.require_content_type(&["application/json"])?;
+    read_whole_body(call).await
+}
+
 pub(crate) async fn read_body_up_to(call: &mut Call, max: usize) -> Result<Bytes, Problem> {
     let mut reader = BodyReader::new(call)?;
     let announced = reader.declared_length();

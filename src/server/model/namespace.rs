@@ -57,7 +57,7 @@ pub fn check_name(name: &str) -> Result<(), Rejection> {
             limits::NAMESPACE_NAME_BYTES_MAX
         ),
     };
-    Err(Rejection::Invalid { field: "name".to_owned(), problem })
+    Err(Rejection::invalid("name", problem))
 }
 
 /// Checks that host names are in the form in which they are compared: lower case, without a port.
@@ -69,7 +69,7 @@ pub fn check_hosts(hosts: &[String]) -> Result<(), Rejection> {
         let inside = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);
         (1..=limits::NAMESPACE_NAME_BYTES_MAX).contains(&label.len()) && label.bytes().all(inside)
     };
-    let invalid = |problem: String| Err(Rejection::Invalid { field: "hosts".to_owned(), problem });
+    let invalid = |problem: String| Err(Rejection::invalid("hosts", problem));
     if hosts.len() > limits::NAMESPACE_HOSTS_MAX {
         return invalid(format!("a namespace has at most {} host names", limits::NAMESPACE_HOSTS_MAX));
     }

@@ -231,7 +231,7 @@ impl Hub {
         let count = spec.targets.len();
         if count == 0 || count > limits::WATCH_TARGETS_MAX {
             let problem = format!("{count} given, allowed are 1 to {}", limits::WATCH_TARGETS_MAX);
-            return Err(Rejection::Invalid { field: "targets".to_owned(), problem }.into());
+            return Err(Rejection::invalid("targets", problem).into());
         }
         let (registration, current) = self.shared.register_watcher(to_visible_ranges(&spec.targets))?;
         let next = spec.after.unwrap_or(current).saturating_add(1);

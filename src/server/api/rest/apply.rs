@@ -69,8 +69,7 @@ fn write_list_if_any<'a>(json: &mut Writer, field: &str, names: impl Iterator<It
 pub(crate) async fn undo(call: &mut Call) -> Outcome {
     let query = call.parse_query(&UNDO)?;
     let context = call.build_context(&query)?;
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let (revision, prefix) = (scalars.take_int("revision")?, scalars.take_bytes("prefix", "prefix_base64")?);

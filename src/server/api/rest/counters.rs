@@ -54,8 +54,7 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let query = call.parse_query(&ADD)?;
     let key = call.decode_key(&query)?;
     let context = call.build_context(&query)?;
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let ttl_ms = scalars.take_duration("ttl")?.map(|ttl| validate_and_round_ttl("ttl", ttl)).transpose()?;
     let lease = match ttl_ms {

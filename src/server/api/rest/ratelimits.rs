@@ -88,8 +88,7 @@ pub(crate) async fn take_permits(call: &mut Call) -> Outcome {
     let query = call.parse_query(&TAKE)?;
     let key = call.decode_key(&query)?;
     let context = call.build_context(&query)?;
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let policy = build_policy(scalars.take_int("limit")?, scalars.take_duration("per")?, scalars.take_int("burst")?);
     let cost = scalars.take_int_or("cost", 1)?;

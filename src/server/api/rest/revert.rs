@@ -27,8 +27,7 @@ const POST: AllowedParams = AllowedParams {
 pub(crate) async fn post(call: &mut Call) -> Outcome {
     let query = call.parse_query(&POST)?;
     let mut context = call.build_context(&query)?;
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let range = parse_revert_range(&mut scalars)?;

@@ -27,7 +27,7 @@ impl Machine {
         let level = required_level(command);
         if numbers.feature_level < level {
             let problem = format!("users and roles need level {level}, all members of a newer release");
-            return Err(Rejection::Invalid { field: "feature_level".into(), problem }.into());
+            return Err(Rejection::invalid("feature_level", problem).into());
         }
         let root = &mut self.root;
         let is_login = matches!(command, AuthCommand::TokenIssue { .. } | AuthCommand::RecordLogin { .. });

@@ -10,10 +10,6 @@ use crate::model::log::NamespaceLimits;
 use crate::model::{NamespaceId, Rejection};
 use std::collections::BTreeSet;
 
-fn invalid(field: &str, problem: String) -> Rejection {
-    Rejection::Invalid { field: field.to_owned(), problem }
-}
-
 pub(super) fn require_group(table: &mut GroupTable, id: GroupId) -> Result<&mut Group, Rejection> {
     table.groups.get_mut(&id).ok_or_else(|| Rejection::group_not_found(id))
 }
@@ -24,12 +20,12 @@ pub(super) fn require_formed(table: &GroupTable, id: GroupId) -> Result<(), Reje
         Some(_) => format!("group {id} is still forming: start all of its members, and wait until it is ready"),
         None => format!("there is no group {id}: `tenure group ls` lists the groups"),
     };
-    Err(invalid("group", problem))
+    Err(Rejection::invalid("group", problem))
 }
 
 pub(super) fn add_group(table: &mut GroupTable, members: BTreeSet<u64>) -> Result<GroupId, Rejection> {
     if table.groups.len() >= GROUPS_MAX {
-        return Err(invalid("members", format!("the cluster has {GROUPS_MAX} groups, which is the limit")));
+        return Err(Rejection::invalid("members", format!("the cluster has {GROUPS_MAX} groups, which is the limit")));
     }
     table.last_group += 1;
     let id = table.last_group;
@@ -40,7 +36,10 @@ pub(super) fn add_group(table: &mut GroupTable, members: BTreeSet<u64>) -> Resul
 pub(super) fn remove_group(table: &mut GroupTable, id: GroupId) -> Result<Group, Rejection> {
     let count = table.list_namespaces_in(id).count();
     if count > 0 {
-        return Err(invalid("id", format!("group {id} still has namespaces ({count}): move or delete them first")));
+        return Err(Rejection::invalid(
+            "id",
+            format!("group {id} still has namespaces ({count}): move or delete them first"),
+        ));
     }
     if table.current_move.is_some_and(|current| current.to == id) {
         return Err(Rejection::ChangeInProgress);
@@ -51,12 +50,12 @@ pub(super) fn remove_group(table: &mut GroupTable, id: GroupId) -> Result<Group,
 
 pub(super) fn set_members(table: &mut GroupTable, id: GroupId, members: BTreeSet<u64>) -> Result<GroupId, Rejection> {
     if ![1, 3, 5].contains(&members.len()) {
-        return Err(invalid("members", format!("a group has 1, 3 or 5 members, not {}", members.len())));
+        return Err(Rejection::invalid("members", format!("a group has 1, 3 or 5 members, not {}", members.len())));
     }
     let count_others = |member: u64| table.list_groups_on(member).filter(|(other, _)| *other != id).count();
     if let Some(full) = members.iter().find(|member| count_others(**member) >= GROUPS_PER_MEMBER_MAX) {
         let problem = format!("member {full:016x} holds {GROUPS_PER_MEMBER_MAX} groups already: choose another");
-        return Err(invalid("members", problem));
+        return Err(Rejection::invalid("members", problem));
     }
     let group = require_group(table, id)?;
     if group.stage == Stage::New {

@@ -28,7 +28,7 @@ impl Machine {
         let root = &mut self.root;
         if root.numbers.feature_level < OWNERS_FEATURE_LEVEL {
             let problem = "there are no namespaces until all members are of a release that knows them".to_owned();
-            return Err(Rejection::Invalid { field: "feature_level".into(), problem }.into());
+            return Err(Rejection::invalid("feature_level", problem).into());
         }
         let id = match command {
             NamespaceCommand::Create { name, hosts, .. } => root.create_namespace(name, hosts)?,

@@ -53,7 +53,7 @@ impl OpenTxn<'_> {
         let Some(wanted) = wanted.filter(|wanted| can_jump && *wanted > self.main) else { return Ok(()) };
         if wanted > REVISION_JUMP_MAX {
             let problem = format!("the revision can be raised to {REVISION_JUMP_MAX} at most");
-            return Err(Rejection::Invalid { field: "value".to_owned(), problem });
+            return Err(Rejection::invalid("value", problem));
         }
         // If there is no history to keep, the skipped revisions count as compacted. Clients that hold one then list
         // again.
@@ -164,9 +164,7 @@ impl OpenTxn<'_> {
         let stored = self.read_source().read_current_value(old)?;
         let value = patch::merge(&stored, patch).map_err(|error| match error {
             PatchError::Target => Rejection::NotJson { key: key.clone() },
-            PatchError::Patch => {
-                Rejection::Invalid { field: "patch".into(), problem: "not JSON, or nested too deep".into() }
-            }
+            PatchError::Patch => Rejection::invalid("patch", "not JSON, or nested too deep"),
         })?;
         self.check_value_size(value.len(), stored.len())?;
         let content_type = old.head.content_type.clone().unwrap_or_else(|| self.machine.content_types.intern(JSON));

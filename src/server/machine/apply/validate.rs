@@ -48,13 +48,13 @@ pub(crate) fn validate_within_limit(command: &Command, txn_ops_max: usize) -> Re
         Command::Revert(_) | Command::Reverts(_) => validate_reverts(command.list_reverts()),
         Command::Annotated { message, command } => {
             if message.len() > limits::MESSAGE_BYTES_MAX || !command.can_carry_message() {
-                return Err(invalid_field_error("message", "it is too long, or this command cannot have one"));
+                return Err(Rejection::invalid("message", "it is too long, or this command cannot have one"));
             }
             validate_within_limit(command, txn_ops_max)
         }
         Command::Checked { command, .. } => {
             if !command.can_carry_message() && !matches!(**command, Command::Annotated { .. }) {
-                return Err(invalid_field_error("schema", "this command writes no keys"));
+                return Err(Rejection::invalid("schema", "this command writes no keys"));
             }
             validate_within_limit(command, txn_ops_max)
         }
@@ -72,7 +72,7 @@ pub(crate) fn validate_within_limit(command: &Command, txn_ops_max: usize) -> Re
         Command::Namespace(NamespaceCommand::SetGuest { user, roles, .. }) => {
             validate_auth_name("name", user, AuthRefusal::UserNameEmpty)?;
             if !roles.is_sorted_by(|one, next| one < next) {
-                return Err(invalid_field_error("roles", "they are not in order, or one is there twice"));
+                return Err(Rejection::invalid("roles", "they are not in order, or one is there twice"));
             }
             roles.iter().try_for_each(|role| validate_auth_name("role", role, AuthRefusal::RoleNameEmpty))
         }
@@ -107,7 +107,7 @@ pub(super) fn reject_cluster_command(command: &Command) -> Result<(), Rejection>
         | Command::SetQuota { .. }
         | Command::SetTxnLimit { .. }
         | Command::SetValueLimit { .. } => {
-            Err(invalid_field_error("namespace", "this is for the cluster, not for one namespace"))
+            Err(Rejection::invalid("namespace", "this is for the cluster, not for one namespace"))
         }
         _ => Ok(()),
     }
@@ -139,17 +139,17 @@ fn validate_auth_command(command: &AuthCommand) -> Result<(), Rejection> {
             if seconds.contains(&(ttl_ms / 1000)) {
                 Ok(())
             } else {
-                Err(invalid_field_error("ttl", "a token's TTL is up to 30 days"))
+                Err(Rejection::invalid("ttl", "a token's TTL is up to 30 days"))
             }
         }
         AuthCommand::TokensRenew { hashes } if hashes.len() > limits::AUTH_RENEWALS_MAX => {
-            Err(invalid_field_error("hashes", format!("more than {}", limits::AUTH_RENEWALS_MAX)))
+            Err(Rejection::invalid("hashes", format!("more than {}", limits::AUTH_RENEWALS_MAX)))
         }
         AuthCommand::KeyCreate { name, user: of, ttl_ms, .. } => {
             validate_auth_name("name", name, AuthRefusal::UserNameEmpty)?;
             user(of)?;
             if *ttl_ms == Some(0) {
-                Err(invalid_field_error("ttl", "a token lasts for more than no time"))
+                Err(Rejection::invalid("ttl", "a token lasts for more than no time"))
             } else {
                 Ok(())
             }
@@ -157,7 +157,7 @@ fn validate_auth_command(command: &AuthCommand) -> Result<(), Rejection> {
         AuthCommand::KeyDelete { .. } | AuthCommand::TokenEnd { .. } | AuthCommand::RequireRevision { .. } => Ok(()),
         AuthCommand::All { changes } => {
             if changes.len() > limits::AUTH_CHANGES_MAX {
-                return Err(invalid_field_error("changes", format!("more than {} at once", limits::AUTH_CHANGES_MAX)));
+                return Err(Rejection::invalid("changes", format!("more than {} at once", limits::AUTH_CHANGES_MAX)));
             }
             let alone = |change: &&AuthCommand| {
                 use AuthCommand::{All, RecordLogin, TokenEnd, TokenIssue, TokensExpire, TokensRenew};
@@ -173,7 +173,7 @@ fn validate_auth_command(command: &AuthCommand) -> Result<(), Rejection> {
             };
             match changes.iter().find(alone) {
                 Some(_) => {
-                    Err(invalid_field_error("changes", "only users, roles and named tokens are changed together"))
+                    Err(Rejection::invalid("changes", "only users, roles and named tokens are changed together"))
                 }
                 None => changes.iter().try_for_each(validate_auth_command),
             }
@@ -189,7 +189,7 @@ fn validate_auth_name(field: &str, name: &str, empty: AuthRefusal) -> Result<(),
         return Err(empty.into());
     }
     if name.len() > limits::AUTH_NAME_BYTES_MAX {
-        return Err(invalid_field_error(field, format!("a name has at most {} bytes", limits::AUTH_NAME_BYTES_MAX)));
+        return Err(Rejection::invalid(field, format!("a name has at most {} bytes", limits::AUTH_NAME_BYTES_MAX)));
     }
     Ok(())
 }
@@ -200,7 +200,7 @@ fn validate_reverts(reverts: &[Revert]) -> Result<(), Rejection> {
         return Err(too_many_error(TooMany::Keys, keys, limits::REVERT_KEYS_MAX));
     }
     if !reverts.is_sorted_by(|one, next| one.range.end.as_ref().is_some_and(|end| *end <= next.range.start)) {
-        return Err(invalid_field_error("ranges", "they overlap, or are not in key order"));
+        return Err(Rejection::invalid("ranges", "they overlap, or are not in key order"));
     }
     reverts.iter().try_for_each(validate_revert)
 }
@@ -211,13 +211,13 @@ fn validate_revert(Revert { range, changes, .. }: &Revert) -> Result<(), Rejecti
     if is_in_order && changes.iter().all(|change| range.contains_visible(&change.key)) {
         Ok(())
     } else {
-        Err(invalid_field_error("changes", "they are not in key order, or not of the range"))
+        Err(Rejection::invalid("changes", "they are not in key order, or not of the range"))
     }
 }
 
 fn validate_fenced_command(fences: &[Fence], command: &Command, txn_ops_max: usize) -> Result<(), Rejection> {
     if fences.len() > limits::FENCES_MAX {
-        return Err(invalid_field_error(
+        return Err(Rejection::invalid(
             "fence",
             format!("{} fences, the limit is {}", fences.len(), limits::FENCES_MAX),
         ));
@@ -233,7 +233,7 @@ fn validate_fenced_command(fences: &[Fence], command: &Command, txn_ops_max: usi
             | Command::Namespace(_)
             | Command::Group(_)
     ) {
-        return Err(invalid_field_error("fence", "fences do not nest, and a restore has none"));
+        return Err(Rejection::invalid("fence", "fences do not nest, and a restore has none"));
     }
     validate_within_limit(command, txn_ops_max)
 }
@@ -264,15 +264,11 @@ fn too_many_error(what: TooMany, count: usize, limit: usize) -> Rejection {
     Rejection::TooManyOps { what, count: number(count), limit: number(limit) }
 }
 
-fn invalid_field_error(field: &str, problem: impl Into<String>) -> Rejection {
-    Rejection::Invalid { field: field.into(), problem: problem.into() }
-}
-
 fn validate_op(op: &Op) -> Result<(), Rejection> {
     match op {
         Op::Put(put) => {
             if put.content_type.as_ref().is_some_and(|declared| declared.len() > limits::CONTENT_TYPE_BYTES_MAX) {
-                return Err(invalid_field_error("content_type", "too long"));
+                return Err(Rejection::invalid("content_type", "too long"));
             }
             require_nonempty_key(&put.key)?;
             validate_lease_choice(put.lease)
@@ -281,7 +277,7 @@ fn validate_op(op: &Op) -> Result<(), Rejection> {
             if let (Some(min), Some(max)) = (min, max)
                 && min > max
             {
-                return Err(invalid_field_error("min", "min is above max"));
+                return Err(Rejection::invalid("min", "min is above max"));
             }
             require_nonempty_key(key)?;
             validate_lease_choice(*lease)
@@ -298,10 +294,10 @@ fn validate_op(op: &Op) -> Result<(), Rejection> {
             require_nonempty_key(key)?;
             let refill_ms = rate.refill_ns().map_or(u64::MAX, |ns| ns / 1_000_000);
             if rate.interval_ns == 0 || rate.burst == 0 || refill_ms > limits::LEASE_TTL_MAX_MS {
-                return Err(invalid_field_error("burst", "it refills in more than 365 days, or never"));
+                return Err(Rejection::invalid("burst", "it refills in more than 365 days, or never"));
             }
             if *cost > rate.burst {
-                return Err(invalid_field_error("cost", format!("{cost} is more than the burst of {}", rate.burst)));
+                return Err(Rejection::invalid("cost", format!("{cost} is more than the burst of {}", rate.burst)));
             }
             validate_lease_id_and_ttl(*id, limits::LEASE_TTL_MIN_MS)
         }
@@ -326,7 +322,7 @@ fn validate_lease_label(label: &LeaseLabel) -> Result<(), Rejection> {
         && (name.is_empty() || name.len() > limits::LEASE_NAME_BYTES_MAX || name.chars().any(char::is_control))
     {
         let limit = limits::LEASE_NAME_BYTES_MAX;
-        return Err(invalid_field_error("name", format!("a name has 1 to {limit} bytes and no control characters")));
+        return Err(Rejection::invalid("name", format!("a name has 1 to {limit} bytes and no control characters")));
     }
     let metadata = label.metadata.as_ref().map_or(0, Bytes::len);
     if metadata > limits::LEASE_METADATA_BYTES_MAX {
@@ -338,15 +334,15 @@ fn validate_lease_label(label: &LeaseLabel) -> Result<(), Rejection> {
 
 fn validate_lease_count(count: usize) -> Result<(), Rejection> {
     let limit = limits::LEASE_BATCH_MAX;
-    if count > limit { Err(invalid_field_error("leases", format!("more than {limit}"))) } else { Ok(()) }
+    if count > limit { Err(Rejection::invalid("leases", format!("more than {limit}"))) } else { Ok(()) }
 }
 
 fn validate_lease_id_and_ttl(id: LeaseId, ttl_ms: u64) -> Result<(), Rejection> {
     if id <= 0 {
-        return Err(invalid_field_error("lease", "a lease's id is positive"));
+        return Err(Rejection::invalid("lease", "a lease's id is positive"));
     }
     if !(limits::LEASE_TTL_MIN_MS..=LEASE_TTL_CEILING_MS).contains(&ttl_ms) {
-        return Err(invalid_field_error(
+        return Err(Rejection::invalid(
             "ttl",
             format!("{ttl_ms} ms is not between {} and {LEASE_TTL_CEILING_MS}", limits::LEASE_TTL_MIN_MS),
         ));

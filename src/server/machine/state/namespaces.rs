@@ -126,7 +126,7 @@ impl Namespaces {
         let Some((host, id)) = taken else { return Ok(()) };
         let name = self.find_name(id).map_or("", |name| name);
         let problem = format!("{host} leads to the namespace {name} already");
-        Err(Rejection::Invalid { field: "hosts".to_owned(), problem })
+        Err(Rejection::invalid("hosts", problem))
     }
 
     pub(crate) fn set_hosts(&mut self, id: NamespaceId, hosts: &[String], sum: &mut HashSum) -> Result<(), Rejection> {

@@ -168,6 +168,10 @@ pub enum Rejection {
 }
 
 impl Rejection {
+    pub(crate) fn invalid(field: &str, problem: impl Into<String>) -> Self {
+        Self::Invalid { field: field.to_owned(), problem: problem.into() }
+    }
+
     /// Returns the rejection of a request that needs a higher feature level.
     pub(crate) fn upgrade_needed() -> Self {
         Self::Invalid {

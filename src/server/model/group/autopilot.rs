@@ -143,7 +143,7 @@ impl AutopilotSettings {
         } else {
             return Ok(new);
         };
-        Err(Rejection::Invalid { field: field.to_owned(), problem })
+        Err(Rejection::invalid(field, problem))
     }
 }
 

@@ -39,7 +39,7 @@ impl Accounts<'_> {
         let root = self.core.view().credentials(ROOT);
         if !root_has_certificate && root.is_some_and(|root| root.password.is_none()) {
             let problem = "user root has no password: set one, or send this request with root's certificate".to_owned();
-            return Err(Rejection::Invalid { field: "enabled".to_owned(), problem }.into());
+            return Err(Rejection::invalid("enabled", problem).into());
         }
         self.enable_auth(context).await.map(drop)
     }
@@ -51,7 +51,7 @@ impl Accounts<'_> {
             self.core.view().require_access(&context.caller, &Need::Administer)?;
             let problem =
                 "authentication cannot be disabled in a namespace while it is enabled for the cluster".to_owned();
-            return Err(Rejection::Invalid { field: "enabled".to_owned(), problem }.into());
+            return Err(Rejection::invalid("enabled", problem).into());
         }
         self.propose_change(context, AuthCommand::Disable).await
     }
@@ -212,7 +212,7 @@ impl Accounts<'_> {
             Err(failure) if failure.is_access_denied() => {
                 context.trail.iter().for_each(|trail| trail.record_access_denial(&failure));
                 let problem = "this is not your current password: try again, or ask root for a new one".to_owned();
-                return Err(Rejection::Invalid { field: "current_password".to_owned(), problem }.into());
+                return Err(Rejection::invalid("current_password", problem).into());
             }
             checked => drop(checked?),
         }
@@ -233,7 +233,7 @@ impl Accounts<'_> {
             None => self.add(context, ROOT.to_owned(), Some(password)).await.map(drop)?,
             Some(Credentials { password: None, .. }) => {
                 let problem = "user root has no password and authenticates with a certificate".to_owned();
-                return Err(Rejection::Invalid { field: "password".to_owned(), problem }.into());
+                return Err(Rejection::invalid("password", problem).into());
             }
             Some(_) => self.set_password(context, ROOT.to_owned(), password).await.map(drop)?,
         }
@@ -392,7 +392,7 @@ impl Accounts<'_> {
             };
             let problem =
                 format!("member {} {problem}: all members must support users before you can create any", member.name);
-            return Err(Rejection::Invalid { field: "feature_level".to_owned(), problem }.into());
+            return Err(Rejection::invalid("feature_level", problem).into());
         }
         let raise = Command::RaiseFeatureLevel { level: AUTH_FEATURE_LEVEL };
         self.core.propose(&Context::system(context.timeout), raise, None).await.map(|_| ())

@@ -335,7 +335,7 @@ impl Login<'_> {
             named.namespace_table().count_request(|| Sender::from(&caller), is_admitted)?;
             if let (None, Some(own)) = (ttl, &self.service.auth().state.jwt_config.own) {
                 let token = own.issue(&caller, self.core.parts().clock.wall_ms());
-                let token = token.map_err(|problem| Rejection::Invalid { field: "auth-token".to_owned(), problem })?;
+                let token = token.map_err(|problem| Rejection::invalid("auth-token", problem))?;
                 return Ok((caller, Answer::new(self.core.header(), Token(token))));
             }
             let token = self.service.tokens().generate();

@@ -121,7 +121,7 @@ impl Accounts<'_> {
         }
         let problem =
             "the default namespace has no guests: select another with `ns` (--ns on the command line)".to_owned();
-        Err(Rejection::Invalid { field: "ns".to_owned(), problem })
+        Err(Rejection::invalid("ns", problem))
     }
 
     /// Plans how the guests follow when `change` adds, deletes or renames a role. They keep their rights at every step.

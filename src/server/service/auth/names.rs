@@ -41,7 +41,7 @@ fn check_not_confusable<'a>(kind: &str, name: &str, existing: impl Iterator<Item
         ),
         None => return Ok(()),
     };
-    Err(Rejection::Invalid { field: "name".to_owned(), problem })
+    Err(Rejection::invalid("name", problem))
 }
 
 fn are_confusable(a: &str, b: &str) -> bool {

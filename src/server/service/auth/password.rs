@@ -108,7 +108,7 @@ impl Passwords {
     pub(super) async fn hash(&self, Password(password): Password) -> Result<PasswordHash, Failure> {
         if password.len() > limits::AUTH_PASSWORD_BYTES_MAX {
             let problem = format!("a password must be at most {} bytes long", limits::AUTH_PASSWORD_BYTES_MAX);
-            return Err(Rejection::Invalid { field: "password".to_owned(), problem }.into());
+            return Err(Rejection::invalid("password", problem).into());
         }
         let salt: [u8; 16] = random_bytes(&*self.entropy);
         let hashed = self.run_queued(move || hash(&password, &salt)).await?;

@@ -72,7 +72,7 @@ impl PasswordChecker<'_> {
     pub(super) async fn validate_and_hash(self, password: Password) -> Result<PasswordHash, Failure> {
         if password.text().is_empty() {
             let problem = "it is empty: check that the variable or file that should hold it is set".to_owned();
-            return Err(Rejection::Invalid { field: "password".to_owned(), problem }.into());
+            return Err(Rejection::invalid("password", problem).into());
         }
         if let Some(policy) = self.state.policy.get() {
             policy.check_length(&password)?;

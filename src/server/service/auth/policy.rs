@@ -38,7 +38,7 @@ impl PasswordPolicy {
             return Ok(());
         }
         let problem = format!("choose one with at least {} characters (password-min-length)", self.min_length);
-        Err(Rejection::Invalid { field: "password".to_owned(), problem })
+        Err(Rejection::invalid("password", problem))
     }
 
     /// Runs an attempt to authenticate once the delay after this source's last failure is over.

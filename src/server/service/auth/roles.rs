@@ -206,7 +206,7 @@ impl RoleEdit {
                         list_rules(std::slice::from_ref(revoked)).iter().map(ToString::to_string).collect();
                     let problem =
                         format!("the role has no rule to {rule}: specify the permission exactly as it was granted");
-                    return Err(Rejection::Invalid { field: "revoke".to_owned(), problem });
+                    return Err(Rejection::invalid("revoke", problem));
                 }
             }
         }

@@ -111,7 +111,7 @@ impl Autopilot<'_> {
         let (id, member) = self.service.roster().find(id_or_name)?;
         if let Some(Departure::Replaced { .. }) = self.read_table().departures.get(&id) {
             let problem = format!("{} has lost its disk, and is being replaced already", member.name);
-            return Err(Rejection::Invalid { field: "id".to_owned(), problem }.into());
+            return Err(Rejection::invalid("id", problem).into());
         }
         Ok((id, member.name))
     }

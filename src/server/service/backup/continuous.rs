@@ -265,10 +265,9 @@ impl<'a> ContinuousBackup<'a> {
         match point {
             Point::At(at_ms) => Ok(at_ms),
             Point::Ago(ago) => Ok(self.core.parts().clock.wall_ms().saturating_sub(to_millis(ago))),
-            Point::Revision(_) => Err(Rejection::Invalid {
-                field: "at".to_owned(),
-                problem: "give a time like 2026-12-17T09:00Z, or a duration before now, like 2h".to_owned(),
-            }),
+            Point::Revision(_) => {
+                Err(Rejection::invalid("at", "give a time like 2026-12-17T09:00Z, or a duration before now, like 2h"))
+            }
         }
     }
 

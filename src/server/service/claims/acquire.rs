@@ -414,7 +414,7 @@ pub(super) fn missing_claim_error() -> Failure {
 
 fn too_many_permits_error(limit: u64) -> Failure {
     let problem = format!("you cannot acquire more permits than the semaphore's limit of {limit}");
-    Rejection::Invalid { field: "permits".to_owned(), problem }.into()
+    Rejection::invalid("permits", problem).into()
 }
 
 fn limit_mismatch_error(request: &ClaimRequest, stored: Option<u64>) -> Failure {
@@ -423,7 +423,7 @@ fn limit_mismatch_error(request: &ClaimRequest, stored: Option<u64>) -> Failure 
         None => {
             let problem =
                 "a new semaphore needs its number of permits: set `limit` (--limit on the command line)".to_owned();
-            Rejection::Invalid { field: "limit".to_owned(), problem }.into()
+            Rejection::invalid("limit", problem).into()
         }
     }
 }

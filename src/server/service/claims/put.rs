@@ -148,7 +148,7 @@ impl ClaimPut {
         let problem = format!(
             "the claim with this ID has a lease with a TTL of {actual_ms} ms: give that TTL, or choose another ID"
         );
-        Err(Rejection::Invalid { field: "ttl".to_owned(), problem })
+        Err(Rejection::invalid("ttl", problem))
     }
 
     /// Rejects an existing claim that gives the client less than it asked for.
@@ -160,6 +160,6 @@ impl ClaimPut {
         }
         let problem =
             format!("the claim with this ID has `permits` {actual}: give that number, or release the claim first");
-        Err(Rejection::Invalid { field: "permits".to_owned(), problem })
+        Err(Rejection::invalid("permits", problem))
     }
 }

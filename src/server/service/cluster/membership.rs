@@ -197,5 +197,5 @@ fn validate_member_name(name: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let problem = format!("expected 1 to {} bytes without control characters", limits::MEMBER_NAME_BYTES_MAX);
-    Err(Rejection::Invalid { field: "name".to_owned(), problem }.into())
+    Err(Rejection::invalid("name", problem).into())
 }

@@ -98,7 +98,7 @@ impl Membership<'_> {
                     "{} is still running at that address: stop it first, or name another host for the new member",
                     new.name
                 );
-                return Err(Rejection::Invalid { field: "peer_url".to_owned(), problem }.into());
+                return Err(Rejection::invalid("peer_url", problem).into());
             }
             let patch = MemberPatch { name: Some(format!("{}{OUTGOING_SUFFIX}", new.name)), ..MemberPatch::default() };
             self.update(context, &old_id, patch).await?;

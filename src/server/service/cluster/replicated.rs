@@ -117,7 +117,7 @@ impl ClusterSettings<'_> {
             }
         }
         let problem = "upgrade all members to this release first, and start any that are down".to_owned();
-        Err(Rejection::Invalid { field: "feature_level".to_owned(), problem }.into())
+        Err(Rejection::invalid("feature_level", problem).into())
     }
 
     /// A new cluster is below the level of 0.2.0 until all its members have answered once.

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 fn invalid(field: &str, problem: String) -> Failure {
-    Rejection::Invalid { field: field.to_owned(), problem }.into()
+    Rejection::invalid(field, problem).into()
 }
 
 impl Groups<'_> {

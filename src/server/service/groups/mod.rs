@@ -168,7 +168,7 @@ impl Groups<'_> {
             "{name} is in group {group}, which may still serve: remove its dead members with `tenure member remove \
              --force` first"
         );
-        Err(Rejection::Invalid { field: "lost_namespace".to_owned(), problem })
+        Err(Rejection::invalid("lost_namespace", problem))
     }
 
     /// Refuses a name while a group may still be serving a deleted namespace under it.
@@ -180,7 +180,7 @@ impl Groups<'_> {
             Some((id, _)) => {
                 let problem =
                     format!("group {id} is still deleting a namespace of this name: retry once it has a leader");
-                Err(Rejection::Invalid { field: "name".to_owned(), problem })
+                Err(Rejection::invalid("name", problem))
             }
             None => Ok(()),
         }

@@ -190,7 +190,7 @@ impl Kv<'_> {
                 return Err(Rejection::Compacted { requested, compacted, current }.into());
             }
             let problem = format!("the hash is available only for the current revision, {current}; omit `revision`");
-            return Err(Rejection::Invalid { field: "revision".to_owned(), problem }.into());
+            return Err(Rejection::invalid("revision", problem).into());
         }
         let body = HashReply {
             hash: format!("{:032x}", view.state_hash()),
@@ -211,7 +211,7 @@ impl Kv<'_> {
                 }
                 Op::Add { key, .. } | Op::MergePatch { key, .. } if key.starts_with(GUARD_PREFIX.as_bytes()) => {
                     let problem = "this key is a guard: set it with a put".to_owned();
-                    return Err(Rejection::Invalid { field: "key".to_owned(), problem });
+                    return Err(Rejection::invalid("key", problem));
                 }
                 _ => {}
             }
@@ -235,7 +235,7 @@ impl Kv<'_> {
         } else {
             return Ok(());
         };
-        Err(Rejection::Invalid { field: field.to_owned(), problem: problem.to_owned() })
+        Err(Rejection::invalid(field, problem))
     }
 
     /// Whether this member has the key, and the caller may read it.

@@ -225,7 +225,7 @@ impl Past<'_> {
         let of_schemas = self.find_newest_change_in(&Context::system(context.timeout), schemas).await?;
         of_keys.max(of_schemas).ok_or_else(|| {
             let problem = "the history has no change under this prefix".to_owned();
-            Rejection::Invalid { field: "prefix".to_owned(), problem }.into()
+            Rejection::invalid("prefix", problem).into()
         })
     }
 

@@ -426,7 +426,7 @@ impl NamespaceTable<'_> {
         self.core.view().require_access(&context.caller, &Need::Administer)?;
         if name == DEFAULT_NAME {
             let problem = "the default namespace is always in group 0".to_owned();
-            return Err(Rejection::Invalid { field: "name".to_owned(), problem }.into());
+            return Err(Rejection::invalid("name", problem).into());
         }
         let id = self.require_id(name, context).await?;
         self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
@@ -442,7 +442,7 @@ impl NamespaceTable<'_> {
         }
         let problem =
             "the default namespace cannot be deleted or changed; its limits come from the members' settings".to_owned();
-        Err(Rejection::Invalid { field: "name".to_owned(), problem }.into())
+        Err(Rejection::invalid("name", problem).into())
     }
 
     /// Changes the table, and waits until the namespace's group has followed.

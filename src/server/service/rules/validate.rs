@@ -27,7 +27,7 @@ pub(in crate::service) struct ValidTrial {
 }
 
 fn invalid(field: &str, problem: String) -> Failure {
-    Rejection::Invalid { field: field.to_owned(), problem }.into()
+    Rejection::invalid(field, problem).into()
 }
 
 struct Validation {

@@ -21,8 +21,7 @@ const POLL_INTERVAL_S: u64 = 5;
 
 pub(crate) async fn start_or_poll_sign_in(call: &mut Call) -> Outcome {
     call.parse_query(&NAMESPACED_PARAMS)?;
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut fields = parse_body_fields(&body)?;
     let (device_code, is_for_browser) =
         (fields.take_string("device_code")?, fields.take_bool("cookie")?.unwrap_or(false));

@@ -41,7 +41,7 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     let admission = call.reserve_response_budget(0)?;
     let continuation = call.continuation();
     let mut saved = continuation.saved_claim();
-    let wait_ms = wait.map_or(0, |wait| to_millis(wait));
+    let wait_ms = wait.map_or(0, to_millis);
     // A stream that has begun reports the end of its wait in a line, which a wait of zero would not do.
     let least = if saved.is_some() { Duration::from_millis(1) } else { Duration::ZERO };
     let wait = wait.map(|wait| continuation.remaining_wait(wait).max(least.min(wait)));

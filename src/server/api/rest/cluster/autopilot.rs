@@ -39,8 +39,7 @@ pub(crate) async fn drain_member(call: &mut Call) -> Outcome {
     let query = call.parse_query(&DRAIN)?;
     reject_if_present(call)?;
     let (context, name) = (call.build_context(&query)?, member_name_from_path(call)?);
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let options = DrainOptions { removes: scalars.take_flag("remove")?, is_forced: scalars.take_flag("force")? };
     scalars.reject_unknown_fields()?;

@@ -40,8 +40,7 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
     let query = call.parse_query(&COMPACT)?;
     crate::api::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let targets = (
         scalars.take_revision_or_time("revision")?,
@@ -210,8 +209,7 @@ pub(crate) async fn get_config(call: &mut Call) -> Outcome {
 
 pub(crate) async fn set_log_level(call: &mut Call) -> Outcome {
     let query = call.parse_query(&LOG_LEVEL)?;
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let level = scalars.take_string("level")?;
     let duration = scalars.take_duration("for")?;

@@ -83,8 +83,7 @@ pub(crate) async fn add_member(call: &mut Call) -> Outcome {
     let query = call.parse_query(&MEMBER)?;
     crate::api::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let new = parse_new_member(call, &mut scalars, None)?;
     scalars.reject_unknown_fields()?;
@@ -105,8 +104,7 @@ pub(crate) async fn patch_member(call: &mut Call) -> Outcome {
     let query = call.parse_query(&MEMBER)?;
     crate::api::rest::codec::idempotency::reject_if_present(call)?;
     let (context, name) = (call.build_context(&query)?, member_name_from_path(call)?);
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let patch = MemberPatch {
         name: scalars.take_string("name")?,
@@ -126,8 +124,7 @@ pub(crate) async fn promote_member(call: &mut Call) -> Outcome {
     crate::api::rest::codec::idempotency::reject_if_present(call)?;
     call.read_fences()?;
     let (context, name) = (call.build_context(&query)?, member_name_from_path(call)?);
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let (wait, max_lag) = (parse_wait_param(&mut scalars)?, parse_max_lag_param(&mut scalars)?);
     scalars.reject_unknown_fields()?;
@@ -147,8 +144,7 @@ pub(crate) async fn replace_member(call: &mut Call) -> Outcome {
     let query = call.parse_query(&REPLACE)?;
     crate::api::rest::codec::idempotency::reject_if_present(call)?;
     let (context, name) = (call.build_context(&query)?, member_name_from_path(call)?);
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let new = parse_new_member(call, &mut scalars, Some(&name))?;
     let (wait, max_lag) = (parse_wait_param(&mut scalars)?, parse_max_lag_param(&mut scalars)?);
@@ -212,8 +208,7 @@ pub(super) async fn read_leader_request(call: &mut Call) -> Result<(Context, Opt
     let query: Query = call.parse_query(&LEADER)?;
     crate::api::rest::codec::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
-    call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    let body = receive::read_json_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let to = scalars.take_string("to")?;
     scalars.reject_unknown_fields()?;

@@ -83,7 +83,7 @@ pub(super) async fn serve_long_poll(
 fn too_many_entries_error() -> Failure {
     let problem =
         "the entries do not fit in one response: read them with GET /v1/kv, then poll for changes after its revision";
-    Rejection::Invalid { field: "initial".to_owned(), problem: problem.to_owned() }.into()
+    Rejection::invalid("initial", problem).into()
 }
 
 /// Collects the first changes and any that are available after them, up to the limits.

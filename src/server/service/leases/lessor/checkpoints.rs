@@ -4,9 +4,10 @@
 //! never end while leaders change more often than its TTL. Long leases are checkpointed in every term. After a short
 //! term, so are all leases that nobody has renewed since, and that would outlast another such term.
 
-use super::core::{Deadlines, floor_ms};
+use super::core::Deadlines;
 use super::find_logged_ms;
 use crate::machine::LeaseInfo;
+use crate::model::to_millis;
 use std::time::Duration;
 
 /// Leases with a longer TTL are long. After a leader change, a lease may outlive its deadline by up to this much, which
@@ -36,12 +37,12 @@ pub(super) struct CheckpointPlan {
 impl CheckpointPlan {
     pub(super) fn new(now: Duration, last_term: Option<Duration>, leases: usize) -> Self {
         let last_term = last_term.unwrap_or(UNKNOWN_TERM_LENGTH);
-        if floor_ms(last_term) >= SHORT_TERM_MS_MAX || leases == 0 {
+        if to_millis(last_term) >= SHORT_TERM_MS_MAX || leases == 0 {
             return Self::for_long_leases_only(now);
         }
         let delay = (last_term / FIRST_SWEEP_DIVISOR).max(DELAY_PER_LEASE * u32::try_from(leases).unwrap_or(u32::MAX));
         let next_sweep = now + delay.clamp(SWEEP_INTERVAL_MIN, SWEEP_INTERVAL_MAX);
-        Self { began: now, short_term_ms: Some(floor_ms(last_term)), next_sweep }
+        Self { began: now, short_term_ms: Some(to_millis(last_term)), next_sweep }
     }
 
     pub(super) fn for_long_leases_only(now: Duration) -> Self {
@@ -52,7 +53,7 @@ impl CheckpointPlan {
     pub(super) fn begin_sweep(&mut self, now: Duration) {
         let age = now.saturating_sub(self.began);
         self.next_sweep = now + age.min(SWEEP_INTERVAL_MAX);
-        if floor_ms(age) >= SHORT_TERM_MS_MAX {
+        if to_millis(age) >= SHORT_TERM_MS_MAX {
             self.short_term_ms = None;
         }
     }

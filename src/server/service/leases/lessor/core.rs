@@ -5,7 +5,7 @@
 //! forgotten; a renewal moves only the deadline, and the item is requeued when it comes up. Memory is kept small for a
 //! million leases: 16 bytes each in the table and in the queue, plus their spare capacity.
 
-use crate::model::LeaseId;
+use crate::model::{LeaseId, to_millis};
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::time::Duration;
@@ -88,11 +88,6 @@ pub(crate) fn ceil_ms(at: Duration) -> u64 {
     u64::try_from(at.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
-/// Rounds a time down to whole milliseconds.
-pub(crate) fn floor_ms(at: Duration) -> u64 {
-    u64::try_from(at.as_millis()).unwrap_or(u64::MAX)
-}
-
 impl Deadlines {
     pub(crate) fn with_capacity(leases: usize) -> Self {
         Self { entries: HashMap::with_capacity(leases), queue: BinaryHeap::with_capacity(leases), ..Self::default() }
@@ -165,14 +160,14 @@ impl Deadlines {
 
     /// Returns a lease's remaining time, which is 0 while it is being expired.
     pub(crate) fn remaining_ms(&self, id: LeaseId, now: Duration) -> Option<u64> {
-        self.entries.get(&id).map(|entry| entry.deadline_ms().saturating_sub(floor_ms(now)))
+        self.entries.get(&id).map(|entry| entry.deadline_ms().saturating_sub(to_millis(now)))
     }
 
     /// Returns the remaining time to checkpoint, if the time in the log (`logged_ms`) exceeds it by more than
     /// `worth_ms`. From then on, the lease's renewals must be logged.
     pub(crate) fn checkpoint(&mut self, id: LeaseId, logged_ms: u64, worth_ms: u64, now: Duration) -> Option<u64> {
         let entry = self.entries.get_mut(&id).filter(|entry| !entry.has_flag(EXPIRING))?;
-        let left_ms = entry.deadline_ms().saturating_sub(floor_ms(now));
+        let left_ms = entry.deadline_ms().saturating_sub(to_millis(now));
         if left_ms.saturating_add(worth_ms) >= logged_ms {
             return None;
         }
@@ -182,7 +177,7 @@ impl Deadlines {
 
     /// Returns a lower bound for the next deadline. If that time has passed, a lease really is due.
     pub(crate) fn next_deadline_ms(&mut self, now: Duration) -> Option<u64> {
-        let now_ms = floor_ms(now);
+        let now_ms = to_millis(now);
         loop {
             let Reverse((at, id)) = *self.queue.peek()?;
             if at > now_ms {
@@ -202,7 +197,7 @@ impl Deadlines {
     /// Takes up to `limit` due leases, roughly the most overdue first. They count as being expired until
     /// `finish_expiry`.
     pub(crate) fn take_due(&mut self, now: Duration, limit: usize) -> Vec<DueLease> {
-        let now_ms = floor_ms(now);
+        let now_ms = to_millis(now);
         let mut due = Vec::new();
         while due.len() < limit && self.next_deadline_ms(now).is_some_and(|next| next <= now_ms) {
             let Some(Reverse((_, id))) = self.queue.pop() else { break };

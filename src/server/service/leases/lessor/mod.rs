@@ -16,10 +16,10 @@ mod tests;
 pub use driver::run;
 
 pub(in crate::service) use self::core::Renewal;
-use self::core::{Deadlines, DueLease, floor_ms};
+use self::core::{Deadlines, DueLease};
 use crate::env::Clock;
 use crate::machine::{LeaseChange, LeaseInfo, Readers, View};
-use crate::model::{LeaseId, NamespaceId, limits};
+use crate::model::{LeaseId, NamespaceId, limits, to_millis};
 use crate::storage::mutant::PlantedBug;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -252,7 +252,7 @@ impl Lessor {
     fn list_namespaces_with_due_leases(&self, limit: usize) -> Vec<NamespaceId> {
         let now = self.clock.monotonic();
         let State::Leading { cores, .. } = &mut *self.state.lock() else { return Vec::new() };
-        let is_due = |core: &mut Deadlines| core.next_deadline_ms(now).is_some_and(|next| next <= floor_ms(now));
+        let is_due = |core: &mut Deadlines| core.next_deadline_ms(now).is_some_and(|next| next <= to_millis(now));
         cores.iter_mut().filter_map(|(id, core)| is_due(core).then_some(*id)).take(limit).collect()
     }
 

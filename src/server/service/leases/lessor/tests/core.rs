@@ -1,6 +1,7 @@
 //! Tests the core against a naive oracle on a simulated clock.
 
-use crate::service::leases::lessor::core::{Deadlines, DueLease, Renewal, floor_ms};
+use crate::model::to_millis;
+use crate::service::leases::lessor::core::{Deadlines, DueLease, Renewal};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -187,7 +188,7 @@ impl Oracle {
         if let Some(first) = first {
             assert!(next.is_some_and(|next| next <= (first + ROUNDING).max(self.now)), "{next:?} is after {first:?}");
         }
-        if let Some(next) = next.filter(|next| floor_ms(*next) <= floor_ms(self.now)) {
+        if let Some(next) = next.filter(|next| to_millis(*next) <= to_millis(self.now)) {
             assert!(first.is_some_and(|first| first <= self.now), "{next:?} is no deadline");
         }
         for (id, lease) in &self.leases {
