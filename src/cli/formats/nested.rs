@@ -8,7 +8,7 @@ use super::render::{YAML_NAME_CHARS_MAX, escape_for_yaml, quote_for_yaml};
 use super::{Form, Layout, convert};
 use crate::client::Entry;
 use crate::exit::CliError;
-use crate::internal::{is_type_mark, read_ambiguous_number, to_json_literal};
+use crate::internal::{is_type_hint, read_ambiguous_number, to_json_literal};
 use crate::output::escape_bytes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -147,7 +147,7 @@ fn is_json(entry: &Entry) -> bool {
 /// Writes a value without quotes, if it is not text and is read back unchanged.
 fn format_bare(entry: &Entry, text: &str, is_text: bool, form: Form) -> Option<String> {
     let word = if text.is_empty() { "null" } else { text };
-    if entry.content_type.as_deref().is_some_and(|kind| kind.ends_with("yaml") && is_type_mark(kind, text.as_bytes())) {
+    if entry.content_type.as_deref().is_some_and(|kind| kind.ends_with("yaml") && is_type_hint(kind, text.as_bytes())) {
         return match to_json_literal(word) {
             // A word such as `0755` is a number to some readers of the file, so it is written as it was.
             None if form == Form::Yaml => Some(word.to_owned()),

@@ -1,7 +1,7 @@
 //! Flattens nested names and values into keys, whatever the file's format.
 
 use super::converted::{Converted, FILE_BYTES_MAX, NULL_NOTE, Pair};
-use crate::internal::{Member, Tree, choose_type_mark, to_json_literal};
+use crate::internal::{Member, Tree, choose_type_hint, to_json_literal};
 use crate::model::limits::KEY_BYTES_MAX;
 use serde_json::Value;
 
@@ -61,7 +61,7 @@ impl Flattener<'_> {
             self.key_bytes += key.len() as u64;
             check_total_key_bytes(line, self.key_bytes)?;
             let (content_type, folders) =
-                (choose_type_mark(&value), folder_ends.iter().map(|end| key.len() - end).collect());
+                (choose_type_hint(&value), folder_ends.iter().map(|end| key.len() - end).collect());
             let pair = match value {
                 Tree::Text(value) => Pair::new(line, key, value),
                 Tree::Literal(null) if null == "null" => {

@@ -165,7 +165,8 @@ impl WrappedCommand {
     }
 
     /// Stops the command, and polls `meanwhile` until the whole process tree has exited. Fails if the command may still
-    /// be running, so that a restart never runs it twice at once.
+    /// be running, so that a restart never runs it twice at once. `meanwhile` is polled first, so that a signal that
+    /// arrives with the exit is not missed.
     pub(crate) async fn stop_and_wait(mut self, signal: Signal, meanwhile: impl Future) -> Result<(), CliError> {
         self.stop(signal);
         let end = tokio::select! {

@@ -17,7 +17,7 @@ pub use crate::node::recovery::contents::{Comparison, NamespaceContents, Rebuilt
 pub use crate::node::recovery::namespace_auth::NamespaceAuth;
 pub use crate::node::start::backup_tasks::{BackupTarget, start_backup_tasks};
 pub use crate::schema::literals::{read_ambiguous_number, to_json_literal};
-pub use crate::schema::scalars::{choose_type_mark, is_type_mark};
+pub use crate::schema::scalars::{choose_type_hint, is_type_hint};
 pub use crate::schema::tree::{Member, ReadError, Tree, check_depth};
 pub use crate::schema::yaml::{YamlDocument, YamlReader};
 pub use crate::schema::{PrefixDocument, Schema, Violations};

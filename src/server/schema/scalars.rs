@@ -43,7 +43,7 @@ fn spell_as_json(text: &str) -> Option<String> {
 
 /// Returns the content type that keeps a value from being misread, if it needs one.
 #[must_use]
-pub fn choose_type_mark(value: &Tree) -> Option<&'static str> {
+pub fn choose_type_hint(value: &Tree) -> Option<&'static str> {
     let is_json = |text: &[u8]| serde_json::from_slice::<IgnoredAny>(text).is_ok();
     match value {
         Tree::Text(text) => (is_json(text) && !text.trim_ascii_start().starts_with(b"\"")).then_some(STRING_HINT),
@@ -55,7 +55,7 @@ pub fn choose_type_mark(value: &Tree) -> Option<&'static str> {
 
 /// Whether a content type only says how to read a single value.
 #[must_use]
-pub fn is_type_mark(content_type: &str, value: &[u8]) -> bool {
+pub fn is_type_hint(content_type: &str, value: &[u8]) -> bool {
     let is_scalar = |text| Scalar::read(text, Some(content_type)).is_some();
     content_type == STRING_HINT || (content_type == YAML_HINT && str::from_utf8(value).is_ok_and(is_scalar))
 }

@@ -102,7 +102,7 @@ impl RunningCommand {
 
 impl Drop for RunningCommand {
     fn drop(&mut self) {
-        // The guard process then stops the wrapped command.
+        // The warden then stops the wrapped command.
         drop(self.child.kill());
         drop(self.child.wait());
         if std::thread::panicking() {

@@ -62,7 +62,8 @@ pub(crate) async fn run_guest_command(session: &mut Session, command: &GuestComm
     }
 }
 
-/// Sends a request that leaves a guest with `roles`, and says how to bring back those that it removes.
+/// Sends a request that leaves a guest with `roles`, and says how to bring back those that it removes. The result
+/// is empty unless the request removes the guest.
 async fn change_roles(
     session: &mut Session,
     name: &str,

@@ -136,17 +136,18 @@ pub(in crate::commands) async fn send_and_print<T: DeserializeOwned>(
 ) -> Result<Option<T>, CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let Some(answer) = session.send_or_print_curl(request).await? else { return Ok(None) };
-    let found = answer.json()?;
     if mode == Mode::Human {
-        describe(&found).iter().try_for_each(|line| session.out.print_line(line))?;
+        describe(&answer.json()?).iter().try_for_each(|line| session.out.print_line(line))?;
     } else {
         session.out.print_raw_json(&answer.body)?;
     }
     session.out.flush()?;
-    Ok(Some(found))
+    Ok(answer.json().ok())
 }
 
-/// Fetches something that only adds to a command's report. Returns `None` if that fails, and after `--curl`.
+/// Fetches something that a command can do without. Returns `None` if that fails, and after `--curl`.
+///
+/// Warnings and prompts depend on it, and are silently skipped if `T` requires a field that an older member lacks.
 pub(in crate::commands) async fn try_fetch<T: DeserializeOwned>(session: &Session, request: &Request) -> Option<T> {
     if session.is_curl_mode() {
         return None;
@@ -154,6 +155,7 @@ pub(in crate::commands) async fn try_fetch<T: DeserializeOwned>(session: &Sessio
     session.client.send(request).await.ok()?.json().ok()
 }
 
+/// Like `try_fetch`, for a plain GET.
 pub(in crate::commands) async fn try_get<T: DeserializeOwned>(session: &Session, path: &str) -> Option<T> {
     try_fetch(session, &Request::new(Method::Get, path)).await
 }

@@ -2,7 +2,6 @@
 
 use super::outcome::{describe_time, print_warning};
 use crate::client::{Method, Request};
-use crate::commands::keys::pages::Page;
 use crate::env::{Clock as _, SystemClock, format_timestamp};
 use crate::exit::CliError;
 use crate::internal::{Ending, RestoreSummary, RestoredNamespace};
@@ -105,6 +104,10 @@ pub(super) async fn require_moment(
 
 /// Returns whether the backup has every write that the running cluster had at that time, or `None` if that cannot say.
 async fn has_all_writes(session: &mut Session, of: &RestoredNamespace, at_ms: u64, prefix: &[u8]) -> Option<bool> {
+    #[derive(serde::Deserialize)]
+    struct Page {
+        revision: i64,
+    }
     let mut request =
         Request::new(Method::Get, "/v1/kv").with("prefix", prefix).with("limit", "1").flag("keys_only", true);
     if session.client.namespace().is_none() && of.name != "default" {

@@ -33,7 +33,7 @@ pub(crate) async fn run_group_command(session: &mut Session, command: &GroupComm
     }
 }
 
-/// Returns nothing if the member cannot list the groups, as before release 0.3.0.
+/// Returns an empty list if the request fails for any reason, and with `--curl`.
 pub(in crate::commands) async fn fetch_groups(session: &Session) -> Vec<Group> {
     try_get::<GroupList>(session, GROUPS).await.map(|list| list.groups).unwrap_or_default()
 }

@@ -16,7 +16,7 @@ use crate::commands::keys::write::{Summary, print_response};
 use crate::commands::masking::{hide_copied_values, warn_about_unmarked_copy};
 use crate::exit::{CONDITION_FAILED, CliError, DENIED, OUTCOME_UNKNOWN};
 use crate::formats::prefix_schema::PrefixSchema;
-use crate::internal::is_type_mark;
+use crate::internal::is_type_hint;
 use crate::output::{Mode, escape_bytes};
 use crate::session::{Session, print_note, with_idempotency_key};
 use plan::Plan;
@@ -153,7 +153,7 @@ async fn plan_without_types(
     let mut keys = sources.keys.clone();
     let remove_type = |entry: &mut Entry| {
         let value = entry.value_bytes();
-        entry.content_type.take_if(|content_type| is_type_mark(content_type, &value))
+        entry.content_type.take_if(|content_type| is_type_hint(content_type, &value))
     };
     if answer.json::<Plan>()?.items.is_empty() || keys.values_mut().filter_map(remove_type).count() == 0 {
         return Ok(None);

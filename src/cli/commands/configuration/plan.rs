@@ -8,7 +8,7 @@ use crate::commands::keys::write::{ask_confirmation, can_prompt};
 use crate::commands::listing::format_count;
 use crate::commands::masking::{MASK, MarkedEntry, mask_change, note_unmarked_copy};
 use crate::exit::{self, CliError};
-use crate::internal::is_type_mark;
+use crate::internal::is_type_hint;
 use crate::output::units::format_size;
 use crate::output::{Printer, escape_bytes};
 use crate::session::print_note;
@@ -84,7 +84,7 @@ fn format_inline(entry: &Entry, is_terminal: bool) -> Option<String> {
     if value.len() > INLINE_VALUE_BYTES_MAX || value.trim_ascii_end().contains(&b'\n') {
         return None;
     }
-    let added_type = entry.content_type.as_deref().filter(|content_type| is_type_mark(content_type, &value));
+    let added_type = entry.content_type.as_deref().filter(|content_type| is_type_hint(content_type, &value));
     if added_type.is_some() && value.is_empty() {
         return Some("null".to_owned());
     }

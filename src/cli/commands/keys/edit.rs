@@ -5,7 +5,7 @@ use crate::client::replies::WriteResult;
 use crate::client::{Body, Entry, Kind, Method, Request};
 use crate::commands::history::versions::print_diff;
 use crate::exit::CliError;
-use crate::internal::{Tree, YamlReader, is_type_mark};
+use crate::internal::{Tree, YamlReader, is_type_hint};
 use crate::output::{Mode, escape_bytes};
 use crate::session::destination;
 use crate::session::{Session, print_note};
@@ -158,7 +158,7 @@ async fn save_if_unchanged(
 /// would end at the comment. The console does the same in `chooseContentType`.
 fn choose_content_type<'a>(base: &'a OriginalValue, text: &[u8]) -> Option<&'a str> {
     let content_type = base.content_type.as_deref()?;
-    if !is_type_mark(content_type, &base.value) || is_type_mark(content_type, text) {
+    if !is_type_hint(content_type, &base.value) || is_type_hint(content_type, text) {
         return Some(content_type);
     }
     let document = YamlReader::new(str::from_utf8(text).ok()?, YAML_COPIED_BYTES_MAX).read_document().ok()??;

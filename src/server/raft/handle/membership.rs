@@ -169,8 +169,8 @@ impl Membership {
         }
 
         // If an earlier change takes longer than this, there is still time for the refusal to reach the caller.
-        let refuse_at = tokio::time::Instant::now() + timeout / 2;
-        let update_guard = tokio::time::timeout_at(refuse_at, self.update_lock.lock()).await;
+        let refuse_at = self.replica.clock().monotonic() + timeout / 2;
+        let update_guard = tokio::time::timeout(timeout / 2, self.update_lock.lock()).await;
         let Ok(_one_at_a_time) = self.change_lock.try_lock() else {
             return Err(Rejection::ChangeInProgress.into());
         };
@@ -190,7 +190,7 @@ impl Membership {
             // configuration is not waited for, because finishing it needs the lock.
             match self.make_change(change.clone(), timeout).await {
                 Err(Failure::Rejected(Rejection::ChangeInProgress))
-                    if self.joint_target_voters().is_none() && tokio::time::Instant::now() < refuse_at => {}
+                    if self.joint_target_voters().is_none() && self.replica.clock().monotonic() < refuse_at => {}
                 settled => return settled,
             }
             tokio::time::sleep(RETRY_PAUSE).await;

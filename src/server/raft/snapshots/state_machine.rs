@@ -30,6 +30,7 @@ pub(crate) struct StateMachine {
 impl StateMachine {
     fn apply_entry(&self, at: &LogId, payload: &Payload) -> Result<Step, Fault> {
         let at = to_position(at);
+        // A planted bug must be caught by the test that is meant for it, and not here.
         debug_assert!(
             at.index < self.applier.flush_tracker.first_unflushed() || self.applier.planted_bug().is_some(),
             "the state must not run ahead of the flushed log"

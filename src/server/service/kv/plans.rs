@@ -10,7 +10,7 @@ use crate::model::{
     Caller, ChangesOp, DeleteReason, DiffOp, Difference, Failure, HistoryItem, HistoryOp, KeyPattern, KeyRange,
     KeyValue, ListOp, Need, Rejection, Revert, Reverted, Revision, Stamp, limits,
 };
-use crate::schema::scalars::is_type_mark;
+use crate::schema::scalars::is_type_hint;
 use crate::service::{Answer, Context, Past, ReadOptions};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -91,7 +91,7 @@ impl Stored {
 }
 
 fn has_wanted_type(stored: &KeyValue, wanted: Option<&str>) -> bool {
-    let is_hint = |content_type| is_type_mark(content_type, &stored.value);
+    let is_hint = |content_type| is_type_hint(content_type, &stored.value);
     match (stored.content_type.as_deref(), wanted) {
         // Most sources have no content types, so leaving one out is no reason to write a key.
         (stored, None) => !stored.is_some_and(is_hint),

@@ -106,10 +106,10 @@ impl BlockStore {
 
     /// Returns how many blocks of this history wait for repair.
     pub(crate) fn count_damaged_blocks(&self) -> usize {
-        self.shared.state.lock().engines.damage.blocks.range(self.all_places()).count()
+        self.shared.state.lock().engines.damage.blocks.range(self.all_block_keys()).count()
     }
 
-    fn all_places(&self) -> std::ops::Range<BlockKey> {
+    fn all_block_keys(&self) -> std::ops::Range<BlockKey> {
         (self.number, (Revision::MIN, 0))..(self.number + 1, (Revision::MIN, 0))
     }
 
@@ -123,7 +123,7 @@ impl BlockStore {
     pub(super) fn rewrite_readable_blocks(&self) -> Result<Vec<BlockLocation>, Fault> {
         let queued = {
             let state = self.shared.state.lock();
-            let places = state.engines.damage.blocks.range(self.all_places());
+            let places = state.engines.damage.blocks.range(self.all_block_keys());
             let known = places.filter_map(|place| Some((*place, state.block_info(*place)?)));
             known.map(|(place, info)| state.engines.locate_block(place, info)).collect::<Result<Vec<_>, _>>()?
         };

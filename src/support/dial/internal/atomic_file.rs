@@ -1,4 +1,5 @@
-//! Replaces a file by writing a temporary one and renaming it. It must not know what the file contains.
+//! Replaces a file by writing a temporary one and renaming it. It must not know what the file contains. It is in this
+//! crate because the server, the client and the command line all need it.
 //!
 //! Invariant: a reader finds the old contents or all of the new ones, even after a power cut.
 
@@ -6,6 +7,8 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Result, Write as _};
 use std::path::Path;
 
+/// Gives `path` new contents.
+///
 /// Processes that share `path` must each use their own `temp_path`. A power cut can bring the old contents back until
 /// `sync_dir` is called. That is left to the caller, because a directory may be writable but not readable.
 pub fn replace_file(path: &Path, temp_path: &Path, mode: u32, contents: &[u8]) -> Result<()> {

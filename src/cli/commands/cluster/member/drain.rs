@@ -106,7 +106,10 @@ async fn wait_until_drained(
         printed = lines;
         tokio::time::sleep(POLL_INTERVAL).await;
         // The cluster may be between two leaders.
-        let newer = session.client.send(&Request::new(Method::Get, AUTOPILOT)).await.ok();
-        answer = newer.filter(|newer| newer.json::<AutopilotStatus>().is_ok()).unwrap_or(answer);
+        if let Ok(newer) = session.client.send(&Request::new(Method::Get, AUTOPILOT)).await
+            && newer.json::<AutopilotStatus>().is_ok()
+        {
+            answer = newer;
+        }
     }
 }

@@ -16,8 +16,9 @@ struct ElectionState {
     r#type: String,
     #[serde(default)]
     token: i64,
-    #[serde(default)]
-    value: String,
+    value: Option<String>,
+    /// Takes the place of `value` if that is not UTF-8.
+    value_base64: Option<String>,
 }
 
 pub(super) async fn observe_election(session: &mut Session, name: &str) -> Result<(), CliError> {
@@ -48,7 +49,7 @@ fn print_election_change(
     state: &ElectionState,
     said: &Value,
 ) -> Result<(), CliError> {
-    let (is_vacant, value) = (state.r#type == "vacant", &state.value);
+    let (is_vacant, value) = (state.r#type == "vacant", state.value.as_deref().unwrap_or_default());
     match mode {
         Mode::Json | Mode::Ndjson => session.out.print_json_line(said)?,
         Mode::Value => session.out.print_value_line(value)?,

@@ -12,7 +12,7 @@ from typing import Any
 
 # Deeper keys keep their remaining slashes, so that no key can overflow the stack.
 DEPTH_MAX = 32
-STRING_MARK = "text/plain; type=string"
+STRING_HINT = "text/plain; type=string"
 YAML_WORDS = {"": "null", "True": "true", "TRUE": "true", "False": "false", "FALSE": "false"}
 DECIMAL = re.compile(r"(?:\+|(-))?(?=\.?\d)(0|[1-9]\d*)?(\.\d*)?([eE][+-]?\d+)?", re.ASCII)
 
@@ -37,7 +37,7 @@ class Folder(dict[str, Any]):
 
 def read_leaf(text: str, content_type: str) -> Leaf:
     name = re.split("[/+]", content_type.split(";")[0].strip().lower())[-1].removeprefix("x-")
-    source, prefers_text = text, content_type == STRING_MARK or text.strip() in ("NaN", "Infinity", "-Infinity")
+    source, prefers_text = text, content_type == STRING_HINT or text.strip() in ("NaN", "Infinity", "-Infinity")
     if name in ("yaml", "yml"):
         source, prefers_text = spell_as_json(text)
     if name == "json" and text.lstrip().startswith('"'):

@@ -3,7 +3,7 @@
 
 import { parseJson } from './encoding.js';
 
-const STRING_MARK = 'text/plain; type=string';
+const STRING_HINT = 'text/plain; type=string';
 const JSON_TYPE = /^[^;]*[/+](x-)?json\s*(;|$)/i;
 const YAML_TYPE = /^[^;]*[/+](x-)?ya?ml\s*(;|$)/i;
 const JSON_STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
@@ -34,5 +34,5 @@ export function readStoredValue(text: string, contentType = ''): Readings {
   if (parseJson(text) === undefined) return [text, text];
   const json = parseJson(text.replace(JSON_STRING_OR_NUMBER, quoteIfRounded));
   if (typeof json === 'string') return [JSON_TYPE.test(contentType) ? json : text, text];
-  return contentType === STRING_MARK ? [text, json] : [json, text];
+  return contentType === STRING_HINT ? [text, json] : [json, text];
 }

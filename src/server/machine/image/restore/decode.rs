@@ -133,7 +133,7 @@ impl DecodedBlock {
             }
             let content_type = record.content_type.as_deref().map(|declared| content_types.intern(declared));
             let mut version = build_key_record(record, content_type, with_values)?;
-            version.history = History::from_places(older.iter().map(|at| to_version_ref(&records[*at])));
+            version.history = History::from_versions(older.iter().map(|at| to_version_ref(&records[*at])));
             self.versions.push(Arc::new(version));
             if with_values {
                 self.value_bytes += to_u64(record.approximate_size());

@@ -99,7 +99,7 @@ impl ImageGaps {
             if !places.iter().map(|place| place.main).chain([head.main]).is_sorted_by(|a, b| a < b) {
                 return Err(corrupt_image_error(WRITTEN_TWICE));
             }
-            let whole = Arc::new(build_key(key, head, History::from_places(places.into_iter())));
+            let whole = Arc::new(build_key(key, head, History::from_versions(places.into_iter())));
             match at {
                 Some(at) => keys[at] = whole,
                 None => keys.push(whole),

@@ -276,7 +276,7 @@ impl History {
         (place.main == main).then(|| (place, self.entry(at + 1).map(|next| next.main)))
     }
 
-    pub(crate) fn from_places(places: impl ExactSizeIterator<Item = VersionRef>) -> Self {
+    pub(crate) fn from_versions(places: impl ExactSizeIterator<Item = VersionRef>) -> Self {
         match places.len() {
             0 => Self::None,
             1 => places.map(Entry::new).next().map_or(Self::None, Self::One),
@@ -300,7 +300,7 @@ impl History {
         let left = self.len().saturating_sub(count);
         match self {
             Self::Many(many) if left > FEW_MAX => Self::Many(Box::new(many.without_oldest(count))),
-            _ => Self::from_places((self.len() - left..self.len()).map(|at| self.get(at))),
+            _ => Self::from_versions((self.len() - left..self.len()).map(|at| self.get(at))),
         }
     }
 }
