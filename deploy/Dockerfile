@@ -7,7 +7,7 @@ WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     target="$(uname -m)-unknown-linux-musl" && rustup target add "$target" \
-    && cargo build --locked --profile dist --package tenure --target "$target" \
+    && RUSTFLAGS='' cargo build --locked --profile dist --package tenure --target "$target" \
     && cp "target/$target/dist/tenure" /tenure \
     && mkdir /data
 

@@ -61,10 +61,10 @@ def build(release: Release, profile: str, compiler_flag: str | None = None) -> P
     command = ["cargo", "build", "--locked", "--package=tenure", f"--profile={profile}", f"--target={release.triple}"]
     settings = f"CARGO_PROFILE_{profile.upper().replace('-', '_')}"
     variables = {f"{settings}_STRIP": "symbols", f"{settings}_DEBUG": "false"}
-    if compiler_flag:
-        encoded = os.environ.get("CARGO_ENCODED_RUSTFLAGS")
-        flags = [encoded] if encoded else os.environ.get("RUSTFLAGS", "").split()
-        variables["CARGO_ENCODED_RUSTFLAGS"] = "\x1f".join([*flags, compiler_flag])
+    encoded = os.environ.get("CARGO_ENCODED_RUSTFLAGS")
+    flags = [encoded] if encoded else os.environ.get("RUSTFLAGS", "").split()
+    # Even when it is empty, this replaces the flag in `.cargo/config.toml`, which only the simulation needs.
+    variables["CARGO_ENCODED_RUSTFLAGS"] = "\x1f".join([*flags, compiler_flag] if compiler_flag else flags)
     subprocess.run(command, check=True, cwd=release.root, env=os.environ | variables)
     folder = "debug" if profile == "dev" else profile
     return release.target / release.triple / folder / "tenure"

@@ -4,7 +4,7 @@
 //! all of them again, in files that can be read.
 
 use super::client::{Client, new_write_record, put_op, single_op_txn};
-use super::host::new_store;
+use super::host::BlockStores;
 use super::ledger::{Branch, Write, WriteOutcome};
 use super::nemesis::Nemesis;
 use super::rng::Rng;
@@ -185,7 +185,8 @@ fn check_files(disk: &SimDisk) -> Result<(), Failure> {
     let (Some((_, blocks)), None) = (found.snapshot, found.damaged.first()) else {
         return Err(Failure::Fault(format!("{:?}", found.damaged)));
     };
-    let state = Machines::restore(new_store(Arc::new(|_| {}))()?, &Default::default(), blocks)?;
+    let state =
+        Machines::restore(BlockStores::default().build_factory(Arc::new(|_| {}))()?, &Default::default(), blocks)?;
     let view = state.reader().view();
     let mut next = view.compacted_revision().max(1);
     view.range(&Caller::System, &RangeOp { revision: next, ..RangeOp::at_latest_revision(KeyRange::all()) })?;

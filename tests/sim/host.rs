@@ -11,7 +11,7 @@ use super::rng::Rng;
 use super::swarm::RunParameters;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tenure::env::{Clock, SeededEntropy, TaskSet};
 use tenure::internal::{has_had_entries, open_log_despite_damage, start_backup_tasks};
@@ -48,10 +48,16 @@ pub(crate) fn slot_of(id: MemberId) -> u64 {
     id % LIFE_STEP
 }
 
-/// Builds a runtime whose time is paused between ticks.
-pub(crate) fn build_paused_runtime() -> Runtime {
-    let built = Builder::new_current_thread().enable_all().start_paused(true).max_blocking_threads(2).build();
-    built.expect("a runtime can be built")
+/// Builds a runtime whose time is paused between ticks. `seed` fixes tokio's random choices, and each task finds the
+/// blocks of `stores` written.
+#[cfg_attr(not(tokio_unstable), expect(unused_variables, reason = "only tokio's unstable API takes them"))]
+pub(crate) fn build_paused_runtime(seed: u64, stores: BlockStores) -> Runtime {
+    let mut builder = Builder::new_current_thread();
+    #[cfg(tokio_unstable)]
+    builder
+        .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()))
+        .on_after_task_poll(move |_| stores.wait_for_writers());
+    builder.enable_time().start_paused(true).build().expect("a runtime can be built")
 }
 
 /// The process's own clock, and a wall clock that may be stepped.
@@ -148,7 +154,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_timeout(Duration::from_secs(5));
+            super::teardown::tear_down(runtime);
         }
     }
 }
@@ -157,6 +163,7 @@ pub(crate) struct Host {
     pub(crate) id: MemberId,
     pub(crate) disk: SimDisk,
     pub(crate) replica_disks: ReplicaDisks,
+    stores: BlockStores,
     pub(crate) process: Option<Process>,
     pub(crate) generation: u64,
     pub(crate) paused_until_us: u64,
@@ -233,10 +240,28 @@ pub(crate) fn crash_disk(old: &SimDisk, survivors: Option<Survivors>) -> SimDisk
     disk
 }
 
-pub(crate) fn new_store(fatal: Fatal) -> NewStore {
-    Arc::new(move || {
-        Ok(Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), BlockOptions::new(fatal.clone()))?))
-    })
+/// The block stores of one host.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct BlockStores(Arc<Mutex<Vec<Weak<BlockStore>>>>);
+
+impl BlockStores {
+    pub(crate) fn build_factory(&self, fatal: Fatal) -> NewStore {
+        let stores = self.clone();
+        Arc::new(move || {
+            let store = Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), BlockOptions::new(fatal.clone()))?);
+            stores.0.lock().push(Arc::downgrade(&store));
+            Ok(store)
+        })
+    }
+
+    /// Waits for each store's writer thread, so that its speed cannot decide what the next task finds.
+    #[cfg(tokio_unstable)]
+    fn wait_for_writers(&self) {
+        self.0.lock().retain(|store| {
+            let Some(store) = store.upgrade() else { return false };
+            store.stats().pending_bytes == 0 || store.wait_until_idle().is_ok()
+        });
+    }
 }
 
 impl Host {
@@ -245,6 +270,7 @@ impl Host {
             id,
             disk: SimDisk::new(),
             replica_disks: ReplicaDisks::default(),
+            stores: BlockStores::default(),
             process: None,
             generation: 0,
             paused_until_us: 0,
@@ -262,7 +288,7 @@ impl Host {
 
     /// Starts the process from the contents of its disk.
     pub(crate) fn start(&mut self, setting: &Environment) -> Result<(), String> {
-        let runtime = build_paused_runtime();
+        let runtime = build_paused_runtime(self.rng.next(), self.stores.clone());
         self.generation += 1;
         let began_us = setting.net.now_us();
         let pump = self.rng.fork();
@@ -327,7 +353,7 @@ impl Host {
             wal: wal.clone(),
             recovered,
             snapshots: snapshots.clone(),
-            new_store: new_store(fatal.clone()),
+            new_store: self.stores.build_factory(fatal.clone()),
             machine: machine::Options { value_cache_bytes: 16 << 10, ..machine::Options::default() },
             transport: Arc::new(setting.net.transport_for(id)),
             publisher: Arc::new(feed),
@@ -375,6 +401,7 @@ impl Host {
             let store = SimReplicaStore {
                 member: id,
                 disks,
+                stores: self.stores.clone(),
                 setting: setting.clone(),
                 rng,
                 is_disk_hung: hung,

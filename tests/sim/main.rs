@@ -2,10 +2,8 @@
 //! faults, with simulated disks, an in-memory transport and simulated clocks.
 //!
 //! Each seed is one run. `TENURE_SIM_SEEDS` selects one seed or an inclusive range `first..last`, and
-//! `TENURE_SIM_FAULTS=Late,Pause` selects the kinds of fault for all of them. A seed fixes the simulation's random
-//! choices: sizes, delays, losses, faults, and the clients' requests and timing. It does not fix openraft's election
-//! timeouts or the branch order of `select!`, which use thread-local randomness, nor when work on a blocking thread
-//! finishes. So a failure reproduces often but not always: run its seed a few times.
+//! `TENURE_SIM_FAULTS=Late,Pause` selects the kinds of fault for all of them. A seed replays exactly:
+//! `docs/internals/testing.md` says how, and what the exceptions are.
 #![allow(
     clippy::print_stderr,
     clippy::unwrap_used,
@@ -27,9 +25,11 @@ mod nemesis;
 mod net;
 mod operator;
 mod past;
+mod replay;
 mod replicas;
 mod rng;
 mod swarm;
+mod teardown;
 mod tenant;
 mod workload;
 mod world;
@@ -110,7 +110,9 @@ fn print_failure(test: &str, report: &Report) {
     for line in &report.trace {
         eprintln!("    {line}");
     }
-    eprintln!("repeat it with: TENURE_SIM_SEEDS={} cargo test --test sim {test}", report.seed);
+    let quote = |name| std::env::var(name).map(|value| format!("{name}={value} ")).unwrap_or_default();
+    let settings = ["TENURE_LONG", "TENURE_SIM_FAULTS"].map(quote).concat();
+    eprintln!("repeat it with: {settings}TENURE_SIM_SEEDS={} cargo test --test sim {test}", report.seed);
 }
 
 #[test]
@@ -125,7 +127,7 @@ fn seeds_keep_every_invariant() {
         return;
     }
     assert!(sum(|report| report.faults) >= 5 * runs, "too few faults acted");
-    // The limit is far below the usual 107 per run, because elections are not deterministic and change the total.
+    // The limit is far below the usual 107 per run, because any change to the code changes the runs.
     assert!(sum(|report| report.acked) >= 50 * runs, "too few writes were acknowledged");
     assert!(sum(|report| report.namespace_writes) >= 5 * runs, "too few writes in namespaces");
     assert!(sum(|report| report.states) >= 100 * runs, "too few states were compared");

@@ -7,6 +7,7 @@
 
 use super::rng::Rng;
 use super::swarm::RunParameters;
+use super::teardown::{DropInOrder, spawn_in_order};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -64,6 +65,14 @@ struct NetState {
     members: BTreeMap<MemberId, MemberHandles>,
     is_healed: bool,
     delivered_count: u64,
+    event_hash: u32,
+}
+
+/// A hash of all events up to a moment: who sent a parcel to whom and when, and what the members told each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Fingerprint {
+    at_us: u64,
+    pub(crate) hash: u32,
 }
 
 struct Message {
@@ -98,11 +107,22 @@ impl Net {
             members: BTreeMap::new(),
             is_healed: false,
             delivered_count: 0,
+            event_hash: 0,
         })))
     }
 
     pub(crate) fn now_us(&self) -> u64 {
         self.0.lock().now_us
+    }
+
+    pub(crate) fn record_event(&self, event: &[u8]) {
+        let mut wires = self.0.lock();
+        wires.event_hash = crc32c::crc32c_append(wires.event_hash, event);
+    }
+
+    pub(crate) fn fingerprint(&self) -> Fingerprint {
+        let wires = self.0.lock();
+        Fingerprint { at_us: wires.now_us, hash: wires.event_hash }
     }
 
     pub(crate) fn delivered_count(&self) -> u64 {
@@ -206,6 +226,7 @@ impl Net {
     /// Sends a parcel that runs `action` on arrival, or drops it if the connection is lost. Returns the arrival time,
     /// so that later parcels can be ordered after it.
     fn send(&self, from: MemberId, to: MemberId, after: u64, action: impl FnOnce() + Send + 'static) -> u64 {
+        self.record_event([self.now_us(), from, to].map(u64::to_le_bytes).as_flattened());
         let mut wires = self.0.lock();
         let life = wires.members.get(&to).map(|home| home.generation);
         let at = wires.pick_arrival_us(from, to).max(after);
@@ -250,7 +271,7 @@ impl Net {
         self.send(CLIENTS, to, 0, move || {
             let Some(home) = net.member_handles(to) else { return };
             let back = net.clone();
-            home.runtime.clone().spawn(async move {
+            spawn_in_order(&home.runtime.clone(), async move {
                 let answer = ask(home).await;
                 back.send(to, CLIENTS, 0, move || drop(give.send(answer)));
             });
@@ -360,11 +381,13 @@ impl SimTransport {
 
     fn send_call(&self, to: MemberId, request: Bytes, answer: Option<oneshot::Sender<Result<Bytes, TransportError>>>) {
         let (net, from) = (self.net.clone(), self.from);
+        net.record_event(&request);
         self.net.send(from, to, 0, move || {
             let Some(home) = net.member_handles(to) else { return };
             let back = net.clone();
-            home.runtime.clone().spawn(async move {
+            spawn_in_order(&home.runtime.clone(), async move {
                 let answered = home.groups.answer(request).await;
+                back.record_event(answered.as_deref().unwrap_or_default());
                 if let Some(answer) = answer {
                     back.send(to, from, 0, move || drop(answer.send(answered)));
                 }
@@ -447,13 +470,14 @@ impl SimTransport {
             let (net, broken) = (self.net.clone(), broken.clone());
             move || {
                 let Some(home) = net.member_handles(to) else { return broken.cancel() };
-                home.runtime.clone().spawn(async move {
+                spawn_in_order(&home.runtime.clone(), async move {
                     let requests = stream::unfold((at_peer, broken.clone()), |(mut at_peer, broken)| async move {
                         let next = broken.run_until_cancelled(at_peer.recv()).await??;
                         Some((next, (at_peer, broken)))
                     });
                     let mut answers = home.groups.answer_stream(lane, requests.boxed());
                     while let Some(Some(answer)) = broken.run_until_cancelled(answers.next()).await {
+                        net.record_event(answer.as_deref().unwrap_or_default());
                         let down = down.clone();
                         back.send(move || drop(down.send(answer)));
                     }
@@ -464,22 +488,23 @@ impl SimTransport {
         way.send(serve);
         let (way, ended) = (Arc::new(way), broken.child_token());
         let open = ResponseStream { way: way.clone(), ended: ended.clone(), responses: at_home };
-        tokio::spawn(async move {
+        spawn_in_order(&Handle::current(), async move {
             let mut requests = requests;
             while let Some(Some(request)) = ended.run_until_cancelled(requests.next()).await {
                 if matches!(way.net.0.lock().firewalls.get(&(way.from, way.to)), Some(Firewall::All | Firewall::Reject))
                 {
                     return way.broken.cancel();
                 }
+                way.net.record_event(&request);
                 let up = up.clone();
                 way.send(move || drop(up.send(request)));
             }
             way.send(move || drop(up));
         });
-        stream::unfold(Some(open), |open| async move {
+        stream::unfold(Some(DropInOrder::new(open)), |open| async move {
             let mut open = open?;
-            let broken = open.way.broken.clone();
-            match broken.run_until_cancelled(open.responses.recv()).await {
+            let broken = open.get_mut().way.broken.clone();
+            match broken.run_until_cancelled(open.get_mut().responses.recv()).await {
                 Some(Some(answer)) => Some((answer, Some(open))),
                 Some(None) => None,
                 None => Some((Err(connection_lost_error()), None)),

@@ -1,6 +1,6 @@
 //! The simulated files of a member's replicas in groups other than 0: one disk for each replica.
 
-use super::host::{Environment, build_raft_options, crash_disk, new_store, open_log};
+use super::host::{BlockStores, Environment, build_raft_options, crash_disk, open_log};
 use super::rng::Rng;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -45,6 +45,7 @@ impl ReplicaDisks {
 pub(crate) struct SimReplicaStore {
     pub(crate) member: MemberId,
     pub(crate) disks: ReplicaDisks,
+    pub(crate) stores: BlockStores,
     pub(crate) setting: Environment,
     pub(crate) rng: Mutex<Rng>,
     pub(crate) is_disk_hung: Arc<AtomicBool>,
@@ -66,7 +67,7 @@ impl SimReplicaStore {
             wal,
             recovered,
             snapshots: SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot")?,
-            new_store: new_store(self.fatal.clone()),
+            new_store: self.stores.build_factory(self.fatal.clone()),
             machine: Default::default(),
             transport: Arc::new(self.setting.net.transport_for(self.member)),
             metrics: Metrics::new(&mut Registry::default()),

@@ -10,7 +10,7 @@ use super::host::{DiskCopy, Environment, Host, Process, Trace, build_paused_runt
 use super::invariants;
 use super::ledger::WriteOutcome;
 use super::nemesis::Nemesis;
-use super::net::Net;
+use super::net::{Fingerprint, Net};
 use super::operator::MembershipRequests;
 use super::replicas::ReplicaDisks;
 use super::rng::Rng;
@@ -47,6 +47,7 @@ pub(crate) struct World {
     pub(crate) is_stopping: Arc<AtomicBool>,
     orders: Arc<Mutex<MembershipRequests>>,
     trace: Trace,
+    fingerprints: Vec<Fingerprint>,
     last_check_us: u64,
 }
 
@@ -56,6 +57,8 @@ pub(crate) struct Report {
     pub(crate) seed: u64,
     pub(crate) violations: Vec<String>,
     pub(crate) trace: Vec<String>,
+    /// One for each tick, and one for the end.
+    pub(crate) fingerprints: Vec<Fingerprint>,
     pub(crate) faults: u64,
     pub(crate) terms: u64,
     pub(crate) acked: u64,
@@ -78,7 +81,7 @@ impl fmt::Display for Report {
         write!(
             f,
             "seed {}: {} faults, {} terms, {} revisions, {} acked, {} in namespaces, {} unknown, {} reads, {} watched, {} grants, \
-             {} member changes, {} parcels",
+             {} member changes, {} parcels, hash {:08x}",
             self.seed,
             self.faults,
             self.terms,
@@ -90,7 +93,8 @@ impl fmt::Display for Report {
             self.events,
             self.grants,
             self.changes,
-            self.messages
+            self.messages,
+            self.fingerprints.last().map_or(0, |last| last.hash)
         )
     }
 }
@@ -99,11 +103,12 @@ impl World {
     /// Starts the members. `adjust` changes the parameters that the seed has chosen.
     pub(crate) fn start(seed: u64, adjust: impl FnOnce(RunParameters) -> RunParameters) -> Self {
         drop(super::take_panics());
+        tenure::internal::seed_this_thread(seed);
         let mut rng = Rng::new(seed);
         let swarm = adjust(RunParameters::random(&mut rng));
         let net = Net::new(&swarm, rng.fork());
         let setting = Environment { swarm, net, ledger: Arc::default() };
-        let clients = build_paused_runtime();
+        let clients = build_paused_runtime(seed, Default::default());
         let clients_origin = clients.block_on(async { Instant::now() });
         let mut world = Self {
             setting,
@@ -115,6 +120,7 @@ impl World {
             is_stopping: Arc::default(),
             orders: Arc::default(),
             trace: Trace::default(),
+            fingerprints: Vec::new(),
             last_check_us: 0,
         };
         world.start_members();
@@ -334,6 +340,7 @@ impl World {
         let target = self.clients_origin + Duration::from_micros(now_us);
         self.clients.block_on(async { tokio::time::sleep_until(target).await });
         self.start_and_remove_hosts();
+        self.fingerprints.push(self.net().fingerprint());
         if now_us >= self.last_check_us + CHECK_INTERVAL_US {
             self.last_check_us = now_us;
             self.check_member_invariants();
@@ -510,8 +517,10 @@ impl World {
         let fate = |wanted: fn(&WriteOutcome) -> bool| {
             book.writes.iter().filter(|write| wanted(&write.outcome)).count() as u64
         };
+        self.net().record_event(format!("{:?} {:?} {:?}", book.writes, book.reads, book.grants).as_bytes());
         Report {
             seed,
+            fingerprints: [&self.fingerprints[..], &[self.net().fingerprint()]].concat(),
             violations,
             trace: self.trace.last_lines(40),
             faults,

@@ -1,7 +1,7 @@
 //! Random numbers, from the system or from a seed.
 
 use parking_lot::Mutex;
-use rand::{RngCore, SeedableRng, rngs::StdRng};
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::fmt::Debug;
 
 pub trait Entropy: Debug + Send + Sync + 'static {

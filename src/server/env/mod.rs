@@ -7,6 +7,7 @@ pub mod clock;
 pub mod entropy;
 mod files;
 pub mod signal;
+pub(crate) mod simulation;
 pub mod tasks;
 mod timer_grid;
 

@@ -1,6 +1,7 @@
 //! The only place that spawns tasks. Every background task has a name, is owned here, and ends when the set is stopped.
 
 use super::background_priority::lower_priority;
+use super::simulation::{is_simulated, run_between_tasks};
 use std::any::Any;
 use std::future::Future;
 use std::pin::Pin;
@@ -69,7 +70,10 @@ impl TaskSet {
     {
         // The result is boxed for the same reason as in `spawn_boxed`.
         let work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send> = Box::new(move || Box::new(work()));
-        let result = self.tracker.spawn_blocking(work).await.ok()?;
+        let result = match is_simulated() {
+            true => self.tracker.spawn(run_between_tasks(work)).await.ok()?,
+            false => self.tracker.spawn_blocking(work).await.ok()?,
+        };
         result.downcast().ok().map(|result| *result)
     }
 
@@ -80,7 +84,10 @@ impl TaskSet {
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
     {
-        // Join the thread on the blocking pool, so that simulated time pauses as it does for all blocking work.
+        // A simulation stands still during the work, so a low priority would only make it slow on a busy machine.
+        if is_simulated() {
+            return self.run_blocking(work).await;
+        }
         let outcome = self.run_blocking(move || {
             let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
                 lower_priority();

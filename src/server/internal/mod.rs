@@ -8,6 +8,7 @@ pub use crate::backup::rebuild::RestoreRequest;
 pub use crate::backup::rebuild::summary::{Ending, GroupMoment, RestoreSummary, RestoredNamespace};
 pub use crate::backup::survey::{ImageStatus, TimelineStatus, describe_location, fetch_group_ends};
 pub use crate::backup::timeline::TimelineChoice;
+pub use crate::env::simulation::seed_this_thread;
 pub use crate::machine::recovery::{RecoveryOutcome, UncertainWrite};
 pub use crate::model::backup_periods::{Period, Restorable, RestorableGroup};
 pub use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_range};

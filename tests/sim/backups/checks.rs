@@ -13,7 +13,9 @@ const MOMENTS: usize = 4;
 
 /// Returns what `backup status` calls restorable, for each timeline.
 pub(super) fn read_status(setup: &BackupSetup, place: &Place) -> Vec<Restorable> {
-    let timelines = build_paused_runtime().block_on(describe_location(place, setup.key_file.as_deref())).unwrap();
+    let timelines = build_paused_runtime(0, Default::default())
+        .block_on(describe_location(place, setup.key_file.as_deref()))
+        .unwrap();
     timelines.into_iter().map(|timeline| timeline.restorable).collect()
 }
 
@@ -41,7 +43,11 @@ pub(super) fn restore(
     let request =
         RestoreRequest { cluster: Some(CLUSTER_ID), at_ms, timeline: TimelineChoice::Exactly(timeline), ..request };
     let dir = tempfile::tempdir_in(setup.dir.path()).unwrap();
-    let state = build_paused_runtime().block_on(Box::pin(RebuiltState::load(&request, dir.path(), &TaskSet::new())));
+    let state = build_paused_runtime(0, Default::default()).block_on(Box::pin(RebuiltState::load(
+        &request,
+        dir.path(),
+        &TaskSet::new(),
+    )));
     let state = state.map_err(|error| error.to_string())?;
     Ok(NAMESPACES.map(|name| state.view_namespace(name).and_then(|view| read_contents(&view, view.revision()))))
 }

@@ -4,6 +4,7 @@
 pub(super) mod entry;
 pub(super) mod incarnation;
 pub(super) mod message;
+mod runtime;
 #[cfg(test)]
 mod tests;
 pub(super) mod transport;

@@ -8,7 +8,7 @@ use crate::model::log::Outcome;
 use crate::raft::protocol::incarnation::Incarnation;
 use bytes::Bytes;
 use openraft::alias::{LogIdOf, StoredMembershipOf, VoteOf};
-use openraft::impls::{BoxedErrorSource, InlineBatch, TokioRuntime, leader_id_adv};
+use openraft::impls::{BoxedErrorSource, InlineBatch, leader_id_adv};
 use openraft::raft::responder::Responder;
 use openraft::{ChangeMembers, EntryPayload, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
@@ -44,7 +44,7 @@ impl RaftTypeConfig for Types {
     type MembershipEdit = ChangeMembers<MemberId, Member>;
     type Payload = Payload;
     type Entry = openraft::Entry<Self::LeaderId, Payload>;
-    type AsyncRuntime = TokioRuntime;
+    type AsyncRuntime = super::runtime::Runtime;
     type Responder<T>
         = Callback<T>
     where
