@@ -7,7 +7,7 @@ usage() {
 usage: scripts/check.sh [--fix]
 
 Checks formatting, the project's structure rules and generated files. Then runs clippy and the unit tests, and checks
-the shell scripts.
+the shell scripts. It compiles incrementally, unless you set CARGO_INCREMENTAL=0.
 
   --fix   format the Rust code instead of failing if it is not formatted
 HELP
@@ -23,6 +23,7 @@ esac
 
 root=$(dirname "$(dirname "$(readlink -f "$0")")")
 cd "$root"
+export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-1}
 
 step() {
     echo "== $*"
