@@ -17,6 +17,9 @@ A line passes if it succeeds, and if a curl line is answered by a status below 4
     tenure …   # → exit 5 error: …     the exit code, and the output
     tenure …   # until Ctrl-C → …      runs beside the rest of its block, and is ended with it
 
+A block that begins like ```yaml file=app.yaml is not run, but written to that file, with its ports and hosts changed as
+below. GitHub does not show the name, so give it in the text too.
+
 `tenure serve` and `tenure dev` go on beside the lines that follow, in the place of what served before, unless they --join
 it. Ports 2379, 2380, 2479 and so on become 22379, 22380, 22479, and the hosts 10.0.0.… this one.
 
@@ -39,6 +42,8 @@ lines_of() {
     case "$1" in
         *.md)
             awk '
+                /^```/ && name { print start "\twrite_block " name " " start " " NR; name = ""; next }
+                /^```[a-z0-9]+ file=/ { name = substr($2, 6); start = NR; next }
                 /^```/ { if (sh) print NR "\t"; sh = (!sh && $0 == "```sh"); next }
                 !sh || (held == "" && /^(#|cargo |$)/) { next }
                 { if (held == "") start = NR; held = held $0 }
@@ -79,6 +84,12 @@ matches() {
 
 here() {
     sed -E -e "s/:2([3-9])(79|80|81)\b/:$ports\1\2/g" -e 's/\b0\.0\.0\.0:/127.0.0.1:/g' -e 's,//10\.0\.0\.,//127.0.0.,g' <<<"$1"
+}
+
+# Writes the file $1 from the block whose fences are on the lines $2 and $3 of the page.
+# shellcheck disable=SC2317,SC2329
+write_block() {
+    here "$(cd "$root" && sed "1,$2d;$3,\$d" "$file")" >"$1"
 }
 
 end() {
