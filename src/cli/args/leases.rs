@@ -115,7 +115,7 @@ pub(crate) struct LeaseHold {
     /// Time between renewals of the lease [default: a third of its TTL]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(crate) every: Option<Duration>,
-    /// TTL of a new lease: how long it lasts while no member is reachable [default: 15s]
+    /// TTL of a new lease: how long it lasts without a renewal [default: 15s]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration, requires = "command", conflicts_with = "id")]
     pub(crate) ttl: Option<Duration>,
     /// Store this key and attach it to the lease; may be repeated

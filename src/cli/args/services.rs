@@ -49,7 +49,7 @@ pub(crate) struct Register {
     /// Metadata for clients that discover the service, such as version=1.4; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_meta)]
     pub(crate) meta: Vec<(String, String)>,
-    /// How long the instance stays registered while no member is reachable
+    /// How long the instance stays registered once it is cut off from a working cluster
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse::duration)]
     pub(crate) ttl: Duration,
     /// Fail immediately if another instance has the same name

@@ -68,7 +68,8 @@ pub(crate) fn hint_for_problem(problem: &Problem) -> Option<String> {
         }
         "outcome-unknown" => hint_for_unknown_outcome(),
         "fence-required" if has_option("fence") => {
-            "hold it while you write, as in `tenure lock NAME -- tenure …`, or pass its token with --fence NAME=TOKEN"
+            "hold it while you write, as in `tenure lock NAME -- tenure …`, or pass its token with --fence NAME=TOKEN; \
+             for an election, use `tenure elect` or election:NAME=TOKEN"
         }
         "fence-required" => "this command cannot write under a guarded prefix; `tenure guard` lists the guards",
         "idempotency-key-reused" => "use a different --idempotency-key for each new command",

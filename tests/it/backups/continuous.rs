@@ -171,8 +171,10 @@ async fn running_cluster_namespace_or_prefix_is_restored_to_a_past_time() {
     assert_eq!(Api::new(&again.url()).read_key("color").await.as_deref(), Some("black"));
     let data = TempDataDir::new();
     let dir = data.path().display().to_string();
-    run_tenure("", &["--ns", "team", "restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir])
-        .assert_exit_code(0);
+    let restore =
+        ["--ns", "team", "restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir, "-o", "json"];
+    let restored = run_tenure("", &restore).assert_exit_code(0).json();
+    assert_eq!(restored["backup_revision"], run(&["--ns", "team", "ls", "-o", "json"]).json()["revision"]);
     let alone = Node::start_with(&data, &[]).await;
     assert_eq!(
         export_keys(&alone, None),

@@ -159,7 +159,8 @@ pub(crate) async fn rebuild_with_summary(
     }
     let extracted = rebuilt.machines.extract_namespace(name);
     let machines = extracted.map_err(|rejection| BackupError::Wanted(rejection.to_string()))?;
-    Ok((Rebuilt { machines, ..rebuilt }, summary))
+    let moment = RestorePoint { revision: machines.reader().view().revision(), ..rebuilt.moment };
+    Ok((Rebuilt { machines, moment, ..rebuilt }, summary))
 }
 
 /// Like `rebuild_with_summary`, but it extracts no namespace. With `only`, the state may lack the other groups' other
