@@ -210,9 +210,12 @@ end_beside() {
             fi
             sleep 0.1
         done
+        tell "$number" "$command" "$verdict" "$expected" "$(cat ".beside$number")"
+    done
+    # One command's output may depend on another, so none is ended until all are checked.
+    for process in "${!beside[@]}"; do
         end "$process"
         unset "beside[$process]"
-        tell "$number" "$command" "$verdict" "$expected" "$(cat ".beside$number")"
     done
 }
 

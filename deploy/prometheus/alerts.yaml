@@ -36,7 +36,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: A majority of the members of {{ $labels.job }} are unreachable
+          summary: At least half of the members of {{ $labels.job }} are unreachable
           description: >-
             {{ if eq $value 0.0 }}No member can be scraped. Either the cluster is down, or Prometheus cannot reach it.
             {{- else }}The reachable members have no leader, so they cannot accept writes.{{ end }}

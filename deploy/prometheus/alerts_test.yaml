@@ -58,7 +58,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: tenure, severity: critical }
             exp_annotations:
-              summary: A majority of the members of tenure are unreachable
+              summary: At least half of the members of tenure are unreachable
               description: >-
                 The reachable members have no leader, so they cannot accept writes.
                 Run `tenure doctor`, and start any stopped members with their existing data directories.
@@ -67,7 +67,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: tenure, severity: critical }
             exp_annotations:
-              summary: A majority of the members of tenure are unreachable
+              summary: At least half of the members of tenure are unreachable
               description: >-
                 No member can be scraped. Either the cluster is down, or Prometheus cannot reach it.
                 Run `tenure doctor`, and start any stopped members with their existing data directories.
