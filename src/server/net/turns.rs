@@ -3,18 +3,26 @@
 //! Tokio runs tasks in the order in which they were woken. When thousands of clients retry at once, each step of a
 //! heartbeat would wait for all of them, and the cluster would lose its leader. So a worker thread admits only a batch
 //! of client tasks in each pass of its scheduler, and the others wait here in order.
+//!
+//! An HTTP/2 message passes through several tasks. If each of them waited for a turn, all clients would finish late, and
+//! their data would have left the processor's cache at each step. So a task passes the rest of its turn to the first idle
+//! client task that it wakes.
 //! This module must not know what the tasks do.
 
 use hyper::rt::Executor;
 use hyper_util::rt::TokioExecutor;
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::Poll;
+use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
 use tokio::sync::Semaphore;
 
-const TURNS_PER_BATCH: usize = 128;
+/// Its product with `POLLS_PER_TURN` limits how long the member's own tasks wait.
+const TURNS_PER_BATCH: usize = 48;
+/// Enough for a request on an open watch stream: the connection, the watch, the response, and the connection again.
+const POLLS_PER_TURN: u8 = 4;
 
 struct Turns {
     free: Semaphore,
@@ -23,6 +31,8 @@ struct Turns {
 
 thread_local! {
     static TURNS: Arc<Turns> = Arc::new(Turns { free: Semaphore::new(TURNS_PER_BATCH), taken: AtomicUsize::new(0) });
+    /// The polls that the running task can pass on.
+    static SPARE_POLLS: Cell<u8> = const { Cell::new(0) };
 }
 
 /// Admits the next batch when it is dropped, so that a cancelled task cannot block the others.
@@ -45,25 +55,61 @@ async fn wait_for_turn() {
     }
 }
 
-/// Runs `task`, and waits for a turn each time that it is woken. No wake-up is lost, because a poll follows each wait.
+/// Wakes a task, and gives it the rest of the waking task's turn.
+struct TurnWaker {
+    task: Waker,
+    /// The polls left in the task's turn. It is zero only while the task is idle, so that a waiting task takes no second
+    /// turn, and a running one does not take its own spare polls. A race can only make the task wait for a new turn.
+    polls: AtomicU8,
+}
+
+impl Wake for TurnWaker {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        if self.polls.load(Ordering::Relaxed) == 0 {
+            self.polls.store(SPARE_POLLS.take(), Ordering::Relaxed);
+        }
+        self.task.wake_by_ref();
+    }
+}
+
+/// Runs `task`, which waits for a turn whenever it is woken without one. No wake-up is lost, because a poll follows each
+/// wait. Creating a task counts as waking it.
 ///
-/// The result must be spawned as a task of its own. If it got a turn and were not polled, its batch would never end.
-pub(crate) async fn run_in_turns(mut task: Pin<Box<dyn Future<Output = ()> + Send>>) {
-    loop {
-        wait_for_turn().await;
-        let mut was_polled = false;
-        let has_ended = poll_fn(|cx| {
-            // A second call means that the task was woken.
-            if was_polled {
-                return Poll::Ready(false);
+/// Spawn the result as a task of its own. It always uses the waker of its first poll. And if it got a turn and were not
+/// polled, its batch would never end.
+pub(crate) fn run_in_turns(mut task: Pin<Box<dyn Future<Output = ()> + Send>>) -> impl Future<Output = ()> + Send {
+    // This must run in the creating task, so the function is not `async`.
+    let polls = AtomicU8::new(SPARE_POLLS.take());
+    async move {
+        let turn = Arc::new(TurnWaker { task: poll_fn(|cx| Poll::Ready(cx.waker().clone())).await, polls });
+        let waker = Waker::from(Arc::clone(&turn));
+        loop {
+            let mut polls = turn.polls.load(Ordering::Relaxed);
+            if polls == 0 {
+                polls = POLLS_PER_TURN;
+                turn.polls.store(polls, Ordering::Relaxed);
+                wait_for_turn().await;
             }
-            was_polled = true;
-            task.as_mut().poll(cx).map(|()| true)
-        });
-        if has_ended.await {
-            return;
+            SPARE_POLLS.set(polls - 1);
+            let has_ended = task.as_mut().poll(&mut Context::from_waker(&waker)).is_ready();
+            SPARE_POLLS.set(0);
+            if has_ended {
+                return;
+            }
+            turn.polls.store(0, Ordering::Relaxed);
+            wait_until_woken().await;
         }
     }
+}
+
+/// The inner task has registered the waker, so a second poll means that it was woken.
+fn wait_until_woken() -> impl Future<Output = ()> {
+    let mut was_polled = false;
+    poll_fn(move |_| if std::mem::replace(&mut was_polled, true) { Poll::Ready(()) } else { Poll::Pending })
 }
 
 /// Spawns the task of each HTTP/2 stream.
@@ -89,10 +135,46 @@ mod tests {
     use crate::env::TaskSet;
     use std::time::Duration;
 
+    const CLIENTS: usize = 10_000;
+    const PAUSE: Duration = Duration::from_secs(1);
+
+    /// Each client is a chain of tasks that wake each other. Returns how many chains had begun when the first one ended.
+    async fn count_chains_begun_before_one_ends(length: u8) -> usize {
+        let (tasks, begun) = (TaskSet::new(), Arc::new(AtomicUsize::new(0)));
+        let (report, mut reports) = tokio::sync::mpsc::channel(CLIENTS);
+        let mut starts = Vec::new();
+        for _ in 0..CLIENTS {
+            let (start, mut previous) = tokio::sync::oneshot::channel();
+            starts.push(start);
+            for position in 1..=length {
+                let (next, receiver) = tokio::sync::oneshot::channel();
+                let woken = std::mem::replace(&mut previous, receiver);
+                let (begun, report) = (Arc::clone(&begun), report.clone());
+                let step = async move {
+                    woken.await.unwrap();
+                    let count = begun.fetch_add(usize::from(position == 1), Ordering::Relaxed);
+                    if position == length { report.try_send(count).unwrap() } else { next.send(()).unwrap() }
+                };
+                tasks.spawn("step", run_in_turns(Box::pin(step)));
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+        for start in starts {
+            start.send(()).unwrap();
+        }
+        assert!(tasks.stop(PAUSE).await);
+        assert_eq!(reports.len(), CLIENTS);
+        reports.try_recv().unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn woken_task_continues_the_turn_until_it_is_used_up() {
+        assert!(count_chains_begun_before_one_ends(POLLS_PER_TURN).await < CLIENTS / 10);
+        assert_eq!(count_chains_begun_before_one_ends(POLLS_PER_TURN + 1).await, CLIENTS);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn other_task_overtakes_a_crowd_of_clients_and_all_are_served() {
-        const CLIENTS: usize = 10_000;
-        const PAUSE: Duration = Duration::from_secs(1);
         let (tasks, served) = (TaskSet::new(), Arc::new(AtomicUsize::new(0)));
         for _ in 0..CLIENTS {
             let served = Arc::clone(&served);

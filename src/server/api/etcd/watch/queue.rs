@@ -1,8 +1,8 @@
 //! The outgoing queue of a watch stream. It keeps the order of responses, and is bounded by count and by bytes.
 //!
-//! The consumer yields to the producers before it drains the queue. A change that many watches report then goes out in
-//! a few frames, instead of one frame and one system call per watch. tonic does not encode them, because it would keep a
-//! buffer of the largest size that a stream has ever needed.
+//! One task drives all watches of a stream. Tokio usually runs the woken consumer right after that task, on the same
+//! thread. A change that many watches report then goes out in a few frames, instead of one frame and one system call per
+//! watch. tonic does not encode the responses, because it would keep the largest buffer that a stream has ever needed.
 
 use super::super::chunked_response::{FRAME_HEADER_BYTES, build_trailers};
 use super::super::pb::etcdserverpb as pb;
@@ -69,8 +69,6 @@ pub(super) fn new_response_queue() -> (ResponseSender, impl Stream<Item = Vec<Qu
     let (sender, taken) = mpsc::channel(WATCH_RESPONSES_QUEUED_MAX);
     let batches = stream::unfold(taken, |mut taken: mpsc::Receiver<QueuedResponse>| async move {
         let first = taken.recv().await?;
-        // Let the other watches that the same change woke enqueue first.
-        tokio::task::yield_now().await;
         let batch = std::iter::once(first).chain(std::iter::from_fn(|| taken.try_recv().ok())).collect();
         Some((batch, taken))
     });
