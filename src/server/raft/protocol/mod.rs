@@ -9,4 +9,5 @@ mod runtime;
 mod tests;
 pub(super) mod transport;
 pub(super) mod types;
+mod watch_channel;
 pub(super) mod wire;

@@ -1,5 +1,7 @@
-//! openraft's runtime for tokio, except that its random numbers come from `env`, so that a simulation can seed them.
+//! openraft's runtime for tokio, with two differences. Its random numbers come from `env`, so that a simulation can seed
+//! them, and it has a cheaper watch channel.
 
+use super::watch_channel::WatchChannel;
 use crate::env::simulation::{SmallRng, new_thread_rng};
 use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
@@ -17,7 +19,7 @@ impl AsyncRuntime for Runtime {
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
     type ThreadLocalRng = SmallRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
-    type Watch = <TokioRuntime as AsyncRuntime>::Watch;
+    type Watch = WatchChannel;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
