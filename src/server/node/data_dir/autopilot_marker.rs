@@ -7,10 +7,11 @@ use super::permissions::AUTOPILOT_MARKER;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
+use tenure_dial::internal::sync_dir;
 
 pub(in crate::node) fn create(root: &Path) -> io::Result<()> {
     File::create(root.join(AUTOPILOT_MARKER))?;
-    File::open(root)?.sync_all()
+    sync_dir(root)
 }
 
 pub(in crate::node) fn exists(root: &Path) -> bool {

@@ -11,10 +11,11 @@ use super::permissions::{
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
+use tenure_dial::internal::sync_dir;
 
 pub(in crate::node) fn mark_departed(root: &Path) -> io::Result<()> {
     File::create(root.join(DEPARTED_MARKER))?;
-    File::open(root)?.sync_all()
+    sync_dir(root)
 }
 
 /// Empties a directory that has the marker. Returns whether it had.
@@ -28,7 +29,7 @@ pub(in crate::node) fn clear_if_departed(data: &DataDir) -> io::Result<bool> {
             let path = entry?.path();
             if path.is_dir() { fs::remove_dir_all(path)? } else { fs::remove_file(path)? }
         }
-        File::open(dir)?.sync_all()?;
+        sync_dir(&dir)?;
     }
     for file in ["IDENTITY", IDENTITY_SUM_FILE, KEY_FILE, KEY_COPY_FILE, PEERS_FILE, RESTORE_MARKER, AUTOPILOT_MARKER]
         .map(|file| data.root.join(file))
@@ -37,7 +38,7 @@ pub(in crate::node) fn clear_if_departed(data: &DataDir) -> io::Result<bool> {
             fs::remove_file(file)?;
         }
     }
-    File::open(&data.root)?.sync_all()?;
+    sync_dir(&data.root)?;
     fs::remove_file(marker)?;
-    File::open(&data.root)?.sync_all().map(|()| true)
+    sync_dir(&data.root).map(|()| true)
 }

@@ -8,9 +8,10 @@ use crate::model::Fault;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::node::recovery::{backup_reader, backups};
 use crate::service::erasure::{LooseFiles, OtherReplica};
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use tenure_dial::internal::sync_dir;
 
 #[derive(Debug)]
 pub(in crate::node) struct DataDirFiles {
@@ -69,14 +70,14 @@ impl LooseFiles for DataDirFiles {
 /// Lists a directory and then syncs it, so that a power cut cannot bring back a file that is not listed.
 fn list_dir(dir: &Path) -> Result<Vec<PathBuf>, Fault> {
     let listed = fs::read_dir(dir).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
-    match listed.and_then(|paths| File::open(dir)?.sync_all().map(|()| paths)) {
+    match listed.and_then(|paths| sync_dir(dir).map(|()| paths)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         listed => listed.map_err(|error| Fault::io(format!("list {}", dir.display()), &error)),
     }
 }
 
 fn remove_durably(dir: &Path) -> Result<(), Fault> {
-    let sync_parent = |()| dir.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all());
+    let sync_parent = |()| dir.parent().map_or(Ok(()), sync_dir);
     remove_scratch_dir(dir)
         .and_then(sync_parent)
         .map_err(|error| Fault::io(format!("delete {}", dir.display()), &error))

@@ -18,7 +18,7 @@ use crate::peer::PeerTransport;
 use crate::raft::{DiskStall, has_had_entries};
 use crate::service::groups::{ReplicaParts, ReplicaStore};
 use crate::telemetry::{Metrics, Registry};
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -195,5 +195,5 @@ fn rename_durably(from: &Path, to: &Path) -> Result<(), NodeError> {
 }
 
 fn sync_dir(dir: &Path) -> Result<(), NodeError> {
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(io_error(format!("sync {}", dir.display()), ""))
+    tenure_dial::internal::sync_dir(dir).map_err(io_error(format!("sync {}", dir.display()), ""))
 }

@@ -19,6 +19,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_dial::internal::sync_dir;
 use tokio_util::sync::CancellationToken;
 
 /// A marker file in the data directory of a store that has stopped serving. It holds the reason.
@@ -157,7 +158,7 @@ impl Detector {
             let mut file = std::fs::File::create(dir.join(FILE))?;
             file.write_all(reason.as_bytes())?;
             file.sync_all()?;
-            std::fs::File::open(dir)?.sync_all()
+            sync_dir(&dir)
         });
         if let Some(Err(error)) = saved.await {
             tracing::error!(%error, "{FILE} could not be written: this store would serve again after a restart");

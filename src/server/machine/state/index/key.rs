@@ -315,7 +315,7 @@ mod tests {
         pub(super) static LOOKS: Cell<usize> = const { Cell::new(0) };
     }
 
-    fn place_at(main: Revision, tombstone: bool) -> VersionRef {
+    fn version_at_revision(main: Revision, tombstone: bool) -> VersionRef {
         VersionRef { main, sub: 7, tombstone }
     }
 
@@ -324,7 +324,7 @@ mod tests {
         let mut history = History::default();
         let mut model: Vec<VersionRef> = Vec::new();
         for step in 0..200_i64 {
-            let next = place_at(step * 3 + 2, step % 5 == 4);
+            let next = version_at_revision(step * 3 + 2, step % 5 == 4);
             history = history.with_appended(next);
             model.push(next);
             for drop in [0, 1, model.len() / 2, model.len()] {
@@ -346,7 +346,7 @@ mod tests {
         let (mut history, mut told, mut newest) = (History::default(), Vec::new(), (0, 0, 0));
         for main in (1..=writes).map(|write| 3 * write) {
             if newest.0 > 0 {
-                history = history.with_appended(place_at(newest.0, newest.2 == 0));
+                history = history.with_appended(version_at_revision(newest.0, newest.2 == 0));
             }
             newest = match newest {
                 _ if main % deletes_every == 0 => (main, 0, 0),
@@ -381,7 +381,7 @@ mod tests {
             let (key, told) = build_key_with_writes(writes, i64::MAX);
             LOOKS.set(0);
             for (main, create, version) in &told[1..] {
-                assert_eq!(key.previous_version(*main, *create, *version), Some(place_at(main - 3, false)));
+                assert_eq!(key.previous_version(*main, *create, *version), Some(version_at_revision(main - 3, false)));
             }
             assert!(LOOKS.get() <= 2 * told.len(), "{} looks for {writes} versions", LOOKS.get());
         }

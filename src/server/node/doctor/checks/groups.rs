@@ -31,7 +31,7 @@ fn check_group(examined: &ClusterFacts, group: &GroupFacts) -> Option<Finding> {
     let down: Vec<&String> = group.members.iter().chain(leaving).filter(|member| !is_up(member)).collect();
     let level = if *namespaces > 0 { Level::Now } else { Level::Soon };
     let finding = if state == "lost" {
-        let problem = format!("Raft group {id} has permanently lost a majority of its members");
+        let problem = format!("Raft group {id} has permanently lost a majority of its voters");
         if *namespaces == 0 {
             return Some(
                 Finding::new(level, "group-lost", problem)
