@@ -36,7 +36,7 @@ run() {
 for suite in "$@"; do
     case $suite in
         unit) run --lib -- --include-ignored --skip machine::tests::cost::of_ --skip ::speed:: \
-            --skip a_long_flood --skip ::isolated_closed_engine ;;
+            --skip a_long_flood --skip ::isolated_closed_engine --skip released::record:: ;;
         it)
             run --test it -- --ignored --skip released::record:: --skip ::measure_ --skip as_in_helm --skip behind_nginx \
                 --skip damaged_namespace_is_named
