@@ -45,7 +45,7 @@ finish() {
 # Waits until a command that goes on has said something.
 holds() {
     for _ in $(seq 1 100); do
-        if grep -q -- "$2" "$work/$1"; then return; fi
+        if grep -qs -- "$2" "$work/$1"; then return; fi
         sleep 0.1
     done
     printf 'etcdctl, as %s, does not say %s, but:\n' "$1" "$2" >&2

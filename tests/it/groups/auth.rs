@@ -1,5 +1,6 @@
 //! With authentication on, the holder learns who a relayed client is. Only a member can tell it that.
 
+use super::moves::{ROUND_TRIP, move_team, start_with_three_groups};
 use super::{HOLDER, HOLDER_NAME, RELAY, RelayPair, read_header};
 use crate::auth::tls::TestCa;
 use crate::coordination::guards::log_in;
@@ -195,4 +196,30 @@ async fn relay_passes_on_the_identity_of_its_client_and_no_other() {
     check_etcd_login(&pair, &root).await;
     check_revoked_roots(&pair, &root).await;
     check_certificates_and_audit(&pair, &ca, &root).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn relayed_grpc_login_waits_for_a_move() {
+    let pair = start_with_three_groups().await;
+    pair.relay.expect_status(200, "PATCH /v1/namespaces/team", r#"{"hosts":["team.etcd.test"]}"#).await;
+    enable_auth(&pair).await;
+    let client = EtcdClient::connect_with_host(&pair.cluster.client_address(RELAY), "team.etcd.test:2379").await;
+    let log_in_as_ann = async || {
+        let login = etcd::AuthenticateRequest { name: "ann".into(), password: "annpw".into() };
+        etcd::auth_client::AuthClient::new(client.0.clone()).authenticate(login).await.unwrap();
+    };
+    let root = log_in(&pair.relay, "root:rootpw");
+    for group in ROUND_TRIP {
+        let has_moved = std::cell::Cell::new(false);
+        let keep_logging_in = async {
+            while !has_moved.get() {
+                log_in_as_ann().await;
+            }
+        };
+        tokio::join!(keep_logging_in, async {
+            move_team(&root, group).await;
+            has_moved.set(true);
+        });
+    }
 }

@@ -147,7 +147,10 @@ impl Etcd {
         }
         OverCapacity::waive_for_essential(&mut request, is_essential);
         if !matches!(request.uri().path(), LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE) {
-            let is_login_to_retry = request.uri().path() == AUTHENTICATE && !errors::asks_for_leader(request.headers());
+            // A relay rewords the error itself. It needs the original to tell that the namespace has moved.
+            let is_login_to_retry = request.uri().path() == AUTHENTICATE
+                && !errors::asks_for_leader(request.headers())
+                && request.extensions().get::<Relayed>().is_none();
             let mut response = self.call_here_or_elsewhere(request, self.handler.service.groups().has_others()).await;
             if is_login_to_retry {
                 errors::make_login_retryable(response.headers_mut());
