@@ -91,7 +91,10 @@ impl Dialler {
             let attempts = self.attempts.lock();
             if now < attempts.not_before {
                 let wait = attempts.not_before.saturating_sub(now).as_millis();
-                return Err(NotConnected(format!("{}: the next attempt is in {wait} ms", self.authority)));
+                return Err(NotConnected(format!(
+                    "{}: the last attempt failed, and the next is in {wait} ms",
+                    self.authority
+                )));
             }
         }
         match self.options.security.dial(&self.authority, self.options.timeouts).await {

@@ -6,7 +6,8 @@ use crate::support::grpc::{
     prefix_range_request, prefix_watch_request, put_op, to_bytes, txn_if_mod_revision,
 };
 use crate::support::members::Cluster;
-use crate::support::{Node, http_client};
+use crate::support::rest_client::TIMEOUT;
+use crate::support::{Node, eventually, http_client};
 use etcd::response_op::Response;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -291,6 +292,25 @@ async fn watch_with_hasleader_ends_when_there_is_no_leader() {
     request.metadata_mut().insert("hasleader", "true".parse().unwrap());
     let refused = etcd.kv().range(request).await;
     assert_eq!(error_code_and_message(refused), (Code::Unavailable, "etcdserver: no leader".to_owned()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn login_with_hasleader_waits_for_an_election_before_it_is_refused() {
+    let mut cluster = Cluster::start(2, &["--election-timeout", "3s..4s"]).await;
+    let leader = cluster.wait_for_leader().await;
+    let etcd = EtcdClient::connect(&cluster.client_address(1 - leader)).await;
+    cluster.kill(leader);
+    let mut maintenance = etcd::maintenance_client::MaintenanceClient::new(etcd.0.clone());
+    let is_leaderless = async || maintenance.status(etcd::StatusRequest {}).await.unwrap().into_inner().leader == 0;
+    eventually("the follower has no leader", TIMEOUT, is_leaderless).await;
+
+    let mut login = tonic::Request::new(etcd::AuthenticateRequest { name: "ann".into(), password: "pw".into() });
+    login.metadata_mut().insert("hasleader", "true".parse().unwrap());
+    let sent = Instant::now();
+    let refused = etcd::auth_client::AuthClient::new(etcd.0.clone()).authenticate(login).await;
+    assert_eq!(error_code_and_message(refused), (Code::Unavailable, "etcdserver: no leader".to_owned()));
+    assert!(sent.elapsed() > Duration::from_millis(500), "it was refused at once");
 }
 
 #[tokio::test]

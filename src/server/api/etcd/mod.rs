@@ -320,11 +320,14 @@ impl Etcd {
 
     async fn serve_with_tonic(&self, handler: GrpcHandler, mut request: Request) -> Response {
         use tonic::codegen::Service as _;
+        // A dead leader's clients all arrive during the election, and those with a password log in before each stream.
+        // A refusal would end their watches, and cost each its connection.
+        if matches!(request.uri().path(), WATCH | KEEP_ALIVE | AUTHENTICATE)
+            && errors::asks_for_leader(request.headers())
+        {
+            handler.service().membership().wait_out_election().await;
+        }
         if matches!(request.uri().path(), WATCH | KEEP_ALIVE) {
-            // A dead leader's clients all arrive during the election. A refusal would also cost each its connection.
-            if errors::asks_for_leader(request.headers()) {
-                handler.service().membership().wait_out_election().await;
-            }
             request = HandledRequests::track(request, handler.service());
         }
         let request = incoming::charge_messages(request, handler.service(), self.message_bytes_max);
