@@ -39,6 +39,13 @@ fn pick_follower(fleet: &mut Fleet) -> usize {
     (fleet.wait_for_leader().0 + 1) % 3
 }
 
+fn restart_member_and_check_keys(fleet: &mut Fleet, slot: usize, tag: &str, count: usize) {
+    fleet.launch(slot);
+    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+    fleet.assert_same_state_hash(&[0, 1, 2]);
+    assert_numbered_keys_exist(fleet, slot, tag, count);
+}
+
 /// Replaces the slot's member, which cannot restart, and checks that no data is lost.
 fn replace_member_and_check_keys(fleet: &mut Fleet, slot: usize, tag: &str, count: usize) {
     let member = |fleet: &Fleet, slot: usize| {
@@ -101,19 +108,19 @@ fn wiped_voter_and_stale_voter_elect_no_leader() {
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn member_that_lost_only_its_log_fails_to_start() {
+fn member_gets_lost_segments_back_but_fails_to_start_without_its_vote() {
     let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
     let slot = pick_follower(&mut fleet);
     put_numbered_keys(&fleet, slot, "before", 60);
     fleet.kill(slot);
     let wal = fleet.data_dir(slot).join("wal");
-    // First remove only the segments, then the whole directory with its copy of the identity.
+    // First remove only the segments, then the whole directory with its copies of the vote and the identity.
     for path in list_files_with_suffix(&wal, ".wal") {
         std::fs::remove_file(path).unwrap();
     }
-    let said = fleet.launch_expecting_failure(slot);
-    assert!(said.contains("hint"), "it does not say what to do:\n{said}");
+    restart_member_and_check_keys(&mut fleet, slot, "before", 60);
+    fleet.kill(slot);
     std::fs::remove_dir_all(&wal).unwrap();
     let said = fleet.launch_expecting_failure(slot);
     assert!(said.contains("hint"), "it does not say what to do:\n{said}");
@@ -122,7 +129,7 @@ fn member_that_lost_only_its_log_fails_to_start() {
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn member_with_a_damaged_log_fails_to_start_and_can_be_replaced() {
+fn member_with_a_damaged_log_gets_its_entries_back() {
     let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
     let slot = pick_follower(&mut fleet);
@@ -130,9 +137,8 @@ fn member_with_a_damaged_log_fails_to_start_and_can_be_replaced() {
     fleet.kill(slot);
     let log = list_files_with_suffix(&fleet.data_dir(slot).join("wal"), ".wal").pop().expect("a log");
     flip_bit_in_middle(&log);
-    let said = fleet.launch_expecting_failure(slot);
-    assert!(said.contains("damaged"), "it does not say why:\n{said}");
-    replace_member_and_check_keys(&mut fleet, slot, "before", 40);
+    restart_member_and_check_keys(&mut fleet, slot, "before", 40);
+    assert!(fleet.count_in_logs("damaged") > 0, "it does not report the damage:\n{}", fleet.log_tail(slot));
 }
 
 #[test]
