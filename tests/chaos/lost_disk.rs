@@ -180,10 +180,7 @@ fn member_survives_damage_to_one_or_all_of_its_snapshots() {
     fleet.assert_same_state_hash(&[0, 1, 2]);
     fleet.kill(slot);
     list_files_with_suffix(&snapshots, ".snap").iter().for_each(|path| flip_bit_in_middle(path));
-    fleet.launch(slot);
-    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
-    fleet.assert_same_state_hash(&[0, 1, 2]);
-    assert_numbered_keys_exist(&fleet, slot, "before", count);
+    restart_member_and_check_keys(&mut fleet, slot, "before", count);
 }
 
 /// Overwrites every file under `dir` with garbage, and returns how many there were.
@@ -215,10 +212,7 @@ fn lost_or_damaged_state_dir_is_rebuilt() {
     fleet.kill(slot);
     let garbled = overwrite_with_garbage(&state);
     assert!(garbled > 0, "nothing was damaged");
-    fleet.launch(slot);
-    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
-    fleet.assert_same_state_hash(&[0, 1, 2]);
-    assert_numbered_keys_exist(&fleet, slot, "before", 150);
+    restart_member_and_check_keys(&mut fleet, slot, "before", 150);
 }
 
 #[test]

@@ -4,9 +4,9 @@
 //! heartbeat would wait for all of them, and the cluster would lose its leader. So a worker thread admits only a batch
 //! of client tasks in each pass of its scheduler, and the others wait here in order.
 //!
-//! An HTTP/2 message passes through several tasks. If each of them waited for a turn, all clients would finish late, and
-//! their data would have left the processor's cache at each step. So a task passes the rest of its turn to the first idle
-//! client task that it wakes.
+//! A turn is the permission for a few polls. Several tasks handle each HTTP/2 message, one after the other. If each of them
+//! waited here, the message would leave the processor's cache at every step. So a task uses one poll of its turn, and
+//! passes the rest to the first idle client task that it wakes.
 //! This module must not know what the tasks do.
 
 use hyper::rt::Executor;
@@ -19,9 +19,10 @@ use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use tokio::sync::Semaphore;
 
-/// Its product with `POLLS_PER_TURN` limits how long the member's own tasks wait.
+/// One batch makes at most `TURNS_PER_BATCH * POLLS_PER_TURN` polls of client tasks. Raft may have to wait for them all.
 const TURNS_PER_BATCH: usize = 48;
-/// Enough for a request on an open watch stream: the connection, the watch, the response, and the connection again.
+/// A request on an open watch stream takes four polls. The connection's task reads it, the watch's task answers it, the
+/// stream's task encodes the answer, and the connection's task sends that.
 const POLLS_PER_TURN: u8 = 4;
 
 struct Turns {
@@ -31,7 +32,7 @@ struct Turns {
 
 thread_local! {
     static TURNS: Arc<Turns> = Arc::new(Turns { free: Semaphore::new(TURNS_PER_BATCH), taken: AtomicUsize::new(0) });
-    /// The polls that the running task can pass on.
+    /// How many polls of the running task's turn are left for a task that it wakes.
     static SPARE_POLLS: Cell<u8> = const { Cell::new(0) };
 }
 
@@ -58,8 +59,8 @@ async fn wait_for_turn() {
 /// Wakes a task, and gives it the rest of the waking task's turn.
 struct TurnWaker {
     task: Waker,
-    /// The polls left in the task's turn. It is zero only while the task is idle, so that a waiting task takes no second
-    /// turn, and a running one does not take its own spare polls. A race can only make the task wait for a new turn.
+    /// How many polls the task's turn has left, or zero while the task is idle. Only an idle task takes over a turn.
+    /// If two threads write this at once, a turn may be lost. The task is still woken, and waits for a new one.
     polls: AtomicU8,
 }
 

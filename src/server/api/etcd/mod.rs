@@ -147,7 +147,7 @@ impl Etcd {
         }
         OverCapacity::waive_for_essential(&mut request, is_essential);
         if !matches!(request.uri().path(), LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE) {
-            // A relay rewords the error itself. It needs the original to tell that the namespace has moved.
+            // Leave a relayed login's error unchanged. The relay detects a move by its text, and rewords it afterwards.
             let is_login_to_retry = request.uri().path() == AUTHENTICATE
                 && !errors::asks_for_leader(request.headers())
                 && request.extensions().get::<Relayed>().is_none();
@@ -321,7 +321,7 @@ impl Etcd {
     async fn serve_with_tonic(&self, handler: GrpcHandler, mut request: Request) -> Response {
         use tonic::codegen::Service as _;
         // A dead leader's clients all arrive during the election, and those with a password log in before each stream.
-        // A refusal would end their watches, and cost each its connection.
+        // Refusing them would end their watches, and make them all open new connections.
         if matches!(request.uri().path(), WATCH | KEEP_ALIVE | AUTHENTICATE)
             && errors::asks_for_leader(request.headers())
         {

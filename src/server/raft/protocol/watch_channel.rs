@@ -1,7 +1,8 @@
 //! The channel over which openraft publishes its latest progress and metrics, several times for each write.
 //!
-//! It behaves like `tokio::sync::watch`, which is made for many receivers, and locks eight lists of them at each change.
-//! openraft's channels have few receivers, so this one has a single list. This module must not know what is sent.
+//! It behaves like `tokio::sync::watch`, but sending is cheaper. Tokio spreads the waiting receivers over eight lists, and
+//! locks each list for every change. openraft has few receivers, so one list is enough.
+//! This module must not know what is sent.
 
 use openraft::rt::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft::{OptionalSend, OptionalSync};

@@ -1,8 +1,10 @@
 //! The outgoing queue of a watch stream. It keeps the order of responses, and is bounded by count and by bytes.
 //!
-//! One task drives all watches of a stream. Tokio usually runs the woken consumer right after that task, on the same
-//! thread. A change that many watches report then goes out in a few frames, instead of one frame and one system call per
-//! watch. tonic does not encode the responses, because it would keep the largest buffer that a stream has ever needed.
+//! One task fills the queue for all watches of a stream, and another sends everything in it as one frame. Tokio usually
+//! starts the second task only when the first has paused (its "LIFO slot"). So a change that many watches report takes a
+//! few frames, instead of one frame and one system call per watch.
+//!
+//! The responses are encoded here, because tonic would keep the largest buffer that a stream has ever needed.
 
 use super::super::chunked_response::{FRAME_HEADER_BYTES, build_trailers};
 use super::super::pb::etcdserverpb as pb;
