@@ -18,7 +18,13 @@ use tokio_util::sync::CancellationToken;
 
 /// Requests end at the second check that misses their token. Until then, a stream whose user was deleted or has a new
 /// password can end by itself, with a last line that says why.
-const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(200);
+/// The second check follows after `CHECK_INTERVAL_MIN`, so a revocation ends its requests within about a second.
+const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(800);
+/// A check looks up every open token. With thousands of them, it runs less often, to leave the processor to requests.
+const INTERVAL_PER_TOKEN: Duration = Duration::from_micros(100);
+/// A check also renews tokens, and needs a recent `idle_end_ms` to tell a revocation from an expiry.
+const CHECKS_PER_TTL_MIN: u64 = 8;
 
 /// The open tokens of one group's namespaces.
 #[derive(Debug, Default)]
@@ -93,21 +99,49 @@ impl Tokens<'_> {
 /// Signals the requests of revoked tokens, and counts an open request as a use of its token. Runs until stopped.
 pub(super) async fn check_open_tokens(service: &Service) {
     let tokens = service.tokens();
+    let mut interval = CHECK_INTERVAL_MIN;
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tokio::time::sleep(interval).await;
         let open: Vec<Arc<OpenToken>> = {
             let mut all = tokens.state.open.0.lock();
             all.retain(|_, open| open.strong_count() > 0);
             all.values().filter_map(Weak::upgrade).collect()
         };
-        for open in open {
+        let (mut shortest_ttl_ms, mut needs_second_check) = (u64::MAX, false);
+        for open in &open {
             let is_missing = open.is_missing();
-            if open.was_missing.swap(is_missing, Ordering::Relaxed) && is_missing {
+            let was_missing = open.was_missing.swap(is_missing, Ordering::Relaxed);
+            needs_second_check |= is_missing && !was_missing;
+            if is_missing && was_missing {
                 open.revoked.cancel();
             }
             if let Some(token) = open.home.core.view().token(&open.hash) {
                 open.home.tokens().record_use(open.hash, &token);
+                if let TokenLife::Renewed { ttl_ms, .. } = token.life {
+                    shortest_ttl_ms = shortest_ttl_ms.min(ttl_ms);
+                }
             }
         }
+        let has_work_left = needs_second_check || tokens.state.is_renewal_queue_full();
+        interval = if has_work_left { CHECK_INTERVAL_MIN } else { choose_interval(open.len(), shortest_ttl_ms) };
+    }
+}
+
+fn choose_interval(token_count: usize, shortest_ttl_ms: u64) -> Duration {
+    let for_count = INTERVAL_PER_TOKEN * u32::try_from(token_count).unwrap_or(u32::MAX);
+    let for_ttl = Duration::from_millis(shortest_ttl_ms / CHECKS_PER_TTL_MIN);
+    for_count.min(for_ttl).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checks_slow_down_only_for_many_tokens_with_long_ttls() {
+        assert_eq!(choose_interval(0, u64::MAX), CHECK_INTERVAL_MIN);
+        assert_eq!(choose_interval(1_000, 300_000), CHECK_INTERVAL_MIN);
+        assert_eq!(choose_interval(100_000, 300_000), CHECK_INTERVAL_MAX);
+        assert_eq!(choose_interval(100_000, 1_500), CHECK_INTERVAL_MIN);
     }
 }

@@ -83,6 +83,10 @@ impl TokenState {
         }
     }
 
+    pub(super) fn is_renewal_queue_full(&self) -> bool {
+        self.pending_renewals.lock().len() >= limits::AUTH_RENEWALS_MAX
+    }
+
     pub(super) fn take_pending_renewals(&self) -> BTreeSet<(NamespaceId, TokenHash)> {
         std::mem::take(&mut self.pending_renewals.lock())
     }
