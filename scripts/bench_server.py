@@ -16,12 +16,18 @@ QUIET_SECONDS = 1.0
 QUIET_CPU_SHARE = 0.05
 START_TIMEOUT_SECONDS = 900
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+GIVEN_PORTS: set[int] = set()
 
 
 def find_free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
+    """Never returns a port twice. The kernel offers one again until a server listens on it."""
+    while True:
+        with socket.socket() as probe:
+            probe.bind(("127.0.0.1", 0))
+            port = int(probe.getsockname()[1])
+        if port not in GIVEN_PORTS:
+            GIVEN_PORTS.add(port)
+            return port
 
 
 def read_proc_field(pid: int, file: str, name: str) -> int:
