@@ -3,7 +3,7 @@
 
 use crate::support::grpc::{
     EtcdClient, WatchStream, delete_op, error_code_and_message, etcd, get_op, header_revision, mvccpb, prefix_bounds,
-    prefix_range_request, prefix_watch_request, put_op, to_bytes, txn_if_mod_revision,
+    prefix_range_request, prefix_watch_request, put_op, require_leader, to_bytes, txn_if_mod_revision,
 };
 use crate::support::members::Cluster;
 use crate::support::rest_client::TIMEOUT;
@@ -11,6 +11,7 @@ use crate::support::{Node, eventually, http_client};
 use etcd::response_op::Response;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::time::{Duration, Instant};
 use tenure_test_support::settings::short_or_long;
 use tonic::Code;
@@ -288,29 +289,38 @@ async fn watch_with_hasleader_ends_when_there_is_no_leader() {
     }
     let status = watch.next().await.expect_err("the stream ends");
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: no leader"));
-    let mut request = tonic::Request::new(prefix_range_request("/"));
-    request.metadata_mut().insert("hasleader", "true".parse().unwrap());
-    let refused = etcd.kv().range(request).await;
+    let refused = etcd.kv().range(require_leader(prefix_range_request("/"))).await;
     assert_eq!(error_code_and_message(refused), (Code::Unavailable, "etcdserver: no leader".to_owned()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
-async fn login_with_hasleader_waits_for_an_election_before_it_is_refused() {
+async fn login_and_renewal_with_hasleader_wait_for_an_election_before_they_are_refused() {
     let mut cluster = Cluster::start(2, &["--election-timeout", "3s..4s"]).await;
     let leader = cluster.wait_for_leader().await;
     let etcd = EtcdClient::connect(&cluster.client_address(1 - leader)).await;
+    let id = etcd.grant_lease(60).await;
+    let (renewals, mut queued) = tokio::sync::mpsc::channel(1);
+    let stream = require_leader(futures_util::stream::poll_fn(move |cx| queued.poll_recv(cx)));
+    let mut renewed = etcd.lease().lease_keep_alive(stream).await.unwrap().into_inner();
     cluster.kill(leader);
     let mut maintenance = etcd::maintenance_client::MaintenanceClient::new(etcd.0.clone());
     let is_leaderless = async || maintenance.status(etcd::StatusRequest {}).await.unwrap().into_inner().leader == 0;
     eventually("the follower has no leader", TIMEOUT, is_leaderless).await;
 
-    let mut login = tonic::Request::new(etcd::AuthenticateRequest { name: "ann".into(), password: "pw".into() });
-    login.metadata_mut().insert("hasleader", "true".parse().unwrap());
+    renewals.send(etcd::LeaseKeepAliveRequest { id }).await.unwrap();
+    let login = require_leader(etcd::AuthenticateRequest { name: "ann".into(), password: "pw".into() });
+    let mut auth = etcd::auth_client::AuthClient::new(etcd.0.clone());
+    tokio::join!(
+        assert_refused_after_a_wait("login", auth.authenticate(login)),
+        assert_refused_after_a_wait("renewal", renewed.message())
+    );
+}
+
+async fn assert_refused_after_a_wait<T: Debug>(what: &str, call: impl Future<Output = Result<T, tonic::Status>>) {
     let sent = Instant::now();
-    let refused = etcd::auth_client::AuthClient::new(etcd.0.clone()).authenticate(login).await;
-    assert_eq!(error_code_and_message(refused), (Code::Unavailable, "etcdserver: no leader".to_owned()));
-    assert!(sent.elapsed() > Duration::from_millis(500), "it was refused at once");
+    assert_eq!(error_code_and_message(call.await), (Code::Unavailable, "etcdserver: no leader".to_owned()), "{what}");
+    assert!(sent.elapsed() > Duration::from_millis(500), "the {what} was refused at once");
 }
 
 #[tokio::test]

@@ -68,12 +68,17 @@ impl EtcdClient {
     pub(crate) async fn open_watch(&self) -> WatchStream {
         let (questions, mut asked) = mpsc::channel(64);
         let stream = futures_util::stream::poll_fn(move |cx| asked.poll_recv(cx));
-        let mut request = Request::new(stream);
-        request.metadata_mut().insert("hasleader", "true".parse().unwrap());
         let mut client = etcd::watch_client::WatchClient::new(self.0.clone()).max_decoding_message_size(usize::MAX);
-        let answers = client.watch(request).await.expect("a stream").into_inner();
+        let answers = client.watch(require_leader(stream)).await.expect("a stream").into_inner();
         WatchStream { requests: questions, responses: answers }
     }
+}
+
+/// Adds the metadata that etcd's client sends for `WithRequireLeader`.
+pub(crate) fn require_leader<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.metadata_mut().insert("hasleader", "true".parse().unwrap());
+    request
 }
 
 pub(crate) struct WatchStream {

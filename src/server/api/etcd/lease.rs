@@ -131,7 +131,11 @@ impl GrpcHandler {
         needs_leader: bool,
     ) -> Result<pb::LeaseKeepAliveResponse, Failure> {
         if needs_leader && !self.has_leader() {
-            return Err(Failure::not_proposed(Why::NoLeader));
+            // An error would end the stream, and every client with a password would log in again at once.
+            self.service().membership().wait_out_election().await;
+            if !self.has_leader() {
+                return Err(Failure::not_proposed(Why::NoLeader));
+            }
         }
         match self.service().lease().keep_alive(context, id).await {
             Ok(answer) => Ok(pb::LeaseKeepAliveResponse {
