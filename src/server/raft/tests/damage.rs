@@ -6,7 +6,7 @@ use super::value_files::{DIR, VALUE_BYTES, build_value, list_files, try_start};
 use super::*;
 use crate::machine::FEATURE_LEVEL_0_5;
 use crate::machine::recovery::RecoveryOutcome::{Applied, LeftOut, NotApplied};
-use crate::model::{Compare, CompareOp, CompareTarget, HistoryOp, KeyRange, Revision, limits};
+use crate::model::{Compare, CompareOp, CompareTarget, HistoryOp, KeyRange, Revision, Why, limits};
 use crate::storage::disk::Disk;
 use std::path::Path;
 
@@ -68,7 +68,7 @@ fn recover(disk: SimDisk) -> RecoveredState {
 #[track_caller]
 fn assert_refused_as_lost(result: Result<Outcome, Failure>) {
     let failure = result.and_then(|outcome| Ok(outcome.result?)).unwrap_err();
-    assert!(failure.is_value_lost(), "{failure}");
+    assert!(failure.is_value_lost(), "{failure:?}");
 }
 
 impl Node {
@@ -401,7 +401,12 @@ async fn write_that_needs_a_value_which_all_members_have_lost_is_refused_by_all(
     let cluster = prepare_cluster().await;
     cluster.disks.values().for_each(|disk| damage_value(disk, 7));
     let follower = cluster.nodes.values().find(|node| !node.consensus.state().is_leader).unwrap();
-    assert_refused_as_lost(follower.run(delete_if_unchanged(7)).await);
+    let mut result = follower.run(delete_if_unchanged(7)).await;
+    // A busy machine may cause an election, which leaves the outcome of a forwarded write unknown.
+    if let Err(Failure::Unavailable { why: Why::NoLeader, outcome: crate::model::Outcome::Unknown }) = result {
+        result = follower.run(delete_if_unchanged(7)).await;
+    }
+    assert_refused_as_lost(result);
     eventually("writes go on", LONG, async || follower.put("k007", "again").await.is_ok()).await;
     // The leader answers a forwarded write, so the follower may not have applied it yet.
     let hash_of = |node: &Node| node.consensus.reader().view().state_hash();

@@ -196,6 +196,11 @@ async fn power_cut_after_any_operation_leaves_whole_snapshots_and_every_write() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_never_refers_to_a_file_whose_sync_has_failed() {
+    eventually("the fault hits the sync of a value file", LONG, check_snapshot_with_failing_sync).await;
+}
+
+/// Returns false if the fault hit something else. It is aimed by number, and a late background write shifts the numbers.
+async fn check_snapshot_with_failing_sync() -> bool {
     let disk = SimDisk::new();
     let node = start_with_values(&disk, 20).await;
     node.put_values(20..22).await;
@@ -206,9 +211,13 @@ async fn snapshot_never_refers_to_a_file_whose_sync_has_failed() {
     disk.inject_fault(operation, Injected::Eio);
     let before = node.consensus.state().snapshot;
     // It is tried again and again in this time. A second sync would succeed, although the data is lost.
-    assert!(node.consensus.storage().write_snapshot(Duration::from_millis(500)).await.is_err());
-    let (kind, path) = disk.trace().swap_remove(operation.try_into().unwrap());
-    assert!(kind == Operation::SyncData && path.to_string_lossy().contains(".values"), "{kind:?} {path:?}");
+    let written = node.consensus.storage().write_snapshot(Duration::from_millis(500)).await;
+    let hit = disk.trace().into_iter().nth(operation.try_into().unwrap());
+    if !hit.is_some_and(|(kind, path)| kind == Operation::SyncData && path.to_string_lossy().contains(".values")) {
+        node.stop_ignoring_faults().await;
+        return false;
+    }
+    assert!(written.is_err());
     assert!(node.consensus.storage().snapshot_failure().unwrap().contains(".values"));
     assert_eq!(node.consensus.state().snapshot, before);
     node.stop_ignoring_faults().await;
@@ -216,6 +225,7 @@ async fn snapshot_never_refers_to_a_file_whose_sync_has_failed() {
     let node = try_start(&disk).await.unwrap();
     node.assert_values(0..22);
     node.stop().await;
+    true
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
