@@ -249,18 +249,19 @@ impl BlockStores {
         let stores = self.clone();
         Arc::new(move || {
             let store = Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), BlockOptions::new(fatal.clone()))?);
+            // Without `tokio_unstable`, nothing calls `wait_for_writers`.
+            #[cfg(tokio_unstable)]
+            tenure::internal::write_blocks_on_demand(&store);
             stores.0.lock().push(Arc::downgrade(&store));
             Ok(store)
         })
     }
 
     /// Waits for each store's writer thread, so that its speed cannot decide what the next task finds.
+    /// Even with nothing queued, the thread may have to copy blocks out of a value file.
     #[cfg(tokio_unstable)]
     fn wait_for_writers(&self) {
-        self.0.lock().retain(|store| {
-            let Some(store) = store.upgrade() else { return false };
-            store.stats().pending_bytes == 0 || store.wait_until_idle().is_ok()
-        });
+        self.0.lock().retain(|store| store.upgrade().is_some_and(|store| store.wait_until_idle().is_ok()));
     }
 }
 

@@ -128,6 +128,11 @@ pub fn make_unreadable(disk: &SimDisk, path: &Path) {
     disk.make_unreadable(path);
 }
 
+/// Has a simulated store write only while a caller waits for it. Otherwise its thread would race with the running task.
+pub fn write_blocks_on_demand(store: &crate::storage::blocks::BlockStore) {
+    store.write_on_demand();
+}
+
 /// Opens a simulated member's log as a real member does.
 ///
 /// # Errors

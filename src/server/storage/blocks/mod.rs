@@ -249,13 +249,21 @@ impl BlockStore {
     pub fn wait_until_idle(&self) -> Result<(), Fault> {
         let mut state = self.shared.state.lock();
         state.engines.idle_waiters += 1;
-        self.shared.work_available.notify_one();
         let rotation = self.shared.options.rotation.as_ref();
-        while state.engines.check_usable().is_ok() && (!state.is_idle() || state.engines.needs_draining(rotation)) {
+        let has_work = |state: &State| !state.is_idle() || state.engines.needs_draining(rotation);
+        // A simulation calls this after every task, so do not wake the thread for nothing.
+        if has_work(&state) {
+            self.shared.work_available.notify_one();
+        }
+        while state.engines.check_usable().is_ok() && has_work(&state) {
             self.shared.progress.wait(&mut state);
         }
         state.engines.idle_waiters -= 1;
         state.engines.check_usable()
+    }
+
+    pub(crate) fn write_on_demand(&self) {
+        self.shared.state.lock().engines.writes_on_demand = true;
     }
 
     /// Stops the write-behind thread and waits for it. Unwritten blocks are dropped, which loses nothing because the

@@ -190,6 +190,8 @@ pub(super) struct Engines {
     pub(super) pending_bytes: usize,
     /// The number of callers waiting for the queue to drain.
     pub(super) idle_waiters: usize,
+    /// Set only in simulations: blocks are written and copied only while a caller waits for that.
+    pub(super) writes_on_demand: bool,
     /// The blocks waiting to be written, in order.
     pub(super) queue: VecDeque<Arc<SealedBlock>>,
     /// Whether the writer has taken blocks from the queue and is still writing them.
@@ -393,6 +395,7 @@ impl Engines {
             pending: BTreeMap::new(),
             pending_bytes: 0,
             idle_waiters: 0,
+            writes_on_demand: false,
             queue: VecDeque::new(),
             is_writing: false,
             is_replacement_wanted: false,
