@@ -196,10 +196,15 @@ async fn power_cut_after_any_operation_leaves_whole_snapshots_and_every_write() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_never_refers_to_a_file_whose_sync_has_failed() {
-    eventually("the fault hits the sync of a value file", LONG, check_snapshot_with_failing_sync).await;
+    for _ in 0..5 {
+        if check_snapshot_with_failing_sync().await {
+            return;
+        }
+    }
+    panic!("the fault never hit the sync of a value file");
 }
 
-/// Returns false if the fault hit something else. It is aimed by number, and a late background write shifts the numbers.
+/// Returns false if the fault missed. It is injected at an operation index, which a late background write can shift.
 async fn check_snapshot_with_failing_sync() -> bool {
     let disk = SimDisk::new();
     let node = start_with_values(&disk, 20).await;
@@ -213,6 +218,7 @@ async fn check_snapshot_with_failing_sync() -> bool {
     // It is tried again and again in this time. A second sync would succeed, although the data is lost.
     let written = node.consensus.storage().write_snapshot(Duration::from_millis(500)).await;
     let hit = disk.trace().into_iter().nth(operation.try_into().unwrap());
+    eprintln!("the fault hit {hit:?}");
     if !hit.is_some_and(|(kind, path)| kind == Operation::SyncData && path.to_string_lossy().contains(".values")) {
         node.stop_ignoring_faults().await;
         return false;

@@ -19,12 +19,12 @@ use tokio_util::sync::CancellationToken;
 /// Requests end at the second check that misses their token. Until then, a stream whose user was deleted or has a new
 /// password can end by itself, with a last line that says why.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(200);
-/// The second check follows after `CHECK_INTERVAL_MIN`, so a revocation ends its requests within about a second.
+/// A revocation ends its requests within this time plus `CHECK_INTERVAL_MIN`. The manual promises about a second.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(800);
 /// A check looks up every open token. With thousands of them, it runs less often, to leave the processor to requests.
 const INTERVAL_PER_TOKEN: Duration = Duration::from_micros(100);
 /// A check also renews tokens, and needs a recent `idle_end_ms` to tell a revocation from an expiry.
-const CHECKS_PER_TTL_MIN: u64 = 8;
+const CHECKS_PER_TTL: u64 = 8;
 
 /// The open tokens of one group's namespaces.
 #[derive(Debug, Default)]
@@ -122,6 +122,7 @@ pub(super) async fn check_open_tokens(service: &Service) {
                 }
             }
         }
+        // A full queue has dropped renewals, which the next check queues again.
         let has_work_left = needs_second_check || tokens.state.is_renewal_queue_full();
         interval = if has_work_left { CHECK_INTERVAL_MIN } else { choose_interval(open.len(), shortest_ttl_ms) };
     }
@@ -129,7 +130,7 @@ pub(super) async fn check_open_tokens(service: &Service) {
 
 fn choose_interval(token_count: usize, shortest_ttl_ms: u64) -> Duration {
     let for_count = INTERVAL_PER_TOKEN * u32::try_from(token_count).unwrap_or(u32::MAX);
-    let for_ttl = Duration::from_millis(shortest_ttl_ms / CHECKS_PER_TTL_MIN);
+    let for_ttl = Duration::from_millis(shortest_ttl_ms / CHECKS_PER_TTL);
     for_count.min(for_ttl).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)
 }
 
@@ -141,6 +142,8 @@ mod tests {
     fn checks_slow_down_only_for_many_tokens_with_long_ttls() {
         assert_eq!(choose_interval(0, u64::MAX), CHECK_INTERVAL_MIN);
         assert_eq!(choose_interval(1_000, 300_000), CHECK_INTERVAL_MIN);
+        assert_eq!(choose_interval(5_000, 300_000), Duration::from_millis(500));
+        assert_eq!(choose_interval(100_000, 4_000), Duration::from_millis(500));
         assert_eq!(choose_interval(100_000, 300_000), CHECK_INTERVAL_MAX);
         assert_eq!(choose_interval(100_000, 1_500), CHECK_INTERVAL_MIN);
     }
