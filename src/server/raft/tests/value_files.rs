@@ -196,16 +196,15 @@ async fn power_cut_after_any_operation_leaves_whole_snapshots_and_every_write() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_never_refers_to_a_file_whose_sync_has_failed() {
-    for _ in 0..5 {
-        if check_snapshot_with_failing_sync().await {
-            return;
-        }
+    let mut missed = Vec::new();
+    while let Err(hit) = check_snapshot_with_failing_sync().await {
+        missed.push(hit);
+        assert!(missed.len() < 5, "the fault never hit the sync of a value file, only {missed:?}");
     }
-    panic!("the fault never hit the sync of a value file");
 }
 
-/// Returns false if the fault missed. It is injected at an operation index, which a late background write can shift.
-async fn check_snapshot_with_failing_sync() -> bool {
+/// The fault is injected at an operation index, which a late background write can shift. The error is what it hit instead.
+async fn check_snapshot_with_failing_sync() -> Result<(), Option<(Operation, PathBuf)>> {
     let disk = SimDisk::new();
     let node = start_with_values(&disk, 20).await;
     node.put_values(20..22).await;
@@ -218,10 +217,9 @@ async fn check_snapshot_with_failing_sync() -> bool {
     // It is tried again and again in this time. A second sync would succeed, although the data is lost.
     let written = node.consensus.storage().write_snapshot(Duration::from_millis(500)).await;
     let hit = disk.trace().into_iter().nth(operation.try_into().unwrap());
-    eprintln!("the fault hit {hit:?}");
-    if !hit.is_some_and(|(kind, path)| kind == Operation::SyncData && path.to_string_lossy().contains(".values")) {
+    if !matches!(&hit, Some((Operation::SyncData, path)) if path.to_string_lossy().contains(".values")) {
         node.stop_ignoring_faults().await;
-        return false;
+        return Err(hit);
     }
     assert!(written.is_err());
     assert!(node.consensus.storage().snapshot_failure().unwrap().contains(".values"));
@@ -231,7 +229,7 @@ async fn check_snapshot_with_failing_sync() -> bool {
     let node = try_start(&disk).await.unwrap();
     node.assert_values(0..22);
     node.stop().await;
-    true
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
