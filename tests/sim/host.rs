@@ -249,7 +249,7 @@ impl BlockStores {
         let stores = self.clone();
         Arc::new(move || {
             let store = Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), BlockOptions::new(fatal.clone()))?);
-            // Without `tokio_unstable`, nothing calls `wait_for_writers`.
+            // Without `tokio_unstable`, the runtime cannot wait for the writer, so the writer must run by itself.
             #[cfg(tokio_unstable)]
             tenure::internal::write_blocks_on_demand(&store);
             stores.0.lock().push(Arc::downgrade(&store));

@@ -122,7 +122,7 @@ pub(super) async fn check_open_tokens(service: &Service) {
                 }
             }
         }
-        // A full queue has dropped renewals, which the next check queues again.
+        // If the renewal queue is full, some tokens may not have fitted. Check again soon, before they expire.
         let has_work_left = needs_second_check || tokens.state.is_renewal_queue_full();
         interval = if has_work_left { CHECK_INTERVAL_MIN } else { choose_interval(open.len(), shortest_ttl_ms) };
     }

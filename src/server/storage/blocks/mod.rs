@@ -262,6 +262,7 @@ impl BlockStore {
         state.engines.check_usable()
     }
 
+    /// From now on, the thread writes only while a caller waits for it, or the queue is full. For simulations.
     pub(crate) fn write_on_demand(&self) {
         self.shared.state.lock().engines.writes_on_demand = true;
     }

@@ -138,7 +138,7 @@ impl Shared {
             if !unused.is_empty() {
                 return Some(Task::DropEngines(unused));
             }
-            // An `append` that waits for room is not among the `idle_waiters`.
+            // A full queue must be written too. `append` blocks on it, and `idle_waiters` does not count that caller.
             let is_awaited = engines.idle_waiters > 0 || engines.pending_bytes >= self.options.pending_bytes_max;
             if engines.writes_on_demand && !is_awaited {
                 self.work_available.wait_for(&mut state, RETIRED_POLL);
