@@ -47,8 +47,12 @@ impl Drop for LastTurn<'_> {
 
 async fn wait_for_turn() {
     let turns = TURNS.with(Arc::clone);
-    let Ok(turn) = turns.free.acquire().await else { return };
-    turn.forget();
+    // This is cheaper than `acquire`. It overtakes no other task, because no turn is free while tasks wait.
+    let has_turn = turns.free.forget_permits(1) == 1;
+    if !has_turn {
+        let Ok(turn) = turns.free.acquire().await else { return };
+        turn.forget();
+    }
     if turns.taken.fetch_add(1, Ordering::Relaxed) % TURNS_PER_BATCH == TURNS_PER_BATCH - 1 {
         let _last = LastTurn(&turns);
         // Meanwhile, the scheduler checks its sockets and timers, and runs the tasks that do not take turns.

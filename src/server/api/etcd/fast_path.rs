@@ -18,11 +18,9 @@ use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::Frame;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use hyper::http::request::Parts;
 use prost::Message;
 use smallvec::SmallVec;
 use std::mem;
-use std::ops::ControlFlow;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
@@ -31,25 +29,28 @@ const SHARED_BYTES_MIN: usize = 2 << 10;
 
 type BodyFrames = SmallVec<[Result<Frame<Bytes>, axum::Error>; 1]>;
 
-/// Answers the call, or gives the request back if it is for tonic. `bytes_max` limits the size of the message.
+/// Answers the call, or returns `None` if the request is for tonic. `bytes_max` limits the size of the message.
+///
+/// An answered request has lost its headers, extensions and body. It is only borrowed, because each async function that
+/// owns a request adds a copy of it to every call's future.
 pub(super) async fn try_serve_directly(
     handler: &GrpcHandler,
-    request: Request,
+    request: &mut Request,
     bytes_max: usize,
-) -> ControlFlow<Response, Request> {
+) -> Option<Response> {
     if !matches!(request.uri().path(), RANGE | PUT | TXN) || find_header(request.headers(), "grpc-encoding").is_some() {
-        return ControlFlow::Continue(request);
+        return None;
     }
-    let (mut parts, mut body) = request.into_parts();
-    let frames = read_first_frames(&mut body).await;
-    let call = extract_message(&frames, bytes_max).and_then(|message| start_call(handler, &mut parts, message));
+    let frames = read_first_frames(request.body_mut()).await;
+    let call = extract_message(&frames, bytes_max).and_then(|message| start_call(handler, request, message));
     let Some(call) = call else {
-        let body = StreamBody::new(stream::iter(frames).chain(BodyStream::new(body)));
-        return ControlFlow::Continue(Request::from_parts(parts, Body::new(body)));
+        let unread = BodyStream::new(mem::take(request.body_mut()));
+        *request.body_mut() = Body::new(StreamBody::new(stream::iter(frames).chain(unread)));
+        return None;
     };
     // A frame from the JSON gateway holds part of the byte budget. Release it, because the call reserves its own.
     drop(frames);
-    ControlFlow::Break(match call.await {
+    Some(match call.await {
         Ok(reply) => {
             let mut response = Response::new(Body::new(reply));
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
@@ -83,26 +84,26 @@ fn extract_message(frames: &BodyFrames, bytes_max: usize) -> Option<Bytes> {
     (is_whole && message.len() <= bytes_max).then(|| data.slice(FRAME_HEADER_BYTES..))
 }
 
-/// Returns the running call. Returns `None`, and leaves `parts` alone, if the message is malformed.
+/// Returns the running call. Returns `None`, and leaves `request` alone, if the message is malformed.
 fn start_call<'a>(
     handler: &'a GrpcHandler,
-    parts: &mut Parts,
+    request: &mut Request,
     message: Bytes,
 ) -> Option<BoxFuture<'a, Result<ChunkedResponse, Status>>> {
-    Some(match parts.uri.path() {
-        RANGE => Box::pin(handler.serve_range(decode_request(parts, message)?)),
-        PUT => Box::pin(handler.serve_put(decode_request(parts, message)?)),
-        TXN => Box::pin(handler.serve_txn(decode_request(parts, message)?)),
+    Some(match request.uri().path() {
+        RANGE => Box::pin(handler.serve_range(decode_request(request, message)?)),
+        PUT => Box::pin(handler.serve_put(decode_request(request, message)?)),
+        TXN => Box::pin(handler.serve_txn(decode_request(request, message)?)),
         _ => return None,
     })
 }
 
-fn decode_request<T: Message + Default>(parts: &mut Parts, message: Bytes) -> Option<tonic::Request<T>> {
+fn decode_request<T: Message + Default>(request: &mut Request, message: Bytes) -> Option<tonic::Request<T>> {
     // A frame from the JSON gateway is always copied, because it holds part of the byte budget.
-    let is_shared = message.len() >= SHARED_BYTES_MIN && parts.extensions.get::<super::ByGateway>().is_none();
+    let is_shared = message.len() >= SHARED_BYTES_MIN && request.extensions().get::<super::ByGateway>().is_none();
     let message = if is_shared { T::decode(message) } else { T::decode(&message[..]) }.ok()?;
-    let metadata = MetadataMap::from_headers(mem::take(&mut parts.headers));
-    Some(tonic::Request::from_parts(metadata, mem::take(&mut parts.extensions), message))
+    let metadata = MetadataMap::from_headers(mem::take(request.headers_mut()));
+    Some(tonic::Request::from_parts(metadata, mem::take(request.extensions_mut()), message))
 }
 
 #[cfg(test)]

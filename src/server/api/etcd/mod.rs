@@ -146,34 +146,39 @@ impl Etcd {
             return post_required_response();
         }
         OverCapacity::waive_for_essential(&mut request, is_essential);
-        if !matches!(request.uri().path(), LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE) {
-            // Leave a relayed login's error unchanged. The relay detects a move by its text, and rewords it afterwards.
-            let is_login_to_retry = request.uri().path() == AUTHENTICATE
-                && !errors::asks_for_leader(request.headers())
-                && request.extensions().get::<Relayed>().is_none();
-            let mut response = self.call_here_or_elsewhere(request, self.handler.service.groups().has_others()).await;
-            if is_login_to_retry {
-                errors::make_login_retryable(response.headers_mut());
-            }
-            return response;
+        let long_request = match self.admit_if_long(&request) {
+            Ok(admitted) => admitted,
+            Err(failure) => return status_response(refusal_to_status(&request, &failure)),
+        };
+        let is_relayed = request.extensions().get::<Relayed>().is_some();
+        if !is_relayed {
+            Continuation::remove_from(request.headers_mut());
         }
-        let priority = if is_essential(&request) { Priority::Essential } else { Priority::Bulk };
-        match LongRequest::admit(&self.handler.service, priority) {
-            // A long call may outlast the time in which the cluster has only one group.
-            Ok(long) => long.attach_to(Box::pin(self.call_here_or_elsewhere(request, true)).await),
-            Err(failure) => status_response(refusal_to_status(&request, &failure)),
+        // Leave a relayed login's error unchanged. The relay detects a move by its text, and rewords it afterwards.
+        let is_login_to_retry =
+            !is_relayed && request.uri().path() == AUTHENTICATE && !errors::asks_for_leader(request.headers());
+        // A long call may outlast the time in which the cluster has only one group.
+        let follows_moves = !is_relayed && (long_request.is_some() || self.handler.service.groups().has_others());
+        let mut response = if follows_moves && let Some(method) = find_method(request.uri().path()) {
+            Box::pin(self.call_and_follow_moves(request, method.required_access)).await
+        } else {
+            self.call_with_audit_and_metrics(request).await
+        };
+        if is_login_to_retry {
+            errors::make_login_retryable(response.headers_mut());
+        }
+        match long_request {
+            Some(admitted) => admitted.attach_to(response),
+            None => response,
         }
     }
 
-    async fn call_here_or_elsewhere(self: &Arc<Self>, mut request: Request, may_move: bool) -> Response {
-        if request.extensions().get::<Relayed>().is_some() {
-            return self.call_with_audit_and_metrics(request).await;
+    fn admit_if_long(&self, request: &Request) -> Result<Option<LongRequest>, Failure> {
+        if !matches!(request.uri().path(), LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE) {
+            return Ok(None);
         }
-        Continuation::remove_from(request.headers_mut());
-        match find_method(request.uri().path()).filter(|_| may_move) {
-            Some(method) => Box::pin(self.call_and_follow_moves(request, method.required_access)).await,
-            None => self.call_with_audit_and_metrics(request).await,
-        }
+        let priority = if is_essential(request) { Priority::Essential } else { Priority::Bulk };
+        LongRequest::admit(&self.handler.service, priority).map(Some)
     }
 
     async fn call_and_follow_moves(self: &Arc<Self>, request: Request, access: RequiredAccess) -> Response {
@@ -302,14 +307,14 @@ impl Etcd {
                 Ok(admitted) => admitted,
                 Err(status) => return status_response(status),
             };
-        let answer = match fast_path::try_serve_directly(&door, request, self.message_bytes_max).await {
-            ControlFlow::Break(answer) => answer,
-            ControlFlow::Continue(request) if matches!(request.uri().path(), LOCK | CAMPAIGN) => {
+        let answer = match fast_path::try_serve_directly(&door, &mut request, self.message_bytes_max).await {
+            Some(answer) => answer,
+            None if matches!(request.uri().path(), LOCK | CAMPAIGN) => {
                 let mut wait = Box::pin(self.serve_with_tonic(door, request));
                 let answer = token_limits.run_until_revoked(wait.as_mut()).await;
                 answer.unwrap_or_else(|| status_response(failure_to_status(&AuthRefusal::InvalidToken.into())))
             }
-            ControlFlow::Continue(request) => Box::pin(self.serve_with_tonic(door, request)).await,
+            None => Box::pin(self.serve_with_tonic(door, request)).await,
         };
         if audit::is_access_denied(answer.headers()) {
             counted.refund();
