@@ -176,11 +176,17 @@ impl std::ops::Deref for Digits {
     }
 }
 
+fn needs_escape(byte: u8) -> bool {
+    (byte < 0x20) | (byte == b'"') | (byte == b'\\')
+}
+
 fn push_escaped_string(buffer: &mut Vec<u8>, text: &str) {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     buffer.push(b'"');
     let mut rest = text.as_bytes();
-    while let Some(at) = rest.iter().position(|&byte| byte < 0x20 || byte == b'"' || byte == b'\\') {
+    // Most strings need no escapes. Unlike `any`, a fold does not stop early, so the compiler can vectorise it.
+    let has_escapes = rest.iter().fold(false, |found, &byte| found | needs_escape(byte));
+    while has_escapes && let Some(at) = rest.iter().position(|&byte| needs_escape(byte)) {
         buffer.extend_from_slice(&rest[..at]);
         match rest[at] {
             b'"' => buffer.extend_from_slice(b"\\\""),
@@ -280,6 +286,19 @@ mod tests {
         let expected =
             "{\n  \"a\": [],\n  \"b\": {\n    \"c\": [\n      1,\n      \"x,{\\\"}\"\n    ]\n  },\n  \"d\": {}\n}";
         assert_eq!(String::from_utf8(text).unwrap(), expected);
+    }
+
+    #[test]
+    fn one_special_character_is_escaped_wherever_it_is() {
+        for special in ['\0', '\n', '\x1f', '"', '\\'] {
+            for position in 0..=70 {
+                let mut text = "a".repeat(70);
+                text.insert(position, special);
+                let mut json = Writer::default();
+                json.write_string_item(&text);
+                assert_eq!(json.into_bytes(), serde_json::to_vec(&text).unwrap());
+            }
+        }
     }
 
     proptest! {
