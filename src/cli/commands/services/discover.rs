@@ -44,7 +44,7 @@ fn print_notice(notice: Notice<'_>) {
     print_note(&match notice {
         Notice::Invalid { key, why } => format!("discover: skipping {}: {why}", escape_bytes(key)),
         Notice::Unreachable(error) => {
-            format!("discover: not current; keeping the last known instances: {error}")
+            format!("discover: not current; keeping any instances found so far: {error}")
         }
         Notice::Reachable => "discover: the members are responding again".to_owned(),
     });
