@@ -55,7 +55,11 @@ impl TestCa {
 
     fn issue_client_cert_lasting(&self, user: &str, lasts: &str) -> ClientFiles {
         self.run_cert_command(&["issue", "--client", user, "--lasts", lasts]);
-        let file = |end: &str| Some(PathBuf::from(self.file_path(&format!("{user}.{end}"))));
+        self.files_with_cert(user)
+    }
+
+    fn files_with_cert(&self, name: &str) -> ClientFiles {
+        let file = |end: &str| Some(PathBuf::from(self.file_path(&format!("{name}.{end}"))));
         ClientFiles { certificate: file("crt"), key: file("key"), ..self.files_without_client_cert() }
     }
 
@@ -158,6 +162,30 @@ async fn client_certificate_name_identifies_the_user() {
     let plain = build_client(&[node.url()], &ClientFiles::default());
     assert_eq!(status(&plain, "app/a").await.0, 401, "who shows nothing is nobody");
     root.send(&put("other")).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn spiffe_id_identifies_the_user_instead_of_the_common_name() {
+    const ID: &str = "spiffe://example.org/shop";
+    let office = TestCa::new();
+    let (ca, server) = (office.file_path("ca.crt"), office.issue_server_cert("n1"));
+    let tls_flags = ["--tls-client-ca", &ca, "--tls-client-user", "uri", "--tls-mode", "allow"];
+    let arguments: Vec<&str> = server.iter().map(String::as_str).chain(tls_flags).collect();
+    let node = Node::start_with(&TempDataDir::new(), &arguments).await;
+    let address = [format!("https://{}", node.address())];
+    // Only server certificates take `--san`. They are valid for clients, too.
+    office.run_cert_command(&["issue", "--server", "shop", "--san", ID]);
+    let shop = build_client(&address, &office.files_with_cert("shop"));
+    for name in ["root", ID] {
+        call_etcd(&shop, "auth/user/add", json!({"name": name, "options": {"no_password": true}})).await;
+        call_etcd(&shop, "auth/user/grant", json!({"user": name, "role": "root"})).await;
+    }
+    call_etcd(&shop, "auth/enable", json!({})).await;
+
+    let put = Request::new(Method::Put, "/v1/kv/a").body(text_body("1"));
+    shop.send(&put).await.unwrap();
+    let without_uri = build_client(&address, &office.issue_client_cert("root"));
+    assert_eq!(without_uri.send(&put).await.unwrap_err().problem().unwrap().status, 401);
 }
 
 /// The certificate check applies to the connection, and therefore to every route.

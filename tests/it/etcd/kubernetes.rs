@@ -299,22 +299,47 @@ async fn login_and_renewal_with_hasleader_wait_for_an_election_before_they_are_r
     let mut cluster = Cluster::start(2, &["--election-timeout", "3s..4s"]).await;
     let leader = cluster.wait_for_leader().await;
     let etcd = EtcdClient::connect(&cluster.client_address(1 - leader)).await;
-    let id = etcd.grant_lease(60).await;
-    let (renewals, mut queued) = tokio::sync::mpsc::channel(1);
-    let stream = require_leader(futures_util::stream::poll_fn(move |cx| queued.poll_recv(cx)));
-    let mut renewed = etcd.lease().lease_keep_alive(stream).await.unwrap().into_inner();
-    cluster.kill(leader);
-    let mut maintenance = etcd::maintenance_client::MaintenanceClient::new(etcd.0.clone());
-    let is_leaderless = async || maintenance.status(etcd::StatusRequest {}).await.unwrap().into_inner().leader == 0;
-    eventually("the follower has no leader", TIMEOUT, is_leaderless).await;
-
-    renewals.send(etcd::LeaseKeepAliveRequest { id }).await.unwrap();
+    let (_renew, mut renewed) = renew_without_leader(&etcd, || cluster.kill(leader)).await;
     let login = require_leader(etcd::AuthenticateRequest { name: "ann".into(), password: "pw".into() });
     let mut auth = etcd::auth_client::AuthClient::new(etcd.0.clone());
     tokio::join!(
         assert_refused_after_a_wait("login", auth.authenticate(login)),
         assert_refused_after_a_wait("renewal", renewed.message())
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn renewal_with_hasleader_is_answered_when_a_leader_returns() {
+    let cluster = Cluster::start(2, &["--election-timeout", "3s..4s"]).await;
+    let leader = cluster.wait_for_leader().await;
+    let etcd = EtcdClient::connect(&cluster.client_address(1 - leader)).await;
+    let (renew, mut renewed) = renew_without_leader(&etcd, || cluster.pause(leader)).await;
+    let early = tokio::time::timeout(Duration::from_millis(200), renewed.message()).await;
+    assert!(early.is_err(), "it was answered without a leader: {early:?}");
+    cluster.resume(leader);
+    assert_eq!(renewed.message().await.unwrap().expect("an answer").ttl, 60);
+    renew();
+    assert_eq!(renewed.message().await.unwrap().expect("the stream stays open").ttl, 60);
+}
+
+/// Opens a renewal stream for a lease of 60 s, and sends one renewal after the member has lost its leader.
+/// Returns a function that sends another, and the responses.
+async fn renew_without_leader(
+    etcd: &EtcdClient,
+    stop_leader: impl FnOnce(),
+) -> (impl Fn(), tonic::Streaming<etcd::LeaseKeepAliveResponse>) {
+    let id = etcd.grant_lease(60).await;
+    let (renewals, mut queued) = tokio::sync::mpsc::channel(1);
+    let stream = require_leader(futures_util::stream::poll_fn(move |cx| queued.poll_recv(cx)));
+    let renewed = etcd.lease().lease_keep_alive(stream).await.unwrap().into_inner();
+    stop_leader();
+    let mut maintenance = etcd::maintenance_client::MaintenanceClient::new(etcd.0.clone());
+    let is_leaderless = async || maintenance.status(etcd::StatusRequest {}).await.unwrap().into_inner().leader == 0;
+    eventually("the follower has no leader", TIMEOUT, is_leaderless).await;
+    let renew = move || renewals.try_send(etcd::LeaseKeepAliveRequest { id }).unwrap();
+    renew();
+    (renew, renewed)
 }
 
 async fn assert_refused_after_a_wait<T: Debug>(what: &str, call: impl Future<Output = Result<T, tonic::Status>>) {
