@@ -306,6 +306,7 @@ async fn answer_and_follow_moves(api: Arc<RestApi>, operation: Operation, rest: 
 }
 
 /// A claim's renewal does not wait, and must get through while waiters fill their share of the memory.
+/// Whether a request counts against the memory for long requests. A relay that shuts down does not wait for it.
 fn is_long(operation: Operation, uri: &Uri) -> bool {
     use Operation::{ElectionHold, ElectionObserve, KvImport, LeaseHold, LockHold, SemaphoreHold, WatchGet};
     matches!(operation, WatchGet | ElectionObserve | LeaseHold | LockHold | SemaphoreHold | ElectionHold | KvImport)
@@ -485,7 +486,9 @@ async fn relay_rest_request(
 ) -> Response {
     let (group, own_id) = (destination.group, request_id::find_in_headers(&parts.headers).map(str::to_owned));
     let origin = (!state.options.cors_origins.is_empty()).then(|| parts.headers.clone());
-    let relayed = relay.pass_on(state, destination, parts, body).await;
+    // A claim's wait may be in its body.
+    let may_last_long = is_long(operation, &parts.uri) || operation.def().waits_for_claim;
+    let relayed = relay.pass_on(state, destination, parts, body, may_last_long).await;
     let mut response = relayed.unwrap_or_else(|failure| relay_error_response(state, operation, group, own_id, failure));
     origin.inspect(|request| browser::add_cors_headers(request, &state.options, response.headers_mut()));
     response

@@ -43,7 +43,13 @@ pub(crate) enum RelayError {
 
 /// Sends relayed requests to other members.
 pub(crate) trait RelayTransport: Debug + Send + Sync + 'static {
-    fn send(&self, member: u64, request: RelayBody) -> BoxFuture<'_, Result<RelayBody, RelayError>>;
+    /// `may_last_long` marks a wait, a stream or an import. A shutdown does not wait for those.
+    fn send(
+        &self,
+        member: u64,
+        request: RelayBody,
+        may_last_long: bool,
+    ) -> BoxFuture<'_, Result<RelayBody, RelayError>>;
 }
 
 /// The response to a relayed request.

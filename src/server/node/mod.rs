@@ -47,7 +47,7 @@ use tasks::systemd::SystemdNotifier;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// The share of the shutdown timeout that open requests may take.
+/// The share of the shutdown timeout that open requests may take. It must exceed `RELAY_DRAIN_PERCENT`.
 const DRAIN_PERCENT: u32 = 60;
 /// How long the audit log may take to write its last lines.
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -192,7 +192,7 @@ async fn serve_until_stopped(
     // Resign while everything still runs, so that incoming requests are forwarded to the new leader.
     groups.resign().await;
     closing.cancel();
-    // Waits and streams end at once. Reads and writes in progress still get their responses.
+    // Waits and streams end at once, unless they are relayed. Reads and writes in progress still get their responses.
     tasks.stopping().cancel();
     let ended = async {
         let drained = CancellationToken::new();

@@ -6,6 +6,7 @@ use crate::support::grpc::{EtcdClient, etcd, to_bytes};
 use crate::support::rest_client::{Api, TIMEOUT, pick};
 use crate::support::{eventually, http_client};
 use serde_json::{Value, json};
+use std::time::Duration;
 use tenure::model::limits::REQUEST_BYTES_MAX;
 use tenure_test_support::ports::free_port;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -166,4 +167,36 @@ async fn relay_carries_namespaces_bodies_and_streams() {
     tokio::time::timeout(2 * TIMEOUT, Box::pin(grpc::check_all_services(&pair))).await.expect("no gRPC call hangs");
     let default = pair.relay.get("/v1/status").await;
     assert_eq!(pick(&default, &["keys", "leases"]), json!([0, 0]), "VIOLATION: `default` is not empty");
+}
+
+/// Sends a request's head to the relay, and returns once the relay has begun to pass the request on.
+async fn begin_request(pair: &RelayPair, request: &str, body_bytes: usize) -> BufReader<TcpStream> {
+    let mut socket = BufReader::new(TcpStream::connect(pair.cluster.client_address(RELAY)).await.unwrap());
+    let headers = format!("Host: localhost\r\nExpect: 100-continue\r\nContent-Length: {body_bytes}");
+    socket.write_all(format!("{request} HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes()).await.unwrap();
+    assert_eq!(read_line(&mut socket).await, "HTTP/1.1 100 Continue");
+    assert_eq!(read_line(&mut socket).await, "");
+    socket
+}
+
+async fn read_line(socket: &mut BufReader<TcpStream>) -> String {
+    tokio::time::timeout(TIMEOUT, socket.lines().next_line()).await.expect("a response").unwrap().expect("a line")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn stopping_relay_finishes_a_slow_write_and_ends_a_wait() {
+    // A relay that waited for the claim would not answer it within `TIMEOUT`.
+    let mut pair = RelayPair::start(&[], &["--shutdown-timeout", "5m"]).await;
+    assert!(pair.holder.send("POST /v1/locks/job?ns=team&ttl=10m", "").await.0 < 300);
+    let mut claim = begin_request(&pair, "POST /v1/locks/job?ns=team&ttl=10m&wait=5m", 2).await;
+    claim.write_all(b"{}").await.unwrap();
+    let mut write = begin_request(&pair, "PUT /v1/kv/slow?ns=team", 1).await;
+    tokio::join!(pair.cluster.terminate(RELAY), async {
+        // This is longer than the `SHUTDOWN_GRACE` that every relayed request gets.
+        tokio::time::sleep(Duration::from_millis(1500)).await;
+        write.write_all(b"v").await.unwrap();
+        assert_eq!(read_line(&mut write).await, "HTTP/1.1 201 Created");
+        assert_eq!(read_line(&mut claim).await, "HTTP/1.1 504 Gateway Timeout");
+    });
 }

@@ -174,7 +174,7 @@ impl Etcd {
     }
 
     fn admit_if_long(&self, request: &Request) -> Result<Option<LongRequest>, Failure> {
-        if !matches!(request.uri().path(), LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE) {
+        if !is_long(request.uri().path()) {
             return Ok(None);
         }
         let priority = if is_essential(request) { Priority::Essential } else { Priority::Bulk };
@@ -372,6 +372,11 @@ impl Etcd {
         }
         attach_final_body(answered, budget_policy, &budget_service)
     }
+}
+
+/// Whether a call counts against the memory for long requests. A relay that shuts down does not wait for it.
+fn is_long(path: &str) -> bool {
+    matches!(path, LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE)
 }
 
 fn is_essential(request: &Request) -> bool {

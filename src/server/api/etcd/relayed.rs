@@ -35,7 +35,8 @@ pub(super) async fn try_relay(
         return ControlFlow::Continue(Request::from_parts(parts, body));
     };
     let (is_watch, needs_leader) = (parts.uri.path() == WATCH, asks_for_leader(&parts.headers));
-    ControlFlow::Break(match relay.pass_on(state, destination, parts, body).await {
+    let may_last_long = super::is_long(parts.uri.path());
+    ControlFlow::Break(match relay.pass_on(state, destination, parts, body, may_last_long).await {
         Ok(response) if response.body().is_end_stream() => response,
         Ok(response) => response.map(end_with_status_on_error),
         Err(failure) => {

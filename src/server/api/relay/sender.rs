@@ -47,6 +47,7 @@ impl Relay {
         to: Destination,
         mut parts: Parts,
         body: Body,
+        may_last_long: bool,
     ) -> Result<Response, Failure> {
         let Destination { group, holders, namespace } = to;
         // This member answers `Expect: 100-continue` itself, when it starts to read the body.
@@ -75,7 +76,7 @@ impl Relay {
         let first = *self.turns.lock().entry(group).or_insert_with(|| state.entropy.next_u64() >> 32);
         let in_turn = holders.iter().cycle().skip(usize::try_from(first).unwrap_or(0) % holders.len().max(1));
         for (turn, holder) in (first..).zip(in_turn).take(holders.len()) {
-            let (why, unsent) = match self.exchange(*holder, request).await {
+            let (why, unsent) = match self.exchange(*holder, request, may_last_long).await {
                 // This holder has handled the request, so only later requests go to another one.
                 Ok((response, should_try_another)) => {
                     if should_try_another {
@@ -104,8 +105,13 @@ impl Relay {
         self.turns.lock().entry(group).and_modify(|current| *current = (*current).max(turn + 1));
     }
 
-    async fn exchange(&self, holder: u64, request: RelayBody) -> Result<(Response, bool), RelayError> {
-        let response = self.transport.send(holder, request).await?;
+    async fn exchange(
+        &self,
+        holder: u64,
+        request: RelayBody,
+        may_last_long: bool,
+    ) -> Result<(Response, bool), RelayError> {
+        let response = self.transport.send(holder, request, may_last_long).await?;
         open_response(response).await.map_err(|error| RelayError::Lost(error.to_string()))
     }
 }

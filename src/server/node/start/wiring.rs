@@ -27,12 +27,12 @@ use crate::telemetry::grpc::GrpcMetrics;
 use crate::telemetry::{self, HttpMetrics, LogControl, Registry};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
-/// How long relayed requests may take to finish at shutdown. Relayed streams are cut off then.
-const RELAY_DRAIN_TIME: Duration = Duration::from_millis(500);
+/// The share of the shutdown timeout that relayed requests may take. The relay must close before the clients'
+/// connections do. Otherwise, a holder would conclude that the clients have left, and revoke the leases of their holds.
+const RELAY_DRAIN_PERCENT: u32 = 40;
 
 pub(in crate::node) struct Services {
     service: Service,
@@ -225,14 +225,15 @@ fn build_group_supervisor(
 }
 
 /// Starts the transport for the requests that this member relays.
-pub(in crate::node) fn start_relay(Node { tasks, .. }: &Node, raft: &RunningRaft) -> PeerRelay {
-    let transport = raft.transport.with_own_connections();
-    let (stopping, closing) = (tasks.stopping().clone(), transport.clone());
+pub(in crate::node) fn start_relay(Node { config, tasks, .. }: &Node, raft: &RunningRaft) -> PeerRelay {
+    let relay = PeerRelay::new(&raft.transport, raft.consensus.clone());
+    let patience = config.shutdown_timeout * RELAY_DRAIN_PERCENT / 100;
+    let (stopping, closing) = (tasks.stopping().clone(), relay.clone());
     tasks.spawn("relay", async move {
         stopping.cancelled().await;
-        closing.shutdown_after(RELAY_DRAIN_TIME).await;
+        closing.shut_down(patience).await;
     });
-    PeerRelay { transport, cluster: raft.consensus.clone() }
+    relay
 }
 
 pub(in crate::node) fn build_api_state(

@@ -172,14 +172,6 @@ impl PeerTransport {
         self.0.tasks.stop(STOP_TIMEOUT).await;
     }
 
-    /// Like `shutdown`, but first gives open calls `grace` to finish if any peer has been called.
-    pub(crate) async fn shutdown_after(&self, grace: Duration) {
-        if !self.0.peers.lock().is_empty() {
-            tokio::time::sleep(grace).await;
-        }
-        self.shutdown().await;
-    }
-
     /// Sets this member's identity and the introduction that it joined with. Until then, every peer is unreachable.
     pub fn set_identity(&self, me: Identity, introduction: Introduction) {
         self.0.me.get_or_init(|| (me, introduction));

@@ -11,21 +11,54 @@ use crate::peer::server::RELAY;
 use crate::raft::{Consensus, Peer, TransportError};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::task::TaskTracker;
 use tonic::Status;
 use tonic::codegen::http::{Method, Request, Uri};
 use tonic::metadata::MetadataMap;
 
-#[derive(Debug)]
+/// How long a shutdown leaves the connections open for late requests, and for the bodies of responses.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Clone)]
 pub(crate) struct PeerRelay {
     /// Has its own connections, which carry no Raft messages.
-    pub(crate) transport: PeerTransport,
+    transport: PeerTransport,
     /// Group 0, which knows the members' addresses.
-    pub(crate) cluster: Consensus,
+    cluster: Consensus,
+    /// The requests that have no response yet, except for those that may last long.
+    unanswered: TaskTracker,
+}
+
+impl PeerRelay {
+    pub(crate) fn new(raft_transport: &PeerTransport, cluster: Consensus) -> Self {
+        Self { transport: raft_transport.with_own_connections(), cluster, unanswered: TaskTracker::new() }
+    }
+
+    /// Cuts the connections, which ends relayed waits and streams. First it waits up to `patience` for other requests,
+    /// because a write that is cut off has an unknown outcome. It allows `SHUTDOWN_GRACE` even if `patience` is shorter.
+    pub(crate) async fn shut_down(&self, patience: Duration) {
+        let drained = async {
+            tokio::time::sleep(SHUTDOWN_GRACE).await;
+            if !self.unanswered.is_empty() {
+                self.unanswered.close();
+                self.unanswered.wait().await;
+                // So far, only the head of the last response has arrived.
+                tokio::time::sleep(SHUTDOWN_GRACE).await;
+            }
+        };
+        let has_relayed = !self.transport.0.peers.lock().is_empty();
+        if has_relayed {
+            drop(tokio::time::timeout(patience.max(SHUTDOWN_GRACE), drained).await);
+        }
+        self.transport.shutdown().await;
+    }
 }
 
 impl RelayTransport for PeerRelay {
-    fn send(&self, id: u64, request: RelayBody) -> BoxFuture<'_, Result<RelayBody, RelayError>> {
+    fn send(&self, id: u64, request: RelayBody, may_last_long: bool) -> BoxFuture<'_, Result<RelayBody, RelayError>> {
         Box::pin(async move {
+            let _unanswered = (!may_last_long).then(|| self.unanswered.token());
             match self.cluster.roster().get(id) {
                 Some(member) => self.transport.relay(&Peer { id, member }, request).await,
                 None => Err(RelayError::NotSent { why: "it is not a member".to_owned(), body: Some(request) }),
