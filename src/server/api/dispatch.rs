@@ -305,8 +305,10 @@ async fn answer_and_follow_moves(api: Arc<RestApi>, operation: Operation, rest: 
     })
 }
 
+/// Whether a request may stay open indefinitely. Such requests have a memory budget, and a relay does not
+/// wait for them at shutdown.
+///
 /// A claim's renewal does not wait, and must get through while waiters fill their share of the memory.
-/// Whether a request counts against the memory for long requests. A relay that shuts down does not wait for it.
 fn is_long(operation: Operation, uri: &Uri) -> bool {
     use Operation::{ElectionHold, ElectionObserve, KvImport, LeaseHold, LockHold, SemaphoreHold, WatchGet};
     matches!(operation, WatchGet | ElectionObserve | LeaseHold | LockHold | SemaphoreHold | ElectionHold | KvImport)

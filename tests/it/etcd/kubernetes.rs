@@ -324,7 +324,7 @@ async fn renewal_with_hasleader_is_answered_when_a_leader_returns() {
 }
 
 /// Opens a renewal stream for a lease of 60 s, and sends one renewal after the member has lost its leader.
-/// Returns a function that sends another, and the responses.
+/// Returns a function that sends another renewal, and the stream of responses.
 async fn renew_without_leader(
     etcd: &EtcdClient,
     stop_leader: impl FnOnce(),

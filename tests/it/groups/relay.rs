@@ -186,7 +186,7 @@ async fn read_line(socket: &mut BufReader<TcpStream>) -> String {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn stopping_relay_finishes_a_slow_write_and_ends_a_wait() {
-    // A relay that waited for the claim would not answer it within `TIMEOUT`.
+    // The long shutdown timeout makes the test fail if the shutdown waits for the blocked lock request.
     let mut pair = RelayPair::start(&[], &["--shutdown-timeout", "5m"]).await;
     assert!(pair.holder.send("POST /v1/locks/job?ns=team&ttl=10m", "").await.0 < 300);
     let mut claim = begin_request(&pair, "POST /v1/locks/job?ns=team&ttl=10m&wait=5m", 2).await;

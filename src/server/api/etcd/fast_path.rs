@@ -31,8 +31,8 @@ type BodyFrames = SmallVec<[Result<Frame<Bytes>, axum::Error>; 1]>;
 
 /// Answers the call, or returns `None` if the request is for tonic. `bytes_max` limits the size of the message.
 ///
-/// An answered request has lost its headers, extensions and body. It is only borrowed, because each async function that
-/// owns a request adds a copy of it to every call's future.
+/// Answering takes the headers, extensions and body out of `request`. Passing the request by value would make each
+/// call's future larger, and so more expensive to move.
 pub(super) async fn try_serve_directly(
     handler: &GrpcHandler,
     request: &mut Request,

@@ -374,7 +374,8 @@ impl Etcd {
     }
 }
 
-/// Whether a call counts against the memory for long requests. A relay that shuts down does not wait for it.
+/// Whether a request may stay open indefinitely. Such requests have a memory budget, and a relay does not
+/// wait for them at shutdown.
 fn is_long(path: &str) -> bool {
     matches!(path, LOCK | CAMPAIGN | OBSERVE | WATCH | KEEP_ALIVE)
 }
