@@ -280,9 +280,9 @@ fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, mut request: Reques
             return ready(response).boxed();
         }
     };
-    // A long request may outlast the time in which the cluster has only one group. A claim's wait may be in its body.
-    let may_last_long = long.is_some() || operation.def().waits_for_claim;
-    let response = if is_relayed || !may_last_long && !api.state.service.groups().has_others() {
+    // A long request may outlast the time in which the cluster has only one group.
+    let may_move = may_last_long(operation, request.uri()) || api.state.service.groups().has_others();
+    let response = if is_relayed || !may_move {
         answer_rest_request(api, found, request).boxed()
     } else {
         answer_and_follow_moves(api, operation, rest, request).boxed()
@@ -313,6 +313,11 @@ fn is_long(operation: Operation, uri: &Uri) -> bool {
     use Operation::{ElectionHold, ElectionObserve, KvImport, LeaseHold, LockHold, SemaphoreHold, WatchGet};
     matches!(operation, WatchGet | ElectionObserve | LeaseHold | LockHold | SemaphoreHold | ElectionHold | KvImport)
         || asks_to_wait(uri)
+}
+
+/// Like `is_long`, but includes every claim, because its wait may be in its body.
+fn may_last_long(operation: Operation, uri: &Uri) -> bool {
+    is_long(operation, uri) || operation.def().waits_for_claim
 }
 
 fn asks_to_wait(uri: &Uri) -> bool {
@@ -488,8 +493,7 @@ async fn relay_rest_request(
 ) -> Response {
     let (group, own_id) = (destination.group, request_id::find_in_headers(&parts.headers).map(str::to_owned));
     let origin = (!state.options.cors_origins.is_empty()).then(|| parts.headers.clone());
-    // A claim's wait may be in its body.
-    let may_last_long = is_long(operation, &parts.uri) || operation.def().waits_for_claim;
+    let may_last_long = may_last_long(operation, &parts.uri);
     let relayed = relay.pass_on(state, destination, parts, body, may_last_long).await;
     let mut response = relayed.unwrap_or_else(|failure| relay_error_response(state, operation, group, own_id, failure));
     origin.inspect(|request| browser::add_cors_headers(request, &state.options, response.headers_mut()));
