@@ -271,6 +271,35 @@ fn healthy_leader_stays_through_faults_of_others() {
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
+fn leadership_transfer_fails_no_read_or_readiness_probe() {
+    let _machine = lock_test_machine();
+    let fleet = Fleet::start(3, &[], false);
+    let is_done = AtomicBool::new(false);
+    let keep_asking = |mut client: Client, target| {
+        while !is_done.load(Ordering::SeqCst) {
+            let answer = client.request("GET", target, &[], b"").unwrap();
+            assert_eq!(answer.status, 200, "{target}: {}", String::from_utf8_lossy(&answer.body));
+        }
+    };
+    let transfer_to = |slot| {
+        let target = format!("/v1/cluster/leader?to={}", fleet.name(slot));
+        fleet.request(slot, "POST", &target, GIVE_UP_AFTER).map(|answer| answer.status)
+    };
+    std::thread::scope(|scope| {
+        for slot in 0..3 {
+            for target in ["/v1/leases", "/readyz"] {
+                let client = fleet.client(slot, GIVE_UP_AFTER);
+                scope.spawn(move || keep_asking(client, target));
+            }
+        }
+        let statuses: Vec<_> = (0..12).map(|round| transfer_to(round % 3)).collect();
+        is_done.store(true, Ordering::SeqCst);
+        assert_eq!(statuses, [Some(200); 12]);
+    });
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn leadership_transfer_is_fast_and_fails_no_request() {
     let _machine = lock_test_machine();
     let rounds = env_number("TENURE_HAND_OVERS").unwrap_or(9);

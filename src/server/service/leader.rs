@@ -61,6 +61,10 @@ pub(super) fn register_handlers(service: &Service) {
                 Question::BackupAlarm => Ok(codec::encode(&service.health().describe_backup_alarm())?.into()),
                 Question::Left(ids) => {
                     let left: Vec<Option<u64>> = ids.into_iter().map(|id| service.lease().remaining_ms(id)).collect();
+                    // A member that has stepped down knows no times, and the asker would take `None` for an expiry.
+                    if !service.core.is_leader() {
+                        return Err(Failure::not_proposed(Why::NoLeader));
+                    }
                     Ok(codec::encode(&left)?.into())
                 }
             }

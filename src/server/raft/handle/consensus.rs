@@ -405,7 +405,8 @@ impl Consensus {
         self.read_barrier_in(DEFAULT_ID, timeout).await
     }
 
-    /// Waits until the namespace's reader reflects every write that any member acknowledged before the call.
+    /// Waits until the namespace's reader reflects every write that any member acknowledged before the call. This
+    /// does not prove that this member leads: `Reads::confirm_leadership` does.
     ///
     /// # Errors
     /// If leadership is not confirmed in time.

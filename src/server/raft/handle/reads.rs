@@ -44,7 +44,7 @@ impl Reads {
         }
     }
 
-    pub(super) async fn wait_for_barrier(&self, timeout: Duration) -> Result<(), Failure> {
+    pub(super) async fn wait_for_barrier(&self, mut timeout: Duration) -> Result<(), Failure> {
         self.replica.ensure_ready()?;
         // No other member can depose a sole voter, so it has already applied every acknowledged write.
         if self.replica.link.is_leader_and_sole_voter() || PlantedBug::LocalReads.is_active() {
@@ -59,8 +59,18 @@ impl Reads {
             let confirmed = tokio::time::timeout(timeout, self.replica.link.confirm_by_any_answer()).await;
             return confirmed.unwrap_or(Err(Failure::not_proposed(Why::Timeout)));
         }
-        let barrier = if self.replica.link.is_leader() { &self.barrier } else { &self.remote_barrier };
-        barrier.wait(timeout).await.map(drop)
+        if self.replica.link.is_leader() {
+            let began = self.replica.clock().monotonic();
+            match self.barrier.wait(timeout).await {
+                // This member has stepped down meanwhile, so the read goes on like any other on a follower.
+                Err(Failure::Unavailable { why: Why::NoLeader, .. }) if !self.replica.link.is_leader() => {}
+                result => return result.map(drop),
+            }
+            // A stalled disk or a corrupt state also makes a leader step down, and then it must not serve the read.
+            self.replica.ensure_ready()?;
+            timeout = timeout.saturating_sub(self.replica.clock().monotonic().saturating_sub(began));
+        }
+        self.remote_barrier.wait(timeout).await.map(drop)
     }
 
     /// A planted bug: a leader lease that is measured by the wall clock.

@@ -638,6 +638,24 @@ async fn late_responses_do_not_confirm_a_deposed_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn read_on_a_deposed_leader_goes_on_with_the_next_leader() {
+    let cluster = Cluster::start(None).await;
+    let first = &cluster.nodes[&1];
+    first.put("k", "old").await.unwrap();
+    cluster.net.partitioned.lock().insert(1);
+    let leader = cluster.wait_for_leader_among(&[2, 3]).await;
+    cluster.nodes[&leader].put("k", "new").await.unwrap();
+
+    assert!(first.consensus.link().is_leader(), "it cannot know of the election");
+    let mut read = Box::pin(first.consensus.read_barrier(LONG));
+    assert!(futures_util::poll!(&mut read).is_pending());
+    cluster.net.partitioned.lock().clear();
+    read.await.unwrap();
+    assert_eq!(first.get("k").as_deref(), Some("new"));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hung_follower_does_not_delay_leader_reads() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];

@@ -199,9 +199,10 @@ impl Autopilot<'_> {
             observed.leaderless_since = leaderless.into_iter().map(find_since).collect();
         }
 
-        // This proves that a majority still follows this member.
+        // If this member leads in the same term after the barrier, a majority still follows it.
         cluster.read_barrier(BARRIER_TIMEOUT).await?;
-        let states = cluster.roster().local_states().ok_or(Failure::not_proposed(Why::NoLeader))?;
+        let states = cluster.roster().local_states().filter(|_| cluster.state().term == term);
+        let states = states.ok_or(Failure::not_proposed(Why::NoLeader))?;
         let now = self.now();
         if let Some(mut reports) = reports {
             observed.members.retain(|id, _| states.iter().any(|state| state.id == *id));

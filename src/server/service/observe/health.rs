@@ -134,7 +134,6 @@ impl<'a> Health<'a> {
     /// Runs the checks behind `/readyz` and `/health`, in a fixed order. In a new cluster, it also raises the feature level.
     pub async fn check_readiness(self, timeout: Duration) -> Vec<Check> {
         let state = self.core.parts().consensus.state();
-        let leader = state.leader.map(|_| ()).ok_or_else(|| "no leader is known".to_owned());
         let deadline = self.core.parts().clock.monotonic().saturating_add(timeout);
         // A probe does not wait for a restarted member to find its leader.
         let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
@@ -147,6 +146,9 @@ impl<'a> Health<'a> {
             let raise = Box::pin(self.service.settings().try_raise_initial_feature_level());
             tokio::time::timeout(remaining, raise).await.ok();
         }
+        // A barrier that passes has found a leader. Otherwise, a transfer would make all members unready at once.
+        let has_leader = state.leader.is_some() || barrier.is_ok();
+        let leader = if has_leader { Ok(()) } else { Err("no leader is known".to_owned()) };
         let barrier = barrier.map_err(|failure| failure.to_string());
         let disk = match self.core.parts().consensus.storage().stalled_for() {
             Some(stalled) => {
