@@ -274,11 +274,15 @@ fn healthy_leader_stays_through_faults_of_others() {
 fn leadership_transfer_fails_no_read_or_readiness_probe() {
     let _machine = lock_test_machine();
     let fleet = Fleet::start(3, &[], false);
+    assert_eq!(fleet.request(0, "POST", "/v1/leases?ttl=1h", GIVE_UP_AFTER).unwrap().status, 201);
     let is_done = AtomicBool::new(false);
     let keep_asking = |mut client: Client, target| {
         while !is_done.load(Ordering::SeqCst) {
             let answer = client.request("GET", target, &[], b"").unwrap();
             assert_eq!(answer.status, 200, "{target}: {}", String::from_utf8_lossy(&answer.body));
+            if target == "/v1/leases" {
+                assert_ne!(answer.json()["items"][0]["remaining_ms"].as_u64().unwrap(), 0);
+            }
         }
     };
     let transfer_to = |slot| {
@@ -326,6 +330,44 @@ fn leadership_transfer_is_fast_and_fails_no_request() {
     // A small sample on a machine that also builds and tests is only checked for its order of magnitude.
     let bound = if rounds >= 30 { TRANSFER_STALL_MAX } else { 5 * TRANSFER_STALL_MAX };
     assert!(half <= bound, "{times:?}");
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn stopping_member_gives_a_definite_result_for_a_free_lock() {
+    let _machine = lock_test_machine();
+    let mut fleet = Fleet::start(3, &[], false);
+    let next_name = AtomicU64::new(0);
+    let grants_by_api = [AtomicU64::new(0), AtomicU64::new(0)];
+    let lock_until_stopped = |mut client: Client, uses_etcd_api: bool| {
+        loop {
+            // Eight digits are also valid base64.
+            let name = format!("{:08}", next_name.fetch_add(1, Ordering::SeqCst));
+            let (target, body) = match uses_etcd_api {
+                true => ("/v3/lock/lock".to_owned(), format!(r#"{{"name":"{name}"}}"#)),
+                false => (format!("/v1/locks/{name}?ttl=60s"), String::new()),
+            };
+            let Ok(answer) = client.request("POST", &target, &[], body.as_bytes()) else { return };
+            let text = String::from_utf8_lossy(&answer.body);
+            let is_refused = text.contains("shutting-down") || text.contains("server stopped");
+            assert!(answer.status < 300 || is_refused, "{target}: {text}");
+            grants_by_api[usize::from(uses_etcd_api)].fetch_add(u64::from(!is_refused), Ordering::SeqCst);
+        }
+    };
+    for offset_from_leader in [0, 1].repeat(4) {
+        let slot = (fleet.wait_for_leader().0 + offset_from_leader) % 3;
+        std::thread::scope(|scope| {
+            for uses_etcd_api in [false, true].repeat(2) {
+                let client = fleet.client(slot, GIVE_UP_AFTER);
+                scope.spawn(move || lock_until_stopped(client, uses_etcd_api));
+            }
+            std::thread::sleep(Duration::from_millis(300));
+            assert!(fleet.terminate(slot).success());
+        });
+        fleet.launch(slot);
+        fleet.wait_until_ready(GIVE_UP_AFTER).unwrap();
+    }
+    assert!(grants_by_api.iter().all(|grants| grants.load(Ordering::SeqCst) > 0), "{grants_by_api:?}");
 }
 
 #[test]

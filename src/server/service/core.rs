@@ -27,6 +27,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
+/// How long a stopping member waits to apply a write that the leader has answered. That normally takes milliseconds.
+const APPLY_GRACE: Duration = Duration::from_millis(250);
+
 /// More terms than a group will ever have.
 const TERMS_PER_PLACEMENT: u64 = 1_000_000_000;
 
@@ -340,6 +343,28 @@ impl Core {
     }
 
     pub(super) async fn wait_for_revision(&self, revision: Revision, within: Duration) -> Result<(), Failure> {
+        self.wait_for_revision_until(revision, within, self.shutdown_token().cancelled()).await
+    }
+
+    /// Waits for the revision that a request has just written. Giving up makes the request's outcome unknown, so this
+    /// goes on briefly during a shutdown.
+    pub(super) async fn wait_for_own_write(&self, revision: Revision, within: Duration) -> Result<(), Failure> {
+        let stopped = async {
+            self.shutdown_token().cancelled().await;
+            // A move cancels the same token, but the old store then applies nothing more.
+            if !self.has_moved() {
+                tokio::time::sleep(APPLY_GRACE).await;
+            }
+        };
+        self.wait_for_revision_until(revision, within, stopped).await
+    }
+
+    async fn wait_for_revision_until(
+        &self,
+        revision: Revision,
+        within: Duration,
+        stopped: impl Future<Output = ()>,
+    ) -> Result<(), Failure> {
         let mut applied = self.parts().consensus.reads().watch_applied();
         let is_reached = |progress: &Progress| {
             // An entry is visible in a view a moment before watchers are notified of it.
@@ -356,7 +381,7 @@ impl Core {
                 Ok(Err(_)) => Err(Failure::not_proposed(Why::ShuttingDown)),
                 Err(_) => Err(Failure::not_proposed(Why::RevisionNotReached)),
             },
-            () = self.shutdown_token().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
+            () = stopped => Err(Failure::not_proposed(Why::ShuttingDown)),
         }
     }
 

@@ -61,7 +61,7 @@ pub(super) fn register_handlers(service: &Service) {
                 Question::BackupAlarm => Ok(codec::encode(&service.health().describe_backup_alarm())?.into()),
                 Question::Left(ids) => {
                     let left: Vec<Option<u64>> = ids.into_iter().map(|id| service.lease().remaining_ms(id)).collect();
-                    // A member that has stepped down knows no times, and the asker would take `None` for an expiry.
+                    // A member that has just stepped down finds `None`, which the asker would treat as an expired lease.
                     if !service.core.is_leader() {
                         return Err(Failure::not_proposed(Why::NoLeader));
                     }

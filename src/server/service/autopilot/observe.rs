@@ -199,7 +199,8 @@ impl Autopilot<'_> {
             observed.leaderless_since = leaderless.into_iter().map(find_since).collect();
         }
 
-        // If this member leads in the same term after the barrier, a majority still follows it.
+        // The barrier also passes on a follower, but `local_states` is `None` there. If the term is unchanged too, this
+        // member has led throughout the observations.
         cluster.read_barrier(BARRIER_TIMEOUT).await?;
         let states = cluster.roster().local_states().filter(|_| cluster.state().term == term);
         let states = states.ok_or(Failure::not_proposed(Why::NoLeader))?;

@@ -353,7 +353,7 @@ impl Claims<'_> {
         idempotency: Option<Idempotency>,
     ) -> Result<(Answer<Reply>, View), Failure> {
         let answer = self.service.kv().run_txn(context, txn, idempotency).await?;
-        self.core.wait_for_revision(answer.header.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
+        self.core.wait_for_own_write(answer.header.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
         if !answer.replayed {
             let view = self.core.view();
             if view.compacted_revision() <= answer.header.revision {
@@ -403,7 +403,7 @@ impl Claims<'_> {
             }
             other => return Err(Failure::Fault(format!("a transaction was answered with {other:?}"))),
         };
-        self.core.wait_for_revision(revision, context.timeout).await.map_err(mark_outcome_unknown)?;
+        self.core.wait_for_own_write(revision, context.timeout).await.map_err(mark_outcome_unknown)?;
         Ok(Answer { header, body: succeeded, replayed })
     }
 }

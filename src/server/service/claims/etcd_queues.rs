@@ -164,10 +164,10 @@ impl Queues<'_> {
         if reply.succeeded {
             let entry = QueueEntry { key, token: reply.revision, lease };
             guard.entry = Some(entry.clone());
-            self.core.wait_for_revision(reply.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
+            self.core.wait_for_own_write(reply.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
             return Ok(Enqueued { entry, guard, revision: reply.revision });
         }
-        self.core.wait_for_revision(reply.revision, context.timeout).await?;
+        self.core.wait_for_own_write(reply.revision, context.timeout).await?;
         // Another call queued the entry and owns it, so this one does not withdraw it.
         let Some(OpReply::Range(found)) = reply.results.first() else { return Err(unexpected_reply_error()) };
         let kv = found.kvs.first().ok_or_else(unexpected_reply_error)?;
@@ -189,8 +189,8 @@ impl Queues<'_> {
         at: Revision,
     ) -> Result<Header, Failure> {
         let hub = &self.core.watch_hub()?;
-        let mut own = hub.register_key_wait(entry.key.clone())?;
-        let mut before = None;
+        // A stopping member refuses new waits, so register them only if the entry is not first.
+        let (mut own, mut before) = (None, None);
         let predecessor = |view: &View, revision| {
             self.service.claim().with_queue_order(view, &context.caller, range, revision, |order| {
                 let ahead = order.entries().partition_point(|other| other.token < entry.token);
@@ -223,10 +223,13 @@ impl Queues<'_> {
                 };
             };
             drop(view);
-            let waited = match &mut before {
-                Some((key, waited)) if *key == earlier.key => waited,
+            let (own, waited) = match (&mut own, &mut before) {
+                (Some(own), Some((key, waited))) if *key == earlier.key => (own, waited),
                 // Register first and then read again, so that no change is missed.
                 _ => {
+                    if own.is_none() {
+                        own = Some(hub.register_key_wait(entry.key.clone())?);
+                    }
                     before = Some((earlier.key.clone(), hub.register_key_wait(earlier.key)?));
                     continue;
                 }

@@ -38,7 +38,7 @@ impl Leases<'_> {
             )) => return Ok(None),
             renewed => renewed?,
         };
-        self.core.wait_for_revision(header.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
+        self.core.wait_for_own_write(header.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
         let current = self.core.view().get(&context.caller, &put.key, 0)?;
         found.lease = lease;
         Ok(current.is_some_and(|kv| kv.mod_revision == found.mod_revision).then(|| Answer::new(header, found)))

@@ -146,7 +146,7 @@ impl<'a> Health<'a> {
             let raise = Box::pin(self.service.settings().try_raise_initial_feature_level());
             tokio::time::timeout(remaining, raise).await.ok();
         }
-        // A barrier that passes has found a leader. Otherwise, a transfer would make all members unready at once.
+        // During a transfer, `state` has no leader. If the barrier has passed since, there is one now.
         let has_leader = state.leader.is_some() || barrier.is_ok();
         let leader = if has_leader { Ok(()) } else { Err("no leader is known".to_owned()) };
         let barrier = barrier.map_err(|failure| failure.to_string());
