@@ -341,7 +341,7 @@ fn stopping_member_gives_a_definite_result_for_a_free_lock() {
     let grants_by_api = [AtomicU64::new(0), AtomicU64::new(0)];
     let lock_until_stopped = |mut client: Client, uses_etcd_api: bool| {
         loop {
-            // Eight digits are also valid base64.
+            // The JSON gateway needs the name in base64, and any eight digits are valid base64.
             let name = format!("{:08}", next_name.fetch_add(1, Ordering::SeqCst));
             let (target, body) = match uses_etcd_api {
                 true => ("/v3/lock/lock".to_owned(), format!(r#"{{"name":"{name}"}}"#)),
