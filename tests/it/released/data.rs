@@ -35,7 +35,7 @@ pub(crate) type RecordedResponses = Map<String, Value>;
 
 /// Returns the file's size on disk if it is a log segment.
 fn find_segment_bytes(path: &Path) -> Option<u64> {
-    let is_segment = path.extension().is_some_and(|extension| extension == "wal" || extension == "spare");
+    let is_segment = [".wal", ".wal.spare"].iter().any(|end| path.to_string_lossy().ends_with(end));
     let is_in_group = path.ancestors().nth(3).is_some_and(|dir| dir.ends_with("group"));
     is_segment.then_some(if is_in_group { GROUP_SEGMENT_BYTES } else { SEGMENT_BYTES })
 }
