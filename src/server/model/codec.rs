@@ -20,9 +20,9 @@ thread_local! {
     static VERSION: Cell<u8> = const { Cell::new(FIRST_VERSION) };
 }
 
-/// Marks a field that was added at a feature level: `#[serde(with = "Since::<5>")]`. Earlier versions lack the field, and
-/// it reads as its default. It must keep that value until the cluster has reached the level, unless earlier
-/// releases are meant to refuse the value.
+/// Marks a field that was added at a feature level: `#[serde(with = "Since::<LEVEL>")]`. A new field takes the level that
+/// no release has yet. Earlier versions lack the field, and it reads as its default. It must keep that value until the
+/// cluster has reached the level, unless earlier releases are meant to refuse the value.
 pub(crate) struct Since<const LEVEL: u8>;
 
 impl<const LEVEL: u8> Since<LEVEL> {
