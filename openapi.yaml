@@ -7102,7 +7102,8 @@ paths:
       summary: Get this member's status
       description: |
         Returns the status of the member that receives the request. Needs no leader. In a namespace, revisions and
-        counts refer to that namespace.
+        counts refer to that namespace. A member that has not caught up, and so cannot check credentials, answers
+        anybody who names no namespace.
       x-curl: |
         curl 'localhost:2379/v1/status?pretty'   # → 200
       parameters:
@@ -12747,7 +12748,7 @@ components:
           format: date-time
         alarms:
           type: array
-          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster, memory-low, memory-full, values-damaged, autopilot-blocked, log-damaged] }
+          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster, memory-low, memory-full, values-damaged, autopilot-blocked, log-damaged, second-cluster] }
         autopilot:
           description: Autopilot's state. It is left out while autopilot is off.
           type: string

@@ -329,6 +329,7 @@ tests:
       - { series: 'tenure_alarm{instance="n1", alarm="namespace-stopped"}', values: 0x5 1x54 }
       - { series: 'tenure_alarm{instance="n2", alarm="namespace-stopped"}', values: 0x60 }
       - { series: 'tenure_alarm{instance="n2", alarm="split-restore"}', values: 0x5 1x54 }
+      - { series: 'tenure_alarm{instance="n2", alarm="second-cluster"}', values: 0x5 1x54 }
       - { series: 'tenure_audit_lost_total{instance="n1"}', values: 0x5 9x54 }
       - { series: 'tenure_audit_lost_total{instance="n2"}', values: 9x60 }
     promql_expr_test:
@@ -338,6 +339,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="TenureCorrupt", severity="critical", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureNamespaceStopped", severity="critical", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureSecondCluster", severity="critical", instance="n2"}', value: 1 }
           - { labels: '{alertname="TenureSplitRestore", severity="critical", instance="n2"}', value: 1 }
           - { labels: '{alertname="TenureAuditLost", severity="warning", instance="n1"}', value: 1 }
 

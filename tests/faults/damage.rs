@@ -11,6 +11,7 @@ use tenure::model::Fault;
 use tenure::storage::realdisk::RealDisk;
 use tenure::storage::wal::{Wal, WalEntry, WalOptions};
 use tenure_test_support::process::{ServerProcess, binary_path};
+use tenure_test_support::run::run_tenure;
 
 fn flip_bit(path: &Path, at: usize) {
     let mut bytes = std::fs::read(path).unwrap();
@@ -72,6 +73,58 @@ fn zeroed_log_end_fails_the_start_and_recover_says_how_far_it_got() {
         assert_eq!(new.client().get(&format!("/v1/kv/{key}")).unwrap().status == 200, revision <= reached, "{key}");
     }
     stop(server);
+}
+
+fn list_entries(dir: &Path) -> String {
+    let listed = Command::new("find").arg(dir).args(["-printf", "%p %s %m %T@\n"]).output().unwrap();
+    String::from_utf8(listed.stdout).unwrap()
+}
+
+#[test]
+fn copy_of_a_running_member_is_refused_with_the_command_that_opens_it() {
+    let scratch = tempfile::tempdir().unwrap();
+    let setup = LaunchConfig::new(&scratch.path().join("it's a copy"), scratch.path(), &[]);
+    let server = setup.start();
+    let copied = put_numbered_keys(&mut setup.client(), "early", 5, 200);
+    let log = setup.list_files("wal", ".wal").pop().expect("a log");
+    let bytes = std::fs::read(&log).unwrap();
+    put_numbered_keys(&mut setup.client(), "late", 5, 200);
+    crash(server);
+    std::fs::write(&log, bytes).unwrap();
+
+    let said = setup.start_expecting_failure();
+    assert!(said.contains("copied while its member ran"), "{said}");
+    let command = said.rsplit('`').nth(1).unwrap();
+    let before = list_entries(&setup.data_dir);
+    let mut shell = Command::new("/bin/sh");
+    let output = shell.args(["-c", command]).env("PATH", binary_path().parent().unwrap()).output().unwrap();
+    assert!(output.status.success(), "{command}: {output:?}");
+    assert_eq!(list_entries(&setup.data_dir), before, "recover must work on a read-only directory");
+    let new = LaunchConfig::new(&scratch.path().join("it's a copy-recovered"), scratch.path(), &[]);
+    let server = new.start();
+    for (key, value, _) in copied {
+        assert_eq!(new.client().get(&format!("/v1/kv/{key}")).unwrap().body, value.as_bytes(), "{key}");
+    }
+    stop(server);
+}
+
+#[test]
+fn recover_names_a_namespace_that_the_damaged_log_of_group_0_does_not_list() {
+    let scratch = tempfile::tempdir().unwrap();
+    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--name=n"]);
+    let server = setup.start();
+    let run = |line: &str| run_tenure(&setup.address.to_string(), &line.split(' ').collect::<Vec<_>>());
+    for line in ["group add --on n", "put a CANARY", "ns add payments --group 1", "--ns payments put b kept"] {
+        run(line).assert_exit_code(0);
+    }
+    stop(server);
+    let log = setup.list_files("wal", ".wal").pop().expect("a log");
+    flip_bit(&log, std::fs::read(&log).unwrap().windows(6).position(|bytes| bytes == b"CANARY").unwrap());
+
+    let (old, new) = (setup.data_dir.display(), scratch.path().join("new"));
+    let output = run(&format!("recover --data-dir {old} --into {} --name n --force-new-cluster -ojson", new.display()));
+    assert!(output.stderr.contains("--group 1 --into"), "{}", output.stderr);
+    assert_eq!(output.json()["left_out_groups"][0]["namespaces"], serde_json::json!(["payments"]));
 }
 
 #[test]

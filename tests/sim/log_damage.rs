@@ -1,7 +1,7 @@
 //! Runs in which logs and votes are damaged, beside all the usual faults and changes of members.
 //!
-//! One member is damaged at a time, so every entry keeps a copy. No write may be lost, and in the end every log must open
-//! without a repair.
+//! One member is damaged at a time, so every entry keeps a copy. Only read errors that pass hit all members at once. No
+//! write may be lost, and in the end every log must open without a repair.
 
 use super::damage::flip_byte;
 use super::nemesis::Nemesis;
@@ -39,6 +39,12 @@ fn is_log_intact(disk: &SimDisk) -> bool {
 fn pass_time(world: &mut World, duration_us: u64) {
     let until_us = world.now_us() + duration_us;
     world.run_until("time passes", u64::MAX / 2, |world| world.now_us() >= until_us);
+}
+
+fn wait_until_all_serve(world: &mut World) {
+    world.run_until("all members serve", SETUP_TIMEOUT_US, |world| {
+        world.leader().is_some() && world.unremoved_members().into_iter().all(|id| world.has_recovered(id))
+    });
 }
 
 /// At a low feature level, a damaged segment stays until clients have written enough for a purge. Real members raise the
@@ -87,6 +93,28 @@ impl Damager {
         world.disk_of(id).open(Path::new(ANCHOR)).and_then(|file| file.sync_data()).unwrap();
         let survivors = self.rng.percent_chance(50).then(|| Survivors::Seeded(self.rng.next()));
         world.kill(id, survivors, world.now_us() + self.rng.between(20_000, 500_000));
+    }
+
+    /// Starts all members while they cannot read some of their segments, and again after the errors have passed.
+    fn restart_all_during_read_errors(&mut self, world: &mut World) {
+        let members = world.running_members();
+        members.iter().for_each(|id| self.stop(world, *id));
+        for &id in &members {
+            let disk = world.disk_of(id);
+            let segments = disk.list(Path::new(DIR)).unwrap().into_iter().filter(|name| name.ends_with(".wal"));
+            for name in segments.filter(|_| self.rng.percent_chance(70)) {
+                tenure::internal::make_unreadable(&disk, &Path::new(DIR).join(&name));
+                world
+                    .trace()
+                    .record(format!("{:>6} ms Damage: {name} on member {id} is unreadable", world.now_us() / 1000));
+            }
+            world.start_host(id);
+        }
+        pass_time(world, self.rng.between(100_000, 2_000_000));
+        for id in members {
+            self.stop(world, id);
+            tenure::internal::make_readable(&world.disk_of(id));
+        }
     }
 
     /// Leaves the newest writes on a bare majority. Then one of those members is damaged, and the others are killed.
@@ -144,9 +172,9 @@ pub(crate) fn run_seed(seed: u64) -> Report {
     let mut nemesis = Nemesis::new(world.fork_rng());
     let mut damager = Damager { rng: world.fork_rng(), next_us: 0, victim: None, count: 0 };
     pass_time(&mut world, damager.rng.between(500_000, 2_000_000));
-    world.run_until("all members serve", SETUP_TIMEOUT_US, |world| {
-        world.leader().is_some() && world.unremoved_members().into_iter().all(|id| world.has_recovered(id))
-    });
+    wait_until_all_serve(&mut world);
+    damager.restart_all_during_read_errors(&mut world);
+    wait_until_all_serve(&mut world);
     damager.damage_last_copy_in_reach(&mut world);
 
     let until_us = world.now_us() + world.swarm().fault_phase_ms * 1000;

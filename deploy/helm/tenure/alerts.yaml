@@ -379,6 +379,15 @@ groups:
             The other cluster is named in the log of {{ $labels.instance }}. Choose which cluster to keep. Stop the
             members of the other one, and restart them with an empty data directory and `--join`.
 
+      - alert: TenureSecondCluster
+        expr: tenure_alarm{alarm="second-cluster"} == 1
+        labels: { severity: critical }
+        annotations:
+          summary: Members that were meant to be in one cluster seem to be in two
+          description: >-
+            The other member is named in the log of {{ $labels.instance }}. Run `tenure doctor`, and choose which
+            cluster to keep. If they are meant to be separate, correct `--join`.
+
       - alert: TenureNamespaceStopped
         expr: tenure_alarm{alarm="namespace-stopped"} == 1
         labels: { severity: critical }

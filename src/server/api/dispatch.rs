@@ -4,6 +4,7 @@
 use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, Scope};
 use super::access::credentials::Credentials;
 use super::access::credentials::client_ip;
+use super::access::recheck::OpenAccess;
 use super::access::token_expiry::TokenLimits;
 use super::access::{browser, resolve_namespace};
 use super::body::Body;
@@ -408,7 +409,7 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
     let mut token = TokenLimits::default();
     let mut response = match next {
         NextStep::Run { operation, rest } => match identify_caller(&parts, operation, state, trail.as_deref()).await {
-            Ok(IdentifiedCaller { caller, service, token_limits, permission, counted }) => {
+            Ok(IdentifiedCaller { caller, service, token_limits, permission, counted, open_access }) => {
                 token = token_limits;
                 let call = Call {
                     service,
@@ -424,7 +425,7 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
                     pretty: false,
                     dry_run: None,
                 };
-                let response = run_operation(operation, call, permission, &token).await;
+                let response = run_operation(operation, call, permission, &token, &open_access).await;
                 if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
                     counted.refund();
                 }
@@ -542,8 +543,15 @@ async fn identify_caller(
         let problem = format!("{} applies to the whole cluster and is not served at a namespace's address", uri.path());
         return Err(Problem::new(Code::NoSuchRoute, problem));
     }
-    let check =
-        AccessCheck { protocol: Protocol::Rest, required_access: right, namespace: named, headers, extensions, trail };
+    let check = AccessCheck {
+        protocol: Protocol::Rest,
+        required_access: right,
+        namespace: named,
+        headers,
+        extensions,
+        trail,
+        find_timeout: &|| query::find_timeout_param(uri.query()),
+    };
     check.identify_and_authorize(state).await.map_err(|unidentified| match unidentified {
         IdentifyError::Namespace(failure) => failure.into(),
         IdentifyError::MalformedCredentials(refusal) => Failure::from(refusal).into(),
@@ -646,6 +654,7 @@ async fn run_operation(
     mut call: Call,
     permission: Result<(), Failure>,
     token: &TokenLimits,
+    access: &OpenAccess,
 ) -> hyper::Response<Body> {
     let (state, service) = (Arc::clone(&call.state), call.service.clone());
     let (mutates, request_id) = (call.operation.can_change_state(), call.request_id.clone());
@@ -655,7 +664,7 @@ async fn run_operation(
         let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, problem)).await;
         return error_response(&state.service, problem, &request_id, mutates, false);
     }
-    let outcome = match AssertUnwindSafe(call_until_revoked(operation, &mut call, token)).catch_unwind().await {
+    let outcome = match AssertUnwindSafe(call_until_revoked(operation, &mut call, token, access)).catch_unwind().await {
         Ok(outcome) => outcome,
         Err(_) => {
             state.http.count_panic();
@@ -693,24 +702,32 @@ fn allow_retry_after_account_change(problem: Problem, headers: &HeaderMap) -> Pr
     problem
 }
 
-/// Calls the handler. A read, or a wait for a claim, is refused if the caller's token is revoked meanwhile.
-async fn call_until_revoked(operation: Operation, call: &mut Call, token: &TokenLimits) -> Outcome {
+/// Calls the handler. It is refused if the caller loses the right meanwhile. A read, or a wait for a claim, is also
+/// refused if the caller's token is revoked.
+async fn call_until_revoked(
+    operation: Operation,
+    call: &mut Call,
+    token: &TokenLimits,
+    access: &OpenAccess,
+) -> Outcome {
     if find_header(&call.parts.headers, message::TENURE_MESSAGE).is_some() {
         Box::pin(message::attach_from_header(call)).await?;
     }
     let (is_write, waits_for_claim) = (call.operation.effect.is_write(), call.operation.waits_for_claim);
+    let can_change_state = call.operation.can_change_state();
     let handler = pin!(call_handler_or_dry_run(operation, call));
-    if is_write && !waits_for_claim {
-        return handler.await;
-    }
-    match token.run_until_revoked(handler).await {
-        Some(outcome) if is_write || !token.is_revoked() => outcome,
-        _ => {
-            let problem = Problem::from(Failure::from(AuthRefusal::InvalidToken));
-            // A claim with an id stays in its queue until its TTL ends.
-            Err(if is_write { problem.with_applied(Applied::Unknown) } else { problem })
-        }
-    }
+    let handler = pin!(access.run(handler, Result::is_ok));
+    let checked = if is_write && !waits_for_claim {
+        handler.await
+    } else {
+        let checked = token.run_until_revoked(handler).await.filter(|_| is_write || !token.is_revoked());
+        checked.unwrap_or_else(|| Err(AuthRefusal::InvalidToken.into()))
+    };
+    // The handler may have done its work. A claim with an id also stays in its queue until its TTL ends.
+    checked.unwrap_or_else(|denial| {
+        let problem = Problem::from(denial);
+        Err(if can_change_state { problem.with_applied(Applied::Unknown) } else { problem })
+    })
 }
 
 fn error_response(
@@ -724,6 +741,12 @@ fn error_response(
     let around = ProblemContext { is_write: mutates, revision: Some(header.revision), request_id, pretty };
     if matches!(problem.code(), Code::NoLeader | Code::Timeout) {
         problem.append_unreachable_voters(&service.health().missing_voters());
+    }
+    if problem.code() == Code::NotReady
+        && service.health().out_of_service_reason().is_none()
+        && let Some(why) = service.health().explain_unknown_state()
+    {
+        problem = problem.with_detail(why.to_owned());
     }
     if problem.code() == Code::Internal {
         tracing::error!(request_id, "a request failed with an internal error");

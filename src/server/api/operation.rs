@@ -2,7 +2,8 @@
 //!
 //! It must not know the table or any handler, because handlers read these descriptions.
 
-use super::access::check::{RequiredAccess, Scope};
+use super::access::check::{RequiredAccess, RunsOn, Scope};
+use super::access::recheck::Recheck;
 use crate::service::Admits;
 use crate::telemetry::totals::RequestTotals;
 
@@ -53,6 +54,8 @@ pub(crate) struct OperationDef {
     pub(crate) scope: Scope,
     /// The role `on-call` is admitted wherever operators are. No such operation may send data to another host.
     pub(crate) is_on_call_duty: bool,
+    pub(crate) runs_on: RunsOn,
+    pub(crate) recheck: Recheck,
     /// The operation name that the audit log uses for a refusal, in any API. etcd has one method for both a key and a
     /// range.
     pub(crate) audit_name: &'static str,
@@ -74,12 +77,27 @@ pub(crate) struct OperationDef {
 impl OperationDef {
     pub(super) const fn new(route: Route, effect: Effect, admits: Admits, reach: Scope) -> Self {
         let administers = effect.is_write() && !matches!(admits, Admits::Anybody | Admits::Users);
+        // These go through the log with their caller, and may end the caller's own right. A renewal and a restore do
+        // not, and check the right themselves after they have waited.
+        let is_checked_by_apply =
+            effect.is_write() && matches!((admits, reach), (Admits::Users, _) | (Admits::Root, Scope::Namespace));
+        let (runs_on, recheck) = match admits {
+            _ if is_checked_by_apply => (RunsOn::Group, Recheck::Never),
+            Admits::Anybody => (RunsOn::Group, Recheck::Never),
+            Admits::Users if matches!(reach, Scope::Cluster) => (RunsOn::OwnState, Recheck::BeforeResponse),
+            Admits::Users => (RunsOn::Group, Recheck::BeforeResponse),
+            Admits::RootHere | Admits::OperatorsHere => (RunsOn::OwnState, Recheck::Throughout),
+            Admits::Root | Admits::Operators | Admits::Backups if administers => (RunsOn::Leader, Recheck::Throughout),
+            Admits::Root | Admits::Operators | Admits::Backups => (RunsOn::Group, Recheck::Throughout),
+        };
         Self {
             route,
             effect,
             admits,
             scope: reach,
             is_on_call_duty: false,
+            runs_on,
+            recheck,
             audit_name: route.operation_id,
             is_always_audited: administers,
             is_monitoring: false,
@@ -90,7 +108,8 @@ impl OperationDef {
     }
 
     pub(super) fn required_access(&self) -> RequiredAccess {
-        RequiredAccess { admits: self.admits, scope: self.scope, is_on_call_duty: self.is_on_call_duty }
+        let Self { admits, scope, is_on_call_duty, runs_on, recheck, .. } = *self;
+        RequiredAccess { admits, scope, is_on_call_duty, runs_on, recheck }
     }
 
     pub(super) fn can_change_state(&self) -> bool {

@@ -3,7 +3,8 @@
 //! Invariants: a row does not compile without its effect, right, reach and handler. Tests compare the table with
 //! openapi.yaml in both directions.
 
-use super::access::check::Scope;
+use super::access::check::{RunsOn, Scope};
+use super::access::recheck::Recheck;
 use super::call::{Call, Outcome};
 use super::operation::{Effect, OperationDef, Route};
 use super::ops::{self, health, metrics, openapi};
@@ -31,7 +32,7 @@ use futures_util::future::BoxFuture;
 macro_rules! operations {
     ($(
         $operation:ident $method:ident $path:literal $id:literal:
-        $effect:ident, $admits:ident, $scope:ident $(, $field:ident = $value:literal)*
+        $effect:ident, $admits:ident, $scope:ident $(, $field:ident = $value:expr)*
         => $($handler:ident)::+ $(($argument:expr))? $($inline:ident)?;
     )+) => {
         /// A REST operation. Its discriminant is its index in `ROUTES`.
@@ -60,7 +61,8 @@ macro_rules! operations {
 }
 
 operations! {
-    KvGet GET "/v1/kv/{key}" "kvGet": Reads, Users, Namespace => kv::get inline;
+    // This is the hottest read, and checks the right to its key on the state that it reads.
+    KvGet GET "/v1/kv/{key}" "kvGet": Reads, Users, Namespace, recheck = Recheck::Never => kv::get inline;
     KvHead HEAD "/v1/kv/{key}" "kvHead": Reads, Users, Namespace, audit_name = "kvGet" => kv::get inline;
     KvPut PUT "/v1/kv/{key}" "kvPut": Writes, Users, Namespace => kv::put inline;
     KvPatch PATCH "/v1/kv/{key}" "kvPatch": Writes, Users, Namespace => kv::patch;
@@ -180,7 +182,8 @@ operations! {
     GroupPatch PATCH "/v1/groups/{id}" "groupPatch": WritesUnfenced, Operators, Cluster => groups::patch;
     GroupDelete DELETE "/v1/groups/{id}" "groupDelete": WritesUnfenced, Operators, Cluster => groups::delete;
     GroupLeaderMove POST "/v1/groups/{id}/leader" "groupLeaderMove":
-        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => groups::transfer_leadership;
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true, runs_on = RunsOn::Group
+        => groups::transfer_leadership;
 
     AuthGet GET "/v1/auth" "authGet": Reads, Root, Namespace => auth::get_status;
     AuthPut PUT "/v1/auth" "authPut": WritesUnfenced, Root, Namespace => auth::set_enabled;
@@ -227,7 +230,8 @@ operations! {
         WritesUnfenced, Root, Cluster => namespaces::move_to_group;
 
     StatusGet GET "/v1/status" "statusGet":
-        Reads, Users, Namespace, is_monitoring = true, is_essential = true => maintenance::get_status;
+        Reads, Users, Namespace, is_monitoring = true, is_essential = true, runs_on = RunsOn::OwnStatus
+        => maintenance::get_status;
     // Needs root, because it reveals every user's keys.
     TopGet GET "/v1/top" "topGet": Reads, RootHere, Cluster, is_monitoring = true => top::get;
     AuditList GET "/v1/audit" "auditList": Reads, RootHere, Namespace, is_monitoring = true => reports::list_audit_lines;

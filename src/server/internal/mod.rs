@@ -15,6 +15,7 @@ pub use crate::model::key::rules::{SCHEMA_PREFIX, SECRET_PREFIX, find_pattern_ra
 pub use crate::node::config::settings::Settings;
 pub use crate::node::recovery::backup_diff::KeyDifferences;
 pub use crate::node::recovery::contents::{Comparison, NamespaceContents, RebuiltState, StoreContents};
+pub use crate::node::recovery::left_out::LeftOutGroup;
 pub use crate::node::recovery::namespace_auth::NamespaceAuth;
 pub use crate::node::start::backup_tasks::{BackupTarget, start_backup_tasks};
 pub use crate::schema::literals::{read_ambiguous_number, to_json_literal};
@@ -80,6 +81,12 @@ pub fn list_cuts_at_damage(source: &Source) -> &[(Arc<str>, crate::model::Revisi
     &source.cut_at_damage
 }
 
+/// Returns the groups of which `recover` has not taken everything.
+#[must_use]
+pub fn list_left_out_groups(source: &Source) -> &[LeftOutGroup] {
+    &source.left_out_groups
+}
+
 /// Checks that a restore may write to this data directory.
 ///
 /// # Errors
@@ -123,9 +130,14 @@ pub fn format_autopilot_command(source: &Source) -> Option<String> {
     source.autopilot.format_command()
 }
 
-/// Makes all reads of one simulated file fail for good.
+/// Makes all reads of one simulated file fail, until `make_readable`.
 pub fn make_unreadable(disk: &SimDisk, path: &Path) {
     disk.make_unreadable(path);
+}
+
+/// Ends the read errors of all files on a simulated disk.
+pub fn make_readable(disk: &SimDisk) {
+    disk.make_readable();
 }
 
 /// Has a simulated store write only while a caller waits for it. Otherwise its thread would race with the running task.

@@ -3,7 +3,7 @@
 use crate::raft::Consensus;
 use crate::service::{
     AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
-    SNAPSHOT_FAILED, SPLIT_RESTORE, Service, VALUES_DAMAGED, WRONG_CLUSTER,
+    SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, Service, VALUES_DAMAGED, WRONG_CLUSTER,
 };
 use crate::telemetry::Metrics;
 use crate::telemetry::member::{MemberSample, ReplicationStatus};
@@ -11,7 +11,7 @@ use crate::telemetry::recent::Reading;
 use crate::telemetry::totals::DurationSum;
 
 /// Every alarm that `Status::alarms` can contain.
-const ALARMS: [&str; 15] = [
+const ALARMS: [&str; 16] = [
     "storage-full",
     "corrupt",
     "slow-disk",
@@ -20,6 +20,7 @@ const ALARMS: [&str; 15] = [
     BACKUP,
     NAMESPACE_STOPPED,
     SPLIT_RESTORE,
+    SECOND_CLUSTER,
     DISK_LOW,
     WRONG_CLUSTER,
     MEMORY_LOW,

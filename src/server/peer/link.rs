@@ -3,6 +3,7 @@
 //! Invariants: failed attempts back off exponentially and with jitter, so that a dead peer costs little; a request made
 //! during the backoff fails at once and is never sent.
 
+use super::lookup::look_up_and_dial;
 use crate::env::{Clock, Entropy};
 use crate::net::{DialTimeouts, HyperWire, Security, Wire, root_cause};
 use parking_lot::Mutex;
@@ -97,7 +98,7 @@ impl Dialler {
                 )));
             }
         }
-        match self.options.security.dial(&self.authority, self.options.timeouts).await {
+        match look_up_and_dial(&self.options.security, &self.authority, self.options.timeouts).await {
             Ok(wire) => {
                 *self.attempts.lock() = Attempts::default();
                 Ok(wire)

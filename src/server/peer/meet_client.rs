@@ -3,6 +3,7 @@
 use super::codec::MessageCodec;
 use super::hello::HandshakeError;
 use super::link::{build_endpoint, parse_authority};
+use super::lookup::look_up_and_dial;
 use super::server::{MEET, add_endorsement_header, resolve_member_key};
 use super::transport::{Settings, describe_status};
 use crate::net::tls::{OutgoingTls, is_plaintext_peer};
@@ -13,6 +14,8 @@ use std::future::{Ready, ready};
 use std::io;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tenure_dial::internal::is_certificate_refusal;
+use thiserror::Error;
 use tonic::client::Grpc;
 use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
@@ -32,6 +35,23 @@ pub struct MeetClient {
     metrics: PeerMetrics,
 }
 
+/// Why a request has failed, in words for the user.
+#[derive(Debug, Error)]
+pub(crate) enum MeetError {
+    /// A member is there, but one end does not accept the other, or the member declines the request.
+    #[error("{0}")]
+    Refused(String),
+    /// Nothing shows whether a member is there.
+    #[error("{0}")]
+    Silent(String),
+}
+
+impl From<MeetError> for String {
+    fn from(error: MeetError) -> Self {
+        error.to_string()
+    }
+}
+
 impl MeetClient {
     /// Connects to whichever member answers at `url`. With `may_be_plain`, it falls back to plaintext if the peer does
     /// not speak TLS.
@@ -39,17 +59,26 @@ impl MeetClient {
     /// # Errors
     /// A message for the user that says why the connection failed.
     pub async fn connect(url: &str, settings: &Settings, may_be_plain: bool) -> Result<Self, String> {
-        let authority = parse_authority(url)?;
+        Ok(Self::dial(url, settings, may_be_plain).await?)
+    }
+
+    /// Like `connect`, but tells a refusal from silence.
+    pub(crate) async fn dial(url: &str, settings: &Settings, may_be_plain: bool) -> Result<Self, MeetError> {
+        let authority = parse_authority(url).map_err(MeetError::Silent)?;
         let patience = settings.dial_timeouts();
-        let calling = settings.tls.build_outgoing_tls(None).map_err(|error| error.to_string())?;
-        let secure = Security::Tls(calling.tls.clone());
-        let wire = match secure.dial(&authority, patience).await {
-            Err(error) if may_be_plain && is_plaintext_peer(&error) => Security::Plain.dial(&authority, patience).await,
+        let calling = settings.tls.build_outgoing_tls(None).map_err(|error| MeetError::Silent(error.to_string()))?;
+        let wire = match look_up_and_dial(&Security::Tls(calling.tls.clone()), &authority, patience).await {
+            Err(error) if may_be_plain && is_plaintext_peer(&error) => {
+                look_up_and_dial(&Security::Plain, &authority, patience).await
+            }
             wire => wire,
         };
-        let wire = wire.map_err(|error| format!("{authority}: {}", root_cause(&error)))?;
+        let wire = wire.map_err(|error| {
+            let why = format!("{authority}: {}", root_cause(&error));
+            if is_certificate_refusal(&error) { MeetError::Refused(why) } else { MeetError::Silent(why) }
+        })?;
         let key = wire.peer_key_hash();
-        let channel = build_single_use_channel(wire, &authority, settings)?;
+        let channel = build_single_use_channel(wire, &authority, settings).map_err(MeetError::Silent)?;
         Ok(Self { url: url.to_owned(), key, outgoing_tls: calling, channel, metrics: settings.metrics.clone() })
     }
 
@@ -58,6 +87,11 @@ impl MeetClient {
     /// # Errors
     /// A message for the user that says why there is no response.
     pub async fn ask(&self, question: Bytes, within: Duration) -> Result<(Bytes, Option<u128>), String> {
+        Ok(self.send(question, within).await?)
+    }
+
+    /// Like `ask`, but tells a refusal from silence.
+    pub(crate) async fn send(&self, question: Bytes, within: Duration) -> Result<(Bytes, Option<u128>), MeetError> {
         let mut grpc = Grpc::new(self.channel.clone());
         let exchange = async {
             grpc.ready().await.map_err(|error| self.describe_failure(root_cause(&error)))?;
@@ -68,24 +102,31 @@ impl MeetClient {
             );
             let answer = grpc.unary(question, PathAndQuery::from_static(MEET), MessageCodec::new(&self.metrics)).await;
             let why = |status: tonic::Status| match status.code() {
-                Code::Unimplemented => format!("{}: {}", self.url, HandshakeError::not_a_peer_port()),
-                Code::FailedPrecondition => status.message().to_owned(),
+                Code::Unimplemented => {
+                    MeetError::Silent(format!("{}: {}", self.url, HandshakeError::not_a_peer_port()))
+                }
+                Code::FailedPrecondition => MeetError::Refused(status.message().to_owned()),
                 _ => self.describe_failure(describe_status(&status)),
             };
             let answer = answer.map_err(why)?;
             let key = self.key.map(|shown| resolve_member_key(answer.metadata(), shown));
             Ok((answer.into_inner(), key))
         };
-        let late = || Err(format!("{} did not respond in time", self.url));
+        let late = || Err(MeetError::Silent(format!("{} did not respond in time", self.url)));
         tokio::time::timeout(within, exchange).await.unwrap_or_else(|_| late())
     }
 
-    /// Adds a hint if the peer rejected our certificate. In TLS 1.3 that alert arrives after our handshake has ended,
+    /// Tells whether the peer rejected our certificate. In TLS 1.3 that alert arrives after our handshake has ended,
     /// so h2 reads it. h2 keeps only the text of an I/O error's cause, which leaves no type to match on.
-    fn describe_failure(&self, why: String) -> String {
-        let is_refused = why.contains("alert");
-        let hint = if is_refused { "; check that --peer-tls-cert and --peer-tls-ca belong to its cluster" } else { "" };
-        format!("{}: {why}{hint}", self.url)
+    fn describe_failure(&self, why: String) -> MeetError {
+        let url = &self.url;
+        if why.contains("alert") {
+            MeetError::Refused(format!(
+                "{url}: {why}; check that --peer-tls-cert and --peer-tls-ca belong to its cluster"
+            ))
+        } else {
+            MeetError::Silent(format!("{url}: {why}"))
+        }
     }
 }
 

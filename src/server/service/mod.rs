@@ -63,7 +63,8 @@ pub(crate) use namespaces::request_limit::CountedRequest;
 pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails};
 pub use observe::certificates::{CERTIFICATE, CertificateEnd, Certificates};
 pub(crate) use observe::health::{
-    AUTOPILOT_BLOCKED, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
+    AUTOPILOT_BLOCKED, DISK_LOW, LOG_DAMAGED, MEMORY_FULL, MEMORY_LOW, SECOND_CLUSTER, SPLIT_RESTORE, VALUES_DAMAGED,
+    WRONG_CLUSTER,
 };
 pub use observe::health::{BACKUP, NAMESPACE_STOPPED, SLOW_DISK, SNAPSHOT_FAILED};
 pub use observe::top;

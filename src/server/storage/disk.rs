@@ -3,10 +3,15 @@
 
 #[doc(hidden)]
 pub use crate::compat::renamed::storage_disk::*;
+use crate::model::Fault;
+use rustix::io::Errno;
 use std::fmt::Debug;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+
+const HOST_ERRORS: [Errno; 8] =
+    [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOSPC, Errno::DQUOT, Errno::ACCESS, Errno::PERM, Errno::ROFS];
 
 pub trait Disk: Debug + Send + Sync + 'static {
     /// Creates a file for reading and writing. Fails if it exists.
@@ -46,6 +51,17 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
 /// Returns whether the error means that the disk is full or the owner's quota is used up.
 pub(super) fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Whether the error is due to a limit of the host or to missing permissions, and so says nothing about the file.
+pub(crate) fn is_host_error(error: &io::Error) -> bool {
+    Errno::from_io_error(error).is_some_and(|errno| HOST_ERRORS.contains(&errno))
+}
+
+/// Like `is_host_error`. `Fault` is a released type, and keeps only the error's description.
+pub(crate) fn is_host_fault(fault: &Fault) -> bool {
+    let Fault::Io { message, .. } = fault else { return false };
+    HOST_ERRORS.iter().any(|errno| *message == io::Error::from(*errno).to_string())
 }
 
 /// Fills `out` from file offset `at`. Returns the bytes read, which are fewer only at the end of the file.

@@ -1,7 +1,7 @@
-//! A watchdog around an engine. A call that hangs or panics ends the process.
+//! A watchdog around an engine. A call that panics ends the process, and one that hangs is reported.
 //!
 //! Invariants: a panic inside the engine becomes a fault, and never unwinds into the caller. A call that runs longer
-//! than the limit is reported to `fatal` once. The monitor counts its own wake-ups, so it needs no clock. It must not
+//! than the limit is reported at each of the monitor's wake-ups. The monitor counts its own wake-ups, so it needs no clock. It must not
 //! know which engine it watches.
 
 use super::Fatal;
@@ -18,6 +18,9 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 const TICK: Duration = Duration::from_secs(1);
+
+/// Gets the time for which a call has been hanging, about once a second. Returns whether that must end the process.
+pub(crate) type HangHandler = Arc<dyn Fn(Duration) -> bool + Send + Sync>;
 
 pub struct WatchdogEngine<E> {
     engine: E,
@@ -48,18 +51,30 @@ struct State {
 }
 
 impl<E: Engine> WatchdogEngine<E> {
+    /// Any call that hangs ends the process.
+    ///
     /// # Errors
     /// A fault if the monitor's thread cannot be started.
     pub fn new(engine: E, fatal: Fatal) -> Result<Self, Fault> {
-        Self::with_limit(engine, fatal, TICK, limits::ENGINE_WATCHDOG_S)
+        Self::with_hang_handler(engine, fatal, Arc::new(|_| true))
     }
 
-    fn with_limit(engine: E, fatal: Fatal, tick: Duration, ticks_max: u64) -> Result<Self, Fault> {
+    pub(crate) fn with_hang_handler(engine: E, fatal: Fatal, on_hang: HangHandler) -> Result<Self, Fault> {
+        Self::with_limit(engine, fatal, on_hang, TICK, limits::ENGINE_WATCHDOG_S)
+    }
+
+    fn with_limit(
+        engine: E,
+        fatal: Fatal,
+        on_hang: HangHandler,
+        tick: Duration,
+        ticks_max: u64,
+    ) -> Result<Self, Fault> {
         let calls = Arc::new(CallTracker::default());
         let (watched, report) = (Arc::clone(&calls), Arc::clone(&fatal));
         let monitor = std::thread::Builder::new()
             .name("engine-watch".into())
-            .spawn(move || watched.watch_for_hung_calls(&report, tick, ticks_max))
+            .spawn(move || watched.watch_for_hung_calls(&report, &on_hang, tick, ticks_max))
             .map_err(|error| Fault::io("start the engine's monitor", &error))?;
         Ok(Self { engine, calls, fatal, monitor: Some(monitor) })
     }
@@ -100,7 +115,7 @@ impl CallTracker {
         CallGuard { calls: self, slot }
     }
 
-    fn watch_for_hung_calls(&self, fatal: &Fatal, tick: Duration, ticks_max: u64) {
+    fn watch_for_hung_calls(&self, fatal: &Fatal, on_hang: &HangHandler, tick: Duration, ticks_max: u64) {
         let mut state = self.state.lock();
         let mut reported = false;
         while !state.stop {
@@ -111,14 +126,17 @@ impl CallTracker {
             state.tick += 1;
             let now = state.tick;
             // Allow one extra tick, since a call may have begun just before a wake-up.
-            let hung = state.slots.iter().flatten().find(|(_, began)| now - began > ticks_max).copied();
-            if let (Some((name, _)), false) = (hung, reported) {
+            let oldest = state.slots.iter().flatten().min_by_key(|(_, began)| *began).copied();
+            let Some((name, began)) = oldest.filter(|(_, began)| now - began > ticks_max && !reported) else {
+                continue;
+            };
+            let hung_for = tick * u32::try_from(now - began - 1).unwrap_or(u32::MAX);
+            drop(state);
+            if on_hang(hung_for) {
                 reported = true;
-                let fault = Fault::Invariant(format!("the engine's {name} has not returned for {ticks_max} s"));
-                drop(state);
-                fatal(&fault);
-                state = self.state.lock();
+                fatal(&Fault::Invariant(format!("the engine's {name} has not returned for {} s", hung_for.as_secs())));
             }
+            state = self.state.lock();
         }
     }
 }
@@ -189,7 +207,9 @@ mod tests {
         let (release, gate) = sync_channel(9);
         let fatal: Fatal = Arc::new(move |fault: &Fault| report.send(fault.clone()).unwrap());
         let engine = BrokenEngine { release: Mutex::new(gate) };
-        (WatchdogEngine::with_limit(engine, fatal, Duration::from_millis(5), ticks_max).unwrap(), release, reports)
+        let on_hang = Arc::new(|hung_for| hung_for >= Duration::from_millis(50));
+        let watched = WatchdogEngine::with_limit(engine, fatal, on_hang, Duration::from_millis(5), ticks_max);
+        (watched.unwrap(), release, reports)
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, ToSocketAddrs};
 use tokio_rustls::{TlsConnector, TlsStream};
 
 /// The first byte of a TLS handshake. No HTTP request begins with it.
@@ -47,8 +47,18 @@ impl Security {
     /// # Errors
     /// The name does not resolve, the connection times out, or one end refuses the other.
     pub async fn dial(&self, authority: &str, patience: DialTimeouts) -> io::Result<Wire> {
+        self.connect(authority, authority, patience).await
+    }
+
+    /// Connects to `address`, and expects the host in `authority` there.
+    pub(crate) async fn connect(
+        &self,
+        authority: &str,
+        address: impl ToSocketAddrs,
+        patience: DialTimeouts,
+    ) -> io::Result<Wire> {
         let connected = async {
-            let stream = TcpStream::connect(authority).await?;
+            let stream = TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;
             Ok(match self {
                 Self::Plain => Wire::Plain(stream),

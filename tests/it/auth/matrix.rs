@@ -31,16 +31,16 @@ fn rights_table_lists_exactly_the_existing_operations() {
     assert_eq!(rows.symmetric_difference(&operations).collect::<Vec<_>>(), [""; 0]);
 }
 
-struct Principal {
+pub(super) struct Principal {
     /// The principal's column in `rights.txt`.
-    kind: &'static str,
-    name: &'static str,
-    credentials: Credentials,
+    pub(super) kind: &'static str,
+    pub(super) name: &'static str,
+    pub(super) credentials: Credentials,
 }
 
 impl Principal {
     /// Adds the namespace `team` to a guest's request, if the operation takes one.
-    fn address(&self, operation: &str, target: &str) -> String {
+    pub(super) fn address(&self, operation: &str, target: &str) -> String {
         let rest = CONTRACT.operations.iter().find(|found| found.id == operation);
         let takes_namespace = rest.is_none_or(|rest| rest.parameters.iter().any(|known| known["name"] == "ns"));
         if !takes_namespace || !["guest", "guest-root", "outsider"].contains(&self.kind) {
@@ -499,11 +499,11 @@ async fn call_for_auth_error(door: &MemberClient, who: &Credentials, path: &str,
 
 /// A stream that stays silent for this long is assumed to be open.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
-const AUTH_ERRORS: [&str; 5] =
+pub(super) const AUTH_ERRORS: [&str; 5] =
     ["permission denied", "user name is empty", "invalid auth token", "authentication failed", "auth store is old"];
 
 /// Calls one of `GRPC_ONLY`. The health service reads the key as a service's name.
-async fn probe_grpc_access(door: &MemberClient, who: &Credentials, method: &str) -> &'static str {
+pub(super) async fn probe_grpc_access(door: &MemberClient, who: &Credentials, method: &str) -> &'static str {
     let package = if method.starts_with("Health") { "grpc.health.v1" } else { "etcdserverpb" };
     let mut request = tonic::Request::new(RangeRequest { key: "m/key".into(), ..Default::default() });
     *request.metadata_mut() = tonic::metadata::MetadataMap::from_headers(

@@ -12,6 +12,7 @@ mod limits;
 pub(crate) mod matrix;
 mod signed;
 pub(crate) mod tls;
+mod unsettled;
 
 use crate::support::members::Cluster;
 use crate::support::{Node, TempDataDir, check_duration, eventually, http_client};

@@ -334,3 +334,61 @@ async fn new_cluster_has_all_features_once_it_is_ready() {
     let status = cluster.status(2).await;
     assert_eq!(status["feature_level"], status["feature_level_max"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn no_cluster_is_founded_while_a_member_in_join_refuses() {
+    let dir = TempDir::new().unwrap();
+    let [ours, theirs] = ["our", "their"].map(|owner| {
+        let path = dir.path().join(owner);
+        std::fs::write(&path, format!("{owner} secret of some length")).unwrap();
+        path.to_str().unwrap().to_owned()
+    });
+    let mut cluster = Cluster::start(1, &["--cluster-secret-file", &ours]).await;
+    let added = [(); 2].map(|()| cluster.allocate_member());
+    let all = [0, 1, 2].map(|member| cluster.peer_url(member)).join(",");
+    cluster.set_common_arguments(&["--bootstrap-expect", "2", "--join", &all, "--cluster-secret-file", &theirs]);
+    added.into_iter().for_each(|member| cluster.launch(member));
+    for member in added {
+        wait_for_log(&cluster, member, "a member in --join refuses this one").await;
+        assert_eq!(cluster.client(member).request("GET", "/readyz", "").await.status(), 503);
+    }
+
+    cluster.terminate(0).await;
+    let count_waits = || cluster.log(1).matches("refuses this one").count();
+    let waits = count_waits();
+    eventually("the refusal outlasts the member", TIMEOUT, async || count_waits() > waits + 1).await;
+
+    // Silence alone does not hold them back. The refusal that follows names the other cluster.
+    added.into_iter().for_each(|member| cluster.kill(member));
+    added.into_iter().for_each(|member| cluster.launch(member));
+    cluster.wait_until_ready(&added).await;
+    cluster.set_common_arguments(&["--cluster-secret-file", &ours]);
+    cluster.restart(0).await;
+    eventually("the alarm", TIMEOUT, async || cluster.status(1).await["alarms"] == json!(["second-cluster"])).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
+async fn both_clusters_raise_an_alarm_once_a_silent_address_answers() {
+    let mut cluster = Cluster::start(1, &[]).await;
+    cluster.terminate(0).await;
+    let added = [(); 2].map(|()| cluster.allocate_member());
+    let all = [0, 1, 2].map(|member| cluster.peer_url(member)).join(",");
+    cluster.set_common_arguments(&["--bootstrap-expect", "2", "--join", &all]);
+    added.into_iter().for_each(|member| cluster.launch(member));
+    cluster.wait_until_ready(&added).await;
+    assert_eq!(cluster.status(1).await["alarms"], json!([]));
+
+    cluster.set_common_arguments(&[]);
+    cluster.restart(0).await;
+    let wait_for_alarms = async |cluster: &Cluster, member, alarms: Value| {
+        eventually(&format!("alarms {alarms}"), TIMEOUT, async || cluster.status(member).await["alarms"] == alarms)
+            .await;
+    };
+    for member in [0, 1] {
+        wait_for_alarms(&cluster, member, json!(["second-cluster"])).await;
+    }
+    added.into_iter().for_each(|member| cluster.kill(member));
+    wait_for_alarms(&cluster, 0, json!([])).await;
+}

@@ -41,7 +41,7 @@ const HOLDER_NAME: &str = "n2";
 /// Two members. `n1` is the only voter of group 0 and holds nothing else. `n2` is the only member of group 1, which has
 /// the namespace `team`. Each group has one voter, so a busy machine cannot cause an election.
 pub(crate) struct RelayPair {
-    cluster: Cluster,
+    pub(crate) cluster: Cluster,
     relay: Api,
     holder: Api,
 }

@@ -4,11 +4,12 @@ use super::{HOLDER, RELAY, RelayPair, add_group, create_namespace, get_with_retr
 use crate::support::grpc::{EtcdClient, error_code_and_message, etcd};
 use crate::support::members::Cluster;
 use crate::support::rest_client::{Api, TIMEOUT};
-use crate::support::{binary_path, eventually};
+use crate::support::{Node, TempDataDir, binary_path, eventually};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use tenure_test_support::ports::free_port;
+use tenure_test_support::skip::{find_faketime, report_skipped};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 const ROOT_USER: &str = r#"{"name":"root","password":"rootpw","roles":["root"]}"#;
@@ -199,4 +200,26 @@ async fn founder_gets_back_the_logs_of_all_its_groups_under_the_same_ids() {
     for path in paths {
         assert_eq!(get_with_retries(&founder, path).await, "kept");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_group_ignores_its_founders_wrong_clock() {
+    let Some(library) = find_faketime() else { return report_skipped("a wrong clock", "libfaketime is not installed") };
+    let cluster = Cluster::start(1, &[]).await;
+    let setup = format!(
+        "export TENURE_NAME=early TENURE_JOIN={}; exec env LD_PRELOAD={} FAKETIME=+40d FAKETIME_DONT_FAKE_MONOTONIC=1",
+        cluster.peer_url(0),
+        library.display()
+    );
+    let _early = Node::start_in_shell(&TempDataDir::new(), &setup).await;
+    let api = cluster.client(0);
+    create_namespace(&api, "team", Some(add_group(&api, &["early"]).await)).await;
+    assert!(send_with_retries(&api, "PUT /v1/kv/k?ns=team", "v").await.0 < 300);
+    let written = get_with_retries(&api, "/v1/history/k?ns=team").await["items"][0]["at"].take();
+    assert!(written.is_string());
+    // The times sort as text, and the groups' log times may differ a little.
+    eventually(&format!("group 0 reaches {written}"), TIMEOUT, async || {
+        Some(api.mark_log_time().await.as_str()) > written.as_str()
+    })
+    .await;
 }

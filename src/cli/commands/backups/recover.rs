@@ -2,12 +2,13 @@
 //! it saves the survivor's replica of a lost group instead.
 
 use super::losses::{add_loss_fields, warn_about_lost_values};
-use super::outcome::print_restore_outcome;
+use super::outcome::{print_restore_outcome, print_warning};
 use crate::args::Recover;
 use crate::client::quote;
 use crate::commands::keys::write::format_key_count;
 use crate::commands::transfer::export::AtomicFile;
 use crate::exit::{CliError, OTHER};
+use crate::internal::{LeftOutGroup, list_cuts_at_damage, list_left_out_groups};
 use crate::node::recover::{recover_group, recover_member};
 use crate::node::restore::{Outcome, Plan, RestoreError, Source};
 use crate::output::{Mode, Printer};
@@ -33,7 +34,7 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
         source.last.term,
         source.last.index
     );
-    let fields = json!({
+    let mut fields = json!({
         "into": into,
         "former_cluster_id": format!("{:016x}", source.cluster_id),
         "keys": keys,
@@ -42,15 +43,24 @@ pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(
         "last_index": source.last.index,
         "last_term": source.last.term,
     });
+    let left_out = list_left_out_groups(source);
+    if !left_out.is_empty() {
+        fields["left_out_groups"] = json!(left_out);
+    }
     print_restore_outcome(&outcome, text, fields, mode, out)?;
     warn_if_stopped_early(source);
+    warn_about_left_out_groups(args, source);
     let dropped = if args.keep_leases { "All locks" } else { "All leases and locks" };
     print_note(&format!("writes that were not replicated to this member are lost. {dropped} were removed"));
     print_note("if a client retries an earlier request, it may be applied twice, even with an idempotency key");
     print_note(COMPARE_SURVIVORS);
-    print_note(
-        "warning: do not restart the old members with their old data. Delete their data directories once the new cluster is running",
-    );
+    let is_complete =
+        left_out.is_empty() && source.missing_namespaces.is_empty() && list_cuts_at_damage(source).is_empty();
+    let when =
+        if is_complete { "once the new cluster is running" } else { "only once you have all the data that you need" };
+    print_note(&format!(
+        "warning: do not restart the old members with their old data. Delete their data directories {when}"
+    ));
     print_note(&format!(
         "next, run `tenure serve --name {} --data-dir {}` with your other settings, and then add members with --join",
         quote(args.name.as_bytes()),
@@ -84,10 +94,10 @@ fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Resu
     ))?;
     out.flush()?;
     print_note(COMPARE_SURVIVORS);
+    let file = quote(args.into.as_os_str().as_encoded_bytes());
     print_note(&format!(
-        "next, run `tenure snapshot restore {} --lost-group {group} --confirm tenure`. In a new cluster, create each \
-         namespace and restore it with --ns instead",
-        quote(args.into.as_os_str().as_encoded_bytes())
+        "next, run `tenure snapshot restore {file} --lost-group {group} --confirm tenure`. In a new cluster, run `tenure \
+         ns add NAME` and `tenure --ns NAME snapshot restore {file} --confirm NAME` for each namespace instead"
     ));
     Ok(())
 }
@@ -96,7 +106,8 @@ fn explain_failure(error: RestoreError) -> CliError {
     let hint = match error {
         RestoreError::NotEmpty { .. } => "name a directory that does not exist yet",
         RestoreError::BadSnapshot(_) => {
-            "run this command on another member's data directory, or restore a backup with `tenure snapshot restore`"
+            "if the disk had read errors, try again. Otherwise, run this command on another member's data directory, or \
+             restore a backup with `tenure snapshot restore`"
         }
         RestoreError::Identity(_) | RestoreError::Io(_) => {
             "--data-dir must be the data directory of a member, and that member must be stopped"
@@ -107,6 +118,20 @@ fn explain_failure(error: RestoreError) -> CliError {
         other => other.to_string(),
     };
     CliError::Failed { message, hint: Some(hint.to_owned()), code: OTHER }
+}
+
+fn warn_about_left_out_groups(args: &Recover, source: &Source) {
+    let dir = quote(args.data_dir.as_os_str().as_encoded_bytes());
+    for LeftOutGroup { group, namespaces, reason } in list_left_out_groups(source) {
+        print_warning(&match &namespaces[..] {
+            [] => format!("left out group {group}: {reason}"),
+            names => format!(
+                "left out these namespaces of group {group}: {}, because {reason}. To save them, run `tenure recover \
+                 --data-dir {dir} --group {group} --into group-{group}.snap`",
+                names.join(", ")
+            ),
+        });
+    }
 }
 
 fn warn_if_stopped_early(source: &Source) {

@@ -27,6 +27,7 @@ const ALARMS = {
   "autopilot-blocked": "Autopilot is blocked and needs your action. See Autopilot on the Members page.",
   "snapshot-failed": "A snapshot could not be written, and the log grows until one can.",
   certificate: "A certificate expires soon, or a newer one could not be read.",
+  "second-cluster": "Members that were meant to be in one cluster seem to be in two. Keep only one.",
   "split-restore": "One restore has created two clusters, and both accept writes. Keep only one.",
   "wrong-cluster": "This server runs at the address of another cluster's member, without that cluster's data.",
   "log-damaged": "The log was damaged. The member waits for a leader to send the lost entries.",

@@ -2,22 +2,29 @@
 //! authorizes the operation, and counts the request against its namespace's limit.
 //!
 //! Invariants: it decides only whether a caller may request an operation at all. Rights to keys are checked where the
-//! keys are read or written. A public operation never looks at credentials, and must reveal no stored data. It must not
-//! know how a protocol formats a refusal.
+//! keys are read or written. A public operation never looks at credentials, and must reveal no stored data. A member that
+//! does not know whether authentication is on admits nobody, and shows only its status. This module must not know how a
+//! protocol formats a refusal.
 
 use super::credentials::{Credentials, client_ip};
+use super::recheck::{OpenAccess, Recheck};
+use super::resolve_namespace::is_non_default_namespace;
 use super::token_expiry::TokenLimits;
 use crate::api::State;
 use crate::api::headers::find_header;
-use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS};
+use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::namespace::USER_NAMESPACE_HEADER;
 use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
 use crate::service::audit::Trail;
+use crate::service::auth::AuthMode;
 use crate::service::auth::jwt::Bearer;
 use crate::service::{Admits, CountedRequest, Sender, Service};
 use hyper::header::HeaderMap;
 use hyper::http::Extensions;
 use std::time::Duration;
+
+/// How long an operation that needs no leader waits for this member to catch up. `doctor` makes several in a row.
+const LOCAL_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// The scope of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +44,21 @@ pub(in crate::api) struct RequiredAccess {
     pub(in crate::api) scope: Scope,
     /// The role `on-call` is admitted wherever operators are.
     pub(in crate::api) is_on_call_duty: bool,
+    pub(in crate::api) runs_on: RunsOn,
+    pub(in crate::api) recheck: Recheck,
+}
+
+/// The state that an operation runs on, which decides how long its access check waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RunsOn {
+    /// This member's status. It has no stored data, and tells an operator why a member does not catch up.
+    OwnStatus,
+    /// This member's state, even without a leader.
+    OwnState,
+    /// The state of the request's group. The operation itself waits for a leader if it needs one.
+    Group,
+    /// The state of group 0's leader, which trusts this member to have checked the caller.
+    Leader,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +77,8 @@ pub(in crate::api) struct AccessCheck<'a> {
     pub(in crate::api) headers: &'a HeaderMap,
     pub(in crate::api) extensions: &'a Extensions,
     pub(in crate::api) trail: Option<&'a Trail>,
+    /// Returns the timeout that the request asks for. Few checks need it.
+    pub(in crate::api) find_timeout: &'a (dyn Fn() -> Option<Duration> + Sync),
 }
 
 /// A request whose caller and namespace are known.
@@ -66,6 +90,20 @@ pub(in crate::api) struct IdentifiedCaller {
     /// Whether the caller may request the operation. A denial still identifies the caller, so that REST can explain it.
     pub(in crate::api) permission: Result<(), Failure>,
     pub(in crate::api) counted: CountedRequest,
+    pub(in crate::api) open_access: OpenAccess,
+}
+
+impl IdentifiedCaller {
+    fn for_public_operation(service: Service) -> Self {
+        Self {
+            caller: Caller::Anonymous,
+            service,
+            token_limits: TokenLimits::default(),
+            permission: Ok(()),
+            counted: CountedRequest::default(),
+            open_access: OpenAccess::default(),
+        }
+    }
 }
 
 /// Why the caller or the namespace could not be identified.
@@ -91,13 +129,7 @@ impl AccessCheck<'_> {
                 Some(name) => state.service.login().enter_public(name).await.map_err(IdentifyError::Namespace)?,
                 None => state.service.clone(),
             };
-            return Ok(IdentifiedCaller {
-                caller: Caller::Anonymous,
-                service,
-                token_limits: TokenLimits::default(),
-                permission: Ok(()),
-                counted: CountedRequest::default(),
-            });
+            return Ok(IdentifiedCaller::for_public_operation(service));
         }
         let (credentials, home) = match self.protocol {
             Protocol::Rest => (Credentials::from_rest(self.headers), find_header(self.headers, USER_NAMESPACE_HEADER)),
@@ -110,6 +142,18 @@ impl AccessCheck<'_> {
         }
         let home = home.and_then(|name| name.to_str().ok());
         let (login, shown, from) = (state.service.login(), credentials.as_borrowed(), client_ip(self.extensions));
+        let (auth, runs_on) = (state.service.auth(), self.required_access.runs_on);
+        if !auth.is_mode_known() {
+            let is_in_default = !is_non_default_namespace(named.or(home)) && !shown.names_namespace();
+            if runs_on == RunsOn::OwnStatus && is_in_default {
+                return Ok(IdentifiedCaller::for_public_operation(state.service.clone()));
+            }
+            Box::pin(auth.wait_until_mode_is_known(self.choose_wait())).await.map_err(IdentifyError::Entry)?;
+        }
+        // Authentication may have been turned on while this member was cut off. If it is on here, `authorize` catches up.
+        if runs_on == RunsOn::Leader && auth.mode() == AuthMode::Off {
+            Box::pin(auth.catch_up_with_leader(self.choose_wait())).await.map_err(IdentifyError::Entry)?;
+        }
         let (Bearer { caller, ends_ms }, entered) = match login.identify_and_route(named, home, shown, from).await {
             Ok(found) => found,
             Err(failure) => {
@@ -132,9 +176,15 @@ impl AccessCheck<'_> {
         if let (Some(trail), Some(name)) = (self.trail, service.namespace()) {
             trail.record_namespace(name);
         }
-        let permission = self.authorize(service, &caller).await;
+        // Cluster information that is open to any user is open to a namespace's users too.
+        let RequiredAccess { admits, scope, .. } = self.required_access;
+        let home = (admits == Admits::Users && scope == Scope::Cluster)
+            .then(|| service.namespace_table().find_caller_namespace(&caller));
+        let authority = home.as_ref().unwrap_or(service);
+        let permission = self.authorize(authority, &caller).await;
         let counted = count_request(&entered, || Sender::from(&caller), permission.is_ok())?;
         Ok(IdentifiedCaller {
+            open_access: OpenAccess::new(authority, &caller, self.required_access),
             caller,
             service: if is_in_namespace { entered } else { state.service.clone() },
             token_limits: TokenLimits { expires_ms: ends_ms, revocable },
@@ -143,16 +193,24 @@ impl AccessCheck<'_> {
         })
     }
 
-    async fn authorize(&self, service: &Service, caller: &Caller) -> Result<(), Failure> {
-        let RequiredAccess { admits, scope: reach, is_on_call_duty } = self.required_access;
-        let timeout = Duration::from_millis(match self.protocol {
+    fn default_timeout(&self) -> Duration {
+        Duration::from_millis(match self.protocol {
             Protocol::Rest => TIMEOUT_DEFAULT_MS,
             Protocol::Etcd => TIMEOUT_ETCD_MS,
-        });
-        // Cluster information that is open to any user is open to a namespace's users too.
-        let home = (admits == Admits::Users && reach == Scope::Cluster)
-            .then(|| service.namespace_table().find_caller_namespace(caller));
-        home.as_ref().unwrap_or(service).auth().admit_with_on_call(caller, admits, is_on_call_duty, timeout).await?;
+        })
+    }
+
+    fn choose_wait(&self) -> Duration {
+        let wait_max = match self.required_access.runs_on {
+            RunsOn::OwnStatus | RunsOn::OwnState => LOCAL_WAIT_MAX,
+            RunsOn::Group | RunsOn::Leader => Duration::from_millis(TIMEOUT_MAX_MS),
+        };
+        (self.find_timeout)().unwrap_or(self.default_timeout()).min(wait_max)
+    }
+
+    async fn authorize(&self, service: &Service, caller: &Caller) -> Result<(), Failure> {
+        let RequiredAccess { admits, is_on_call_duty, .. } = self.required_access;
+        service.auth().admit_with_on_call(caller, admits, is_on_call_duty, self.default_timeout()).await?;
         // A namespace's root is not an operator of the cluster, however the namespace was named.
         if admits == Admits::Operators && service.namespace().is_some() {
             return Err(Rejection::PermissionDenied(Need::Operate).into());

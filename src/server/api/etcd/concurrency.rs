@@ -188,7 +188,7 @@ impl GrpcHandler {
         let continuation = Continuation::from_request(metadata.as_ref(), self.service());
         let mut saved = continuation.saved_claim();
         let entered = self.service().queue().enter_or_resume(context, request, &mut saved);
-        let entered = match parse_grpc_timeout(metadata).map(|wait| continuation.remaining_wait(wait)) {
+        let entered = match parse_grpc_timeout(metadata.as_ref()).map(|wait| continuation.remaining_wait(wait)) {
             Some(wait) => tokio::time::timeout(wait, entered).await.map_err(|_| unknown_status(DEADLINE_EXCEEDED))?,
             None => entered.await,
         };

@@ -2,7 +2,8 @@
 //!
 //! Invariant: a method without a row is for root only, and fails a test.
 
-use crate::api::access::check::{RequiredAccess, Scope};
+use crate::api::access::check::{RequiredAccess, RunsOn, Scope};
+use crate::api::access::recheck::Recheck;
 use crate::api::operation::TrafficKind;
 use crate::api::routes::Operation;
 use crate::service::Admits::{self, Anybody, Backups, Operators, OperatorsHere, Root, RootHere, Users};
@@ -102,7 +103,8 @@ pub(super) fn find_method(path: &str) -> Option<&'static MethodDef> {
 }
 
 const fn define_method(path: &'static str, admits: Admits) -> MethodDef {
-    let right = RequiredAccess { admits, scope: Scope::Namespace, is_on_call_duty: false };
+    let (runs_on, recheck) = (RunsOn::OwnState, Recheck::BeforeResponse);
+    let right = RequiredAccess { admits, scope: Scope::Namespace, is_on_call_duty: false, runs_on, recheck };
     MethodDef {
         path,
         required_access: right,
@@ -129,10 +131,13 @@ const fn maintenance_method(path: &'static str, admits: Admits) -> MethodDef {
 }
 
 impl MethodDef {
-    /// Copies the audit settings, the kind of traffic, the priority and the on-call rule from the equivalent REST operation.
+    /// Copies the audit settings, the kind of traffic, the priority and the rules of the access check from the
+    /// equivalent REST operation.
     const fn inherit_from_rest(mut self, operation: Operation) -> Self {
         let def = operation.def();
         self.required_access.is_on_call_duty = def.is_on_call_duty;
+        self.required_access.runs_on = def.runs_on;
+        self.required_access.recheck = def.recheck;
         // The health service is no traffic, though it has a method that is audited like a watch.
         let traffic_kind = if matches!(self.required_access.scope, Scope::Member) { None } else { def.traffic_kind() };
         Self {

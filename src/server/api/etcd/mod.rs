@@ -33,6 +33,7 @@ pub(super) use call_metrics::read_method_totals;
 
 use super::State;
 use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
+use super::access::recheck::OpenAccess;
 use super::access::resolve_namespace;
 use super::access::token_expiry::{TokenEnd, TokenLimits};
 use super::relay::{Continuation, Relay, Relayed, RepeatableRequest, resume_after_moves};
@@ -42,7 +43,7 @@ use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::{AuthRefusal, Caller, Failure, Rejection};
 use crate::net::{Encrypted, OverCapacity};
 use crate::service::audit::Trail;
-use crate::service::{Admission, Context, CountedRequest, Priority, Service};
+use crate::service::{Admission, Admits, Context, CountedRequest, Priority, Service};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -67,7 +68,6 @@ use std::time::Duration;
 use streams::handled_requests::HandledRequests;
 use tonic::Status;
 use tonic::codec::CompressionEncoding;
-use tonic::metadata::MetadataMap;
 use tower::util::BoxCloneSyncService;
 
 /// The response stream of a call.
@@ -231,6 +231,11 @@ impl Etcd {
         let named = resolve_namespace::resolve_namespace(request.uri(), headers, extensions, &self.handler.state);
         let named = named.map_err(|problem| Status::invalid_argument(format!("etcdserver: {}", problem.detail())))?;
         let (named, trail) = (named.as_deref(), extensions.get::<Arc<Trail>>().map(Arc::as_ref));
+        // The access check would answer `NotReady`, after which etcd's client opens its stream again and tells nobody.
+        let is_behind = right.admits != Admits::Anybody && !self.handler.service.auth().is_mode_known();
+        if is_behind && errors::asks_for_leader(headers) && !self.handler.has_leader() {
+            return Err(etcd_error_to_status(NO_LEADER));
+        }
         let check = AccessCheck {
             protocol: Protocol::Etcd,
             required_access: right,
@@ -238,15 +243,17 @@ impl Etcd {
             headers,
             extensions,
             trail,
+            find_timeout: &|| parse_grpc_timeout(headers),
         };
         let checked = check.identify_and_authorize(&self.handler.state).await;
         let failure = match checked {
-            Ok(IdentifiedCaller { permission: Ok(()), caller, service, token_limits, counted }) => {
+            Ok(IdentifiedCaller { permission: Ok(()), caller, service, token_limits, counted, open_access }) => {
                 request.extensions_mut().insert(Identity(Ok(caller)));
                 return Ok(AuthorizedCall {
                     handler: self.handler.for_request(service, request),
                     token_limits,
                     counted,
+                    open_access,
                 });
             }
             Ok(IdentifiedCaller { permission: Err(failure), .. }) => failure,
@@ -278,6 +285,7 @@ impl Etcd {
             handler: self.handler.for_request(self.handler.service.clone(), request),
             token_limits: TokenLimits::default(),
             counted: CountedRequest::default(),
+            open_access: OpenAccess::default(),
         })
     }
 
@@ -302,7 +310,7 @@ impl Etcd {
     }
 
     async fn dispatch_to_service(&self, mut request: Request, right: RequiredAccess) -> Response {
-        let AuthorizedCall { handler: door, token_limits, counted } =
+        let AuthorizedCall { handler: door, token_limits, counted, open_access } =
             match self.identify_caller(&mut request, right).await {
                 Ok(admitted) => admitted,
                 Err(status) => return status_response(status),
@@ -314,7 +322,15 @@ impl Etcd {
                 let answer = token_limits.run_until_revoked(wait.as_mut()).await;
                 answer.unwrap_or_else(|| status_response(failure_to_status(&AuthRefusal::InvalidToken.into())))
             }
-            None => Box::pin(self.serve_with_tonic(door, request)).await,
+            None => {
+                let trail = door.trail.clone();
+                let mut work = Box::pin(self.serve_with_tonic(door, request));
+                let answer = open_access.run(work.as_mut(), |answer| audit::is_success(answer.headers())).await;
+                answer.unwrap_or_else(|denial| {
+                    trail.inspect(|trail| trail.record_access_denial(&denial));
+                    status_response(failure_to_status(&denial))
+                })
+            }
         };
         if audit::is_access_denied(answer.headers()) {
             counted.refund();
@@ -398,6 +414,7 @@ struct AuthorizedCall {
     handler: GrpcHandler,
     token_limits: TokenLimits,
     counted: CountedRequest,
+    open_access: OpenAccess,
 }
 
 /// A revocation is reported as unavailable. Only then does etcd's client open its streams again, with a new token if it
@@ -514,7 +531,7 @@ impl GrpcHandler {
     fn unary_context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
         let most = Duration::from_millis(TIMEOUT_MAX_MS);
         let timeout =
-            parse_grpc_timeout(request.metadata()).unwrap_or(Duration::from_millis(TIMEOUT_ETCD_MS)).min(most);
+            parse_grpc_timeout(request.metadata().as_ref()).unwrap_or(Duration::from_millis(TIMEOUT_ETCD_MS)).min(most);
         Ok(Context { timeout, ..self.stream_context(request)? })
     }
 
@@ -531,8 +548,8 @@ impl GrpcHandler {
 }
 
 /// Parses `grpc-timeout`, the client's deadline for the whole call: at most eight digits and a unit.
-fn parse_grpc_timeout(metadata: &MetadataMap) -> Option<Duration> {
-    let text = find_header(metadata.as_ref(), "grpc-timeout")?.to_str().ok()?;
+fn parse_grpc_timeout(headers: &http::HeaderMap) -> Option<Duration> {
+    let text = find_header(headers, "grpc-timeout")?.to_str().ok()?;
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let number: u64 = number.parse().ok().filter(|_| number.len() <= 8)?;
     Some(match unit {
@@ -570,9 +587,9 @@ mod tests {
     #[test]
     fn grpc_timeout_is_parsed_and_ignored_if_invalid() {
         let read = |text: &'static str| {
-            let mut metadata = MetadataMap::new();
+            let mut metadata = tonic::metadata::MetadataMap::new();
             metadata.insert("grpc-timeout", tonic::metadata::MetadataValue::from_static(text));
-            parse_grpc_timeout(&metadata)
+            parse_grpc_timeout(metadata.as_ref())
         };
         assert_eq!(read("5S"), Some(Duration::from_secs(5)));
         assert_eq!(read("99999999H"), Some(Duration::from_secs(99_999_999 * 3600)));

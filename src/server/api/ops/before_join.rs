@@ -14,6 +14,7 @@ pub fn respond_before_join<B>(request: Request<B>) -> Ready<Response<Body>> {
         return ready(text_response(StatusCode::OK, "text/plain; charset=utf-8", "ok\n").response);
     }
     let mutates = !request.method().is_safe();
-    let problem = Problem::new(Code::NotReady, "this member is waiting for the other members of its cluster");
+    let detail = "this member is waiting for the other members of its cluster; its log says why";
+    let problem = Problem::new(Code::NotReady, detail);
     ready(problem.into_response(ProblemContext { is_write: mutates, revision: None, request_id: "", pretty: false }))
 }

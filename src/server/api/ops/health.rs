@@ -8,7 +8,7 @@ use crate::api::json::Writer;
 use crate::api::rest::codec::query::{AllowedParams, Query};
 use crate::service::{
     AUTOPILOT_BLOCKED, BACKUP, CERTIFICATE, Check, DISK_LOW, MEMORY_FULL, MEMORY_LOW, NAMESPACE_STOPPED,
-    SNAPSHOT_FAILED, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
+    SECOND_CLUSTER, SNAPSHOT_FAILED, SPLIT_RESTORE, VALUES_DAMAGED, WRONG_CLUSTER,
 };
 use hyper::StatusCode;
 use std::time::Duration;
@@ -133,6 +133,7 @@ pub(crate) async fn health(call: &mut Call) -> Outcome {
             CERTIFICATE,
             BACKUP,
             SPLIT_RESTORE,
+            SECOND_CLUSTER,
             DISK_LOW,
             MEMORY_LOW,
             VALUES_DAMAGED,

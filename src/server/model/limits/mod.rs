@@ -116,7 +116,7 @@ pub const WALK_SCANNED_BYTES_MAX: usize = 16 << 20;
 /// read. A block's length field has four bytes, and a huge value gets a block of its own.
 pub const SNAPSHOT_BLOCK_BYTES_MAX: usize = 0xffff_ffff;
 pub const SNAPSHOT_META_BYTES_MAX: usize = 1 << 20;
-/// How long an engine call may take before the process ends.
+/// How long an engine call may take before it counts as hanging.
 pub const ENGINE_WATCHDOG_S: u64 = 10;
 /// The cache size of each history engine. There are at most about sixteen engines. In addition, an engine holds on to
 /// up to eight times as much that was written to it, and to recently read pages. The writer thread releases those pages once

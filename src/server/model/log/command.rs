@@ -190,6 +190,12 @@ impl Batch {
         Some((command.namespace(), *restore))
     }
 
+    /// Whether applying this entry may take access away from anybody. `has_auth` says whether any namespace has
+    /// authentication on already.
+    pub(crate) fn may_restrict_access(&self, has_auth: bool) -> bool {
+        self.proposals.iter().any(|proposal| proposal.command.may_restrict_access(has_auth))
+    }
+
     pub(crate) fn restore_kind(&self) -> RestoreKind {
         self.find_restore().unwrap_or_default().1.kind
     }
@@ -213,6 +219,17 @@ impl Command {
     /// Returns the command that `in_namespace` was called on.
     pub(crate) fn without_namespace(&self) -> &Self {
         if let Self::In { command, .. } = self { command } else { self }
+    }
+
+    fn may_restrict_access(&self, has_auth: bool) -> bool {
+        use AuthCommand::{Enable, RecordLogin, TokenIssue, TokensExpire, TokensRenew};
+        match self {
+            Self::In { command, .. } | Self::Fenced { command, .. } => command.may_restrict_access(has_auth),
+            Self::Group(GroupCommand::Follow(update)) => update.rights.is_auth_enabled,
+            Self::Auth(TokenIssue { .. } | TokensRenew { .. } | TokensExpire | RecordLogin { .. }) => false,
+            Self::Auth(command) => has_auth || command.list_changes().contains(&Enable),
+            _ => matches!(self, Self::Restore(_)),
+        }
     }
 
     /// Adds a message, unless the command can create no revision.

@@ -136,7 +136,7 @@ pub const KEYS: &[KeyDef] = &[
         "bootstrap-expect",
         "COUNT",
         "0",
-        "Form a new cluster once this many members have found each other through --join",
+        "Form a new cluster once this many members have found each other through --join; not for later members",
     ),
     key("join", "URL,…", "", "Peer URLs of members to form a cluster with, or of a cluster to join; may be repeated"),
     key(
@@ -250,12 +250,7 @@ pub const KEYS: &[KeyDef] = &[
         "Refuse writes that add data unless a majority of the voters have this much free disk space. If you do not \
          set it, the smaller of 256MiB and 5% of the disk applies",
     ),
-    reloadable_key(
-        "disk-stall-abort",
-        "DURATION",
-        "60s",
-        "Exit if a write to the log on disk takes longer than this; 0 means never",
-    ),
+    reloadable_key("disk-stall-abort", "DURATION", "60s", "Exit if the disk hangs for longer than this; 0 means never"),
     key(
         "watch-progress-notify-interval",
         "DURATION",

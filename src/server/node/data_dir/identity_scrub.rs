@@ -29,5 +29,8 @@ impl MendFiles for IdentityFiles {
 }
 
 fn count(was_mended: Result<bool, impl Display>) -> u64 {
-    was_mended.inspect_err(|error| tracing::error!(%error, "failed to mend a damaged file")).is_ok_and(|was| was).into()
+    was_mended
+        .inspect_err(|error| tracing::error!(%error, "failed to check or mend a file of the identity"))
+        .is_ok_and(|was| was)
+        .into()
 }

@@ -12,6 +12,7 @@ use crate::node::error::{NodeError, setting_error};
 use crate::node::ports::certificates::write_private_file;
 use crate::peer::{Introduction, JoinTimeKeys};
 use crate::raft::{Change, Consensus, Incarnation, Member, MemberId};
+use crate::storage::disk::is_host_error;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -34,6 +35,11 @@ pub(in crate::node) fn load_or_generate_key(data_dir: &Path) -> Result<Arc<Membe
             Ok(key)
         }
         (Err(error), _) | (_, Err(error)) => {
+            for path in [KEY_FILE, KEY_COPY_FILE].map(|name| data_dir.join(name)) {
+                if let Some(error) = read_uncached(&path).err().filter(is_host_error) {
+                    return Err(setting_error(TlsError::for_file(&path, error).to_string()));
+                }
+            }
             let hint = "replace this member with `tenure member replace`. If it is the only one, run `tenure recover`";
             return Err(setting_error(format!("{error}, and there is no intact copy\nhint: {hint}")));
         }
@@ -58,7 +64,7 @@ pub(super) fn store_key(data_dir: &Path, key: &MemberKey) -> Result<bool, TlsErr
             // If it is another key, somebody has replaced one file, and this may be the last copy of the right one.
             Ok(Some(_)) => continue,
             Ok(None) => {}
-            Err(error) => tracing::error!(%error, "found a copy of this member's key damaged, and writes it again"),
+            Err(error) => tracing::error!(%error, "could not read a copy of this member's key, and writes it again"),
         }
         write_private_file(&path, key.to_pem())?;
         has_written = true;

@@ -13,10 +13,13 @@ use crate::model::group::{GroupId, ReplicaId};
 use crate::node::config::Settings;
 use crate::node::error::{NodeError, io_error};
 use crate::node::fatal;
+use crate::node::recovery::recover::suggest_recover;
 use crate::node::start::{build_machine_options, build_raft_options};
 use crate::peer::PeerTransport;
 use crate::raft::{DiskStall, has_had_entries};
 use crate::service::groups::{ReplicaParts, ReplicaStore};
+use crate::storage::disk::{is_host_error, is_host_fault};
+use crate::storage::wal::WalError;
 use crate::telemetry::{Metrics, Registry};
 use std::fs;
 use std::io;
@@ -88,14 +91,17 @@ impl ReplicaDirs {
         let why = match dir.load_identity() {
             Ok(Some(identity)) if identity == self.build_identity(identity.node_id) => {
                 let parts = match self.open_files(&dir, identity.node_id) {
+                    Err(NodeError::Log(WalError::Io(fault))) if is_host_fault(&fault) => return Err(fault.into()),
                     Err(NodeError::Log(_)) if has_no_segments(&dir) => return self.set_aside(path, "it has no log"),
+                    Err(NodeError::Log(error)) => return Err(suggest_recover(error, &self.config).into()),
                     parts => parts?,
                 };
                 if has_had_entries(&parts.recovered) {
                     return Ok(Some(parts));
                 }
                 parts.wal.close();
-                if parts.snapshots.newest_verified()?.snapshot.is_none() {
+                // Even a snapshot that cannot be read now may have data.
+                if parts.snapshots.list_ids()?.is_empty() {
                     return discard(path).map(|()| None);
                 }
                 "it has a snapshot, but no log".to_owned()
@@ -149,11 +155,17 @@ impl ReplicaStore for ReplicaDirs {
         if !path.try_exists().map_err(|error| to_fault(&path, &error))? {
             return Ok(None);
         }
-        self.open_existing(&path).map_err(|error| {
-            to_fault(
+        self.open_existing(&path).map_err(|error| match error {
+            NodeError::Fault(fault) if is_host_fault(&fault) => fault,
+            NodeError::Identity(IdentityError::Io { context, source }) if is_host_error(&source) => {
+                Fault::io(context, &source)
+            }
+            error => to_fault(
                 &path,
-                &format!("{error}; if the group's other replicas are sound, move this directory away to rejoin it"),
-            )
+                &format!(
+                    "{error}\nhint: if the group's other replicas are sound, move this directory away to rejoin it"
+                ),
+            ),
         })
     }
 

@@ -14,7 +14,7 @@ use crate::storage::realdisk::RealDisk;
 use crate::storage::sled::SledFactory;
 use crate::storage::snapshot::{SnapshotStore, YieldHooks};
 use crate::storage::wal::{Observer, Recovered, Wal, WalOptions};
-use crate::storage::watched::WatchdogEngine;
+use crate::storage::watched::{HangHandler, WatchdogEngine};
 use crate::telemetry::Metrics;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ pub(in crate::node) fn open(
         scope.spawn(|| drop(snapshots.newest_loadable()));
         open_log(disk, options, &snapshots)
     })?;
-    let new_store = build_store_factory(data, buffers, clock, metrics)?;
+    let new_store = build_store_factory(data, buffers, clock, metrics, stall.clone())?;
     Ok(Stores { wal, recovered, snapshots, new_store })
 }
 
@@ -84,12 +84,14 @@ fn build_store_factory(
     buffers: GroupShares,
     clock: &Arc<dyn Clock>,
     metrics: &Metrics,
+    stall: DiskStall,
 ) -> Result<NewStore, NodeError> {
     let fatal = fatal::build_fault_handler();
     let factory = SledFactory::new(data.state())?.with_cache_bytes(buffers.engine_cache_bytes);
     let watching = Arc::clone(&fatal);
+    let on_hang: HangHandler = Arc::new(move |hung_for| stall.report_engine_hang(hung_for));
     let engine = move || -> Result<Arc<dyn Engine>, Fault> {
-        Ok(Arc::new(WatchdogEngine::new(factory.create_engine()?, Arc::clone(&watching))?))
+        Ok(Arc::new(WatchdogEngine::with_hang_handler(factory.create_engine()?, watching.clone(), on_hang.clone())?))
     };
     let engine: Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync> = Arc::new(engine);
     let (clock, metrics) = (Arc::clone(clock), metrics.clone());

@@ -8,13 +8,15 @@ use super::server::{Answer, Asked, Card, Question, Told};
 use crate::env::{Clock, Entropy};
 use crate::model::codec;
 use crate::node::error::{NodeError, setting_error};
-use crate::peer::{MeetClient, Settings};
+use crate::peer::{MeetClient, MeetError, Settings};
 use crate::raft::{Consensus, MemberId};
 use crate::service::Invitation;
 use std::sync::Arc;
 use std::time::Duration;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a start waits for an answer from its own address. That allows for one dead name server.
+const OWN_ADDRESS_TIMEOUT: Duration = Duration::from_secs(7);
 
 #[derive(Debug, Clone)]
 pub(in crate::node) struct FormingClient {
@@ -36,19 +38,19 @@ pub(in crate::node) struct PeerResponse {
 
 impl FormingClient {
     pub(in crate::node) async fn send_question(&self, url: &str, question: Question) -> Result<PeerResponse, String> {
-        self.send_request(url, Asked::new(question)).await
+        Ok(self.send_request(url, Asked::new(question)).await?)
     }
 
-    pub(super) async fn send_request(&self, url: &str, mut asked: Asked) -> Result<PeerResponse, String> {
-        let failed = |fault: crate::model::Fault| fault.to_string();
+    pub(super) async fn send_request(&self, url: &str, mut asked: Asked) -> Result<PeerResponse, MeetError> {
+        let failed = |fault: crate::model::Fault| MeetError::Silent(fault.to_string());
         let joins = matches!(asked.question, Question::Join(_));
         let invitation = self.invitation.as_ref().filter(|_| joins && !self.settings.tls.is_by_authority);
         // With credentials there is no fallback to plaintext, where the other side would prove nothing.
         let may_be_plain = self.secret.is_none() && invitation.is_none() && !self.settings.tls.is_by_authority;
-        let visit = MeetClient::connect(url, &self.settings, may_be_plain).await?;
+        let visit = MeetClient::dial(url, &self.settings, may_be_plain).await?;
         let Some(key) = visit.key else {
             let (answer, _) =
-                visit.ask(codec::encode(&asked.question).map_err(failed)?.into(), REQUEST_TIMEOUT).await?;
+                visit.send(codec::encode(&asked.question).map_err(failed)?.into(), REQUEST_TIMEOUT).await?;
             let answer: Answer = codec::decode("peer's answer", &answer).map_err(failed)?;
             return Ok(PeerResponse { response: Told::new(answer), key: None });
         };
@@ -57,29 +59,32 @@ impl FormingClient {
         if let Some((token, invitation)) = invitation {
             // The token is a credential, and whoever listens at a wrong address must not get it.
             if !invitation.members.contains(&key) {
-                return Err(format!("{url}: the server there was not a member when the token was created"));
+                let why = format!("{url}: the server there was not a member when the token was created");
+                return Err(MeetError::Refused(why));
             }
             asked.token = Some(token.clone());
         }
         asked.proof = self.secret.as_ref().and_then(|secret| secret.create_proof(own, key));
 
-        let (told, by) = visit.ask(codec::encode(&asked).map_err(failed)?.into(), REQUEST_TIMEOUT).await?;
+        let (told, by) = visit.send(codec::encode(&asked).map_err(failed)?.into(), REQUEST_TIMEOUT).await?;
         let told: Told = codec::decode("peer's answer", &told).map_err(failed)?;
         // A peer that is recognized by its key does not have to prove the secret: a token names the members' keys, and a
         // copy of this data directory has this member's.
         let is_recognized = invitation.is_some() || matches!(asked.question, Question::Session) && key == own;
         if !is_recognized && self.secret.as_ref().is_some_and(|secret| !secret.verify_proof(told.proof, key, own)) {
-            return Err(format!("{url}: the member there has no --cluster-secret-file, or a different secret"));
+            let why = format!("{url}: the member there has no --cluster-secret-file, or a different secret");
+            return Err(MeetError::Refused(why));
         }
         Ok(PeerResponse { response: told, key: by })
     }
 
     /// Returns the member at `url`, and the cards of the members that it has met.
-    pub(super) async fn fetch_card(&self, url: &str, own: &Card) -> Result<(DiscoveredMember, Vec<Card>), String> {
-        let PeerResponse { response: told, key } = self.send_question(url, Question::Describe(own.clone())).await?;
+    pub(super) async fn fetch_card(&self, url: &str, own: &Card) -> Result<(DiscoveredMember, Vec<Card>), MeetError> {
+        let PeerResponse { response: told, key } =
+            self.send_request(url, Asked::new(Question::Describe(own.clone()))).await?;
         match told.answer {
             Answer::Card { card, others } => Ok((DiscoveredMember { card, key }, others)),
-            _ => Err(format!("{url} sent an unexpected response")),
+            _ => Err(MeetError::Refused(format!("{url} sent an unexpected response"))),
         }
     }
 
@@ -96,7 +101,8 @@ impl FormingClient {
         // check would keep from starting while the original runs.
         let Some(own) = members.get(&id).filter(|_| members.len() > 1) else { return Ok(()) };
         // A member may be unable to reach its own advertised address, and that must not keep it from starting.
-        let Ok(heard) = self.send_question(&own.peer_url, Question::Session).await else { return Ok(()) };
+        let asked = tokio::time::timeout(OWN_ADDRESS_TIMEOUT, self.send_question(&own.peer_url, Question::Session));
+        let Ok(Ok(heard)) = asked.await else { return Ok(()) };
         let is_itself = matches!(heard.response.answer, Answer::Session(there) if there == session);
         // Only a copy of this data directory has the same key. Any other server at that address is not a duplicate.
         if is_itself || heard.key != Some(self.settings.tls.key().hash()) {

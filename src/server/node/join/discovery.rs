@@ -2,6 +2,7 @@
 
 use super::client::{DiscoveredMember, FormingClient};
 use super::server::{Card, JoinHandler};
+use crate::peer::MeetError;
 use crate::raft::MemberId;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +14,10 @@ pub(super) struct Discovery {
     pub(super) seeds: BTreeSet<MemberId>,
 }
 
+/// The addresses in `--join` whose last answer was a refusal, with its reason. A cluster may run there, also if the
+/// address has been silent since.
+pub(super) type Refusals = BTreeMap<String, String>;
+
 /// Returns the URLs in `join`, and those of all members that this one has heard of.
 pub(super) fn list_known_urls(join: &[String], reception: &JoinHandler) -> Vec<String> {
     let heard = reception.discovered_members().into_iter().map(|card| card.peer_url);
@@ -20,7 +25,12 @@ pub(super) fn list_known_urls(join: &[String], reception: &JoinHandler) -> Vec<S
 }
 
 /// Asks every known member for its card, and then those that they know.
-pub(super) async fn discover_members(join: &[String], reception: &JoinHandler, asker: &FormingClient) -> Discovery {
+pub(super) async fn discover_members(
+    join: &[String],
+    reception: &JoinHandler,
+    asker: &FormingClient,
+    refusals: &mut Refusals,
+) -> Discovery {
     // Members pass on only cards without a cluster, and this member must be found until its cluster has started.
     let own = Card { cluster_id: 0, ..reception.own_card() };
     let (mut asked, mut found) = (BTreeSet::from([own.peer_url.clone()]), BTreeMap::new());
@@ -37,7 +47,15 @@ pub(super) async fn discover_members(join: &[String], reception: &JoinHandler, a
         }
         let answers = join_all(urls.iter().map(|url| asker.fetch_card(url, &own))).await;
         for (url, answer) in urls.iter().zip(answers) {
-            let Ok((member, others)) = answer else { continue };
+            let (member, others) = match answer {
+                Ok(answer) => answer,
+                Err(MeetError::Refused(why)) if join.contains(url) => {
+                    refusals.insert(url.clone(), why);
+                    continue;
+                }
+                Err(_) => continue,
+            };
+            refusals.remove(url);
             seeds.extend(join.contains(url).then_some(member.card.node_id));
             others.into_iter().for_each(|other| reception.record_discovered_member(other));
             found.insert((member.card.name.clone(), member.card.node_id), member);

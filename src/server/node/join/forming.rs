@@ -9,10 +9,11 @@
 //! With `--bootstrap-expect`, members that see different peers can each become a founder. So a founder looks at all
 //! members again after it has saved its id, and gives that id up for good if it sees another. Of two founders that can
 //! find each other, at least one does. An adopted member starts Raft only once its cluster has started, and is free
-//! again if its founder gives up, or if it finds another cluster running.
+//! again if its founder gives up, or if it finds another cluster running. No member founds a cluster while one in `--join`
+//! refuses it. Silent addresses cannot hold it back, so `second_cluster` goes on asking them.
 
 use super::client::{DiscoveredMember, FormingClient, PeerResponse};
-use super::discovery::{Discovery, discover_members, list_known_urls};
+use super::discovery::{Discovery, Refusals, discover_members, list_known_urls};
 use super::progress::WaitLogger;
 use super::server::{Answer, Asked, Card, JoinHandler, Question, Told};
 use super::wrong_cluster::wait_while_expected_elsewhere;
@@ -85,7 +86,12 @@ async fn form_from_initial_cluster(
             if found_others.contains_key(name.as_str()) {
                 continue;
             }
-            match asker.fetch_card(url, &own).await.and_then(|(found, _)| require_name(found, name)) {
+            match asker
+                .fetch_card(url, &own)
+                .await
+                .map_err(String::from)
+                .and_then(|(found, _)| require_name(found, name))
+            {
                 Ok(found) => {
                     let card = &found.card;
                     if let Err(refusal) = reject_if_in_other_cluster(card, &reception.identity()) {
@@ -222,7 +228,7 @@ async fn form_with_expected_count(
     asker: &FormingClient,
 ) -> Result<FormedCluster, NodeError> {
     let own = reception.own_card();
-    let mut progress = WaitLogger::new(asker);
+    let (mut progress, mut refusals) = (WaitLogger::new(asker), Refusals::new());
     loop {
         let identity = reception.identity();
         // An attempt has failed or was cut short by a crash. The next one may pick other members, so it needs a new id:
@@ -239,7 +245,7 @@ async fn form_with_expected_count(
             return Ok(FormedCluster { identity, members: None });
         }
 
-        let Discovery { mut found, seeds } = discover_members(join, reception, asker).await;
+        let Discovery { mut found, seeds } = discover_members(join, reception, asker, &mut refusals).await;
         // Cards from before an adoption say nothing about the new cluster.
         if reception.identity() != identity {
             continue;
@@ -269,7 +275,12 @@ async fn form_with_expected_count(
             }
             continue;
         }
-        if found.len() + 1 < expect {
+        if let Some(why) = refusals.values().next() {
+            progress.log_reason(format!(
+                "not creating a cluster, because a member in --join refuses this one, and may belong to a running \
+                 cluster: {why}. Correct the settings of either member. If that one is gone for good, restart this one"
+            ));
+        } else if found.len() + 1 < expect {
             progress.log_reason(format!("found {} of {expect} members, waiting for the others", found.len() + 1));
         } else if cards().any(|card| card.name == own.name) {
             return Err(setting_error(format!(
@@ -287,7 +298,8 @@ async fn form_with_expected_count(
             // Founders may not hear of each other, because a restarted member forgets whom it has met. Each takes the
             // members in --join first, so that two founders who reach the same one cannot both succeed.
             found.sort_by_key(|found| !seeds.contains(&found.card.node_id));
-            if let Some(formed) = found_unless_contested(&found[..expect - 1], join, reception, asker).await? {
+            let others = &found[..expect - 1];
+            if let Some(formed) = found_unless_contested(others, join, reception, asker, &mut refusals).await? {
                 return Ok(formed);
             }
         }
@@ -295,12 +307,13 @@ async fn form_with_expected_count(
     }
 }
 
-/// Founds a cluster with `others`. Returns `None` if there is another founder, or if one of them has lost its data.
+/// Founds a cluster with `others`. Returns `None` if there may be another founder, or if one of them has lost its data.
 async fn found_unless_contested(
     others: &[DiscoveredMember],
     join: &[String],
     reception: &JoinHandler,
     asker: &FormingClient,
+    refusals: &mut Refusals,
 ) -> Result<Option<FormedCluster>, NodeError> {
     let identity = choose_cluster_id(reception, asker, others).await?;
     if !identity.founder {
@@ -315,7 +328,9 @@ async fn found_unless_contested(
         ![0, identity.cluster_id].contains(&card.cluster_id) || others.iter().any(replaces)
     };
     let mut progress = WaitLogger::new(asker);
-    while !discover_members(join, reception, asker).await.found.iter().any(is_in_the_way) {
+    while !discover_members(join, reception, asker, refusals).await.found.iter().any(is_in_the_way)
+        && refusals.is_empty()
+    {
         match adopt_members(reception, asker, others).await {
             Ok(formed) => return Ok(Some(formed)),
             Err(why) => progress.log_reason(why),
@@ -391,7 +406,7 @@ async fn adopt_members(
                 // The membership will hold the key that was seen earlier, and admits the member with no other.
                 Ok(heard) if heard.key == *key => continue,
                 Ok(_) => "its key has changed".to_owned(),
-                Err(why) => why,
+                Err(why) => why.to_string(),
             };
         return Err(format!("waiting for {} to agree to the new cluster ({why})", card.name));
     }

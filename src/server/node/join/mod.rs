@@ -5,6 +5,7 @@ pub(super) mod client;
 mod discovery;
 pub(super) mod forming;
 pub(super) mod progress;
+pub(super) mod second_cluster;
 pub(super) mod secret;
 pub(super) mod server;
 pub(super) mod waiting;

@@ -5,6 +5,7 @@ pub(crate) mod backup_diff;
 pub(super) mod backup_reader;
 pub mod backups;
 pub(crate) mod contents;
+pub(crate) mod left_out;
 pub(crate) mod namespace_auth;
 mod point_in_time;
 pub mod recover;

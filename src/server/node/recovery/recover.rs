@@ -1,22 +1,27 @@
 //! Starts a new cluster from a surviving member's data after the quorum is lost.
 //!
 //! The member's newest good snapshot and its log up to any damage, committed or not, become a fresh data directory with a single
-//! voter. Its replicas of other groups add their namespaces. Invariants: the old directory keeps its data. Writes that the lost members acknowledged but this one never
+//! voter. Its replicas of other groups add their namespaces. Invariants: the old directory is only read. Writes that the lost members acknowledged but this one never
 //! received are gone, so the revision is bumped as in a restore, and nobody owns anything any more. The new cluster has
 //! new ids, so returning members of the old one cannot talk to it.
 
 use super::backups::write_snapshot_file;
+use super::left_out::LeftOutGroup;
 use super::restore::{self, Outcome, Plan, RestoreError, Source, TargetDir};
 use crate::machine::Machines;
 use crate::model::group::{GROUP_0, GroupId};
 use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Fault, Revision};
-use crate::node::data_dir::identity::{self, DataDir};
+use crate::model::{Fault, Revision, quote};
+use crate::node::config::Settings;
+use crate::node::data_dir::identity;
 use crate::node::data_dir::permissions::GROUPS_DIR;
 use crate::raft::{NewStore, OwnFiles, RecoveredState, copy_readable_log};
+use crate::storage::disk::Disk;
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::SnapshotStore;
 use crate::storage::wal::{Wal, WalError, WalOptions};
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -60,22 +65,38 @@ pub fn recover_offline(from: &Path, into: &Path, name: &str) -> Result<RecoverRe
 /// As `recover_offline`.
 pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
     let target = TargetDir::create(into)?;
-    let (mut state, mut source) = load_replica(from, GROUP_0, &target.scratch_dir())?;
-    let table = Arc::clone(state.reader().view().group_table());
-    for group in table.groups.keys().filter(|group| group_dir(from, **group).exists()) {
-        match load_replica(&group_dir(from, *group), *group, &target.scratch_dir().join(format!("group-{group}"))) {
-            Ok((other, Source { cluster_id, uncertain_writes, cut_at_damage, .. }))
-                if [cluster_id, UNKNOWN_CLUSTER].contains(&source.cluster_id) =>
-            {
-                source.cut_at_damage.extend(cut_at_damage);
-                source.uncertain_writes.extend(uncertain_writes);
-                state.add_stores_of_group(other);
-            }
-            Ok(_) => tracing::warn!(group, "skipping a replica of another cluster"),
-            Err(error) => tracing::warn!(group, %error, "skipping a replica that cannot be read"),
+    let _lock = identity::lock_for_reading(from)?;
+    // The table of groups is in group 0, which may be behind or cut at damage.
+    let groups = list_group_dirs(from)?;
+    let (mut state, mut source) = load_replica(from, GROUP_0, &target.scratch_dir()).map_err(|error| match error {
+        RestoreError::BadSnapshot(cause) if !groups.is_empty() => {
+            let groups = groups.iter().map(GroupId::to_string).collect::<Vec<_>>().join(", ");
+            RestoreError::BadSnapshot(format!("{cause}; save the other groups with --group: {groups}"))
         }
+        error => error,
+    })?;
+    for group in groups {
+        let loaded = load_replica(&group_dir(from, group), group, &target.scratch_dir().join(format!("group-{group}")));
+        let (namespaces, reason) = match loaded {
+            Ok((other, found)) if [found.cluster_id, UNKNOWN_CLUSTER].contains(&source.cluster_id) => {
+                source.cut_at_damage.extend(found.cut_at_damage);
+                source.uncertain_writes.extend(found.uncertain_writes);
+                let (table, mut unlisted) = (state.reader().view(), other.reader().view().namespaces());
+                unlisted.retain(|(_, id)| table.name_of_namespace(*id).is_none());
+                state.add_stores_of_group(other);
+                if unlisted.is_empty() {
+                    continue;
+                }
+                let reason = "group 0 does not list them: they are newer than its state, or were deleted";
+                (unlisted.into_iter().map(|(name, _)| name.to_string()).collect(), reason.to_owned())
+            }
+            Ok(_) => (Vec::new(), "its files belong to another cluster".to_owned()),
+            Err(error) => (Vec::new(), error.to_string()),
+        };
+        source.left_out_groups.push(LeftOutGroup { group, namespaces, reason });
     }
     let source = Source {
+        namespaces: state.readers().list_names(),
         missing_namespaces: state.list_missing_namespaces(),
         lost_keys: state.readers().list_lost_keys(),
         namespaces_with_tokens: state.readers().list_namespaces_with_tokens(),
@@ -98,6 +119,7 @@ pub fn recover_group(
     if !dir.exists() {
         return Err(RestoreError::Io(format!("{} has no replica of group {group}", from.display())));
     }
+    let _lock = identity::lock_for_reading(&dir)?;
     let (state, source) = load_replica(&dir, group, &scratch.join("history"))?;
     let file = write_snapshot_file(&state, source.cluster_id, &scratch.join("snapshot"));
     let names = state.reader().view().namespaces().into_iter().map(|(name, _)| name.to_string()).collect();
@@ -108,6 +130,32 @@ fn group_dir(data_dir: &Path, group: GroupId) -> PathBuf {
     data_dir.join(GROUPS_DIR).join(group.to_string())
 }
 
+fn list_group_dirs(data_dir: &Path) -> Result<BTreeSet<GroupId>, RestoreError> {
+    let dir = data_dir.join(GROUPS_DIR);
+    let names = std::fs::read_dir(&dir).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
+    let names: Vec<_> = match names {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Vec::new(),
+        names => names.map_err(|error| RestoreError::Io(format!("list {}: {error}", dir.display())))?,
+    };
+    Ok(names.iter().filter_map(|name| name.to_str()?.parse().ok()).collect())
+}
+
+/// Adds the command that opens a member's data to the error of a damaged log.
+pub(in crate::node) fn suggest_recover(error: WalError, config: &Settings) -> WalError {
+    if matches!(error, WalError::Io(Fault::Io { .. }) | WalError::ForeignVersion { .. }) {
+        return error;
+    }
+    let dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
+    let dir = dir.components().as_path().as_os_str().as_encoded_bytes();
+    let (from, into, name) = (quote(dir), quote(&[dir, b"-recovered"].concat()), quote(config.name.as_bytes()));
+    let command = format!("tenure recover --data-dir {from} --into {into} --name {name} --force-new-cluster");
+    let hint = format!(
+        "if this directory was copied while its member ran, as by rsync, that is the cause: the copy lacks writes that \
+         were acknowledged meanwhile. To start a new cluster with the data that can be read, run `{command}`"
+    );
+    Fault::Invariant(format!("{error}\nhint: {hint}")).into()
+}
+
 /// Loads a data directory, or a replica's directory in it. `scratch` holds the state's history.
 fn load_replica(dir: &Path, group: GroupId, scratch: &Path) -> Result<(Machines, Source), RestoreError> {
     if !identity::exists_in(dir) && !dir.join("wal").is_dir() {
@@ -116,9 +164,8 @@ fn load_replica(dir: &Path, group: GroupId, scratch: &Path) -> Result<(Machines,
             dir.display()
         )));
     }
-    let old = DataDir::open(dir)?;
     let cluster_id = identity::read_cluster_id(dir)?;
-    let (state, source) = rebuild_state(&old, group, cluster_id, scratch).map_err(RestoreError::from_read_fault)?;
+    let (state, source) = rebuild_state(dir, group, cluster_id, scratch).map_err(RestoreError::from_read_fault)?;
     if state.applied().is_none() && !source.cut_at_damage.is_empty() {
         return Err(RestoreError::BadSnapshot("neither a snapshot nor the start of the log can be read".to_owned()));
     }
@@ -130,12 +177,20 @@ fn load_replica(dir: &Path, group: GroupId, scratch: &Path) -> Result<(Machines,
 
 /// Builds the state at the end of the member's log.
 fn rebuild_state(
-    old: &DataDir,
+    old: &Path,
     group: GroupId,
     cluster_id: Option<u64>,
     scratch: &Path,
 ) -> Result<(Machines, Source), Fault> {
-    let snapshots = SnapshotStore::open(Arc::new(RealDisk), old.snapshot())?;
+    // An empty directory stands in for one that is missing.
+    let find_dir = |name: &str| {
+        let (dir, empty) = (old.join(name), scratch.join("empty"));
+        let found = dir
+            .try_exists()
+            .and_then(|exists| if exists { Ok(dir) } else { RealDisk.create_dir_all(&empty).map(|()| empty) });
+        found.map_err(|error| Fault::io(format!("open {}", old.join(name).display()), &error))
+    };
+    let snapshots = SnapshotStore::open_for_reading(Arc::new(RealDisk), find_dir("snapshot")?)?;
     let in_snapshot = snapshots.newest_loadable()?.snapshot.map(|(summary, _)| summary.meta.cluster_id);
     let cluster_id = in_snapshot.or(cluster_id).unwrap_or(UNKNOWN_CLUSTER);
 
@@ -146,7 +201,7 @@ fn rebuild_state(
         WalError::Io(fault) => fault,
         other => Fault::corrupt("the log", other.to_string()),
     };
-    let is_cut = copy_readable_log(&RealDisk, &old.wal(), &copy, &snapshots).map_err(to_fault)?;
+    let is_cut = copy_readable_log(&RealDisk, &find_dir("wal")?, &copy, &snapshots).map_err(to_fault)?;
     let (wal, _) = Wal::open(Arc::new(RealDisk), copy).map_err(to_fault)?;
 
     let (scratch, stores) = (scratch.to_owned(), AtomicU64::new(0));

@@ -7,6 +7,7 @@
 //! Invariants: a restore that fails leaves nothing behind; the identity is written last, so `serve` refuses a directory
 //! whose restore was killed.
 
+use super::left_out::LeftOutGroup;
 use super::namespace_auth::{NamespaceAuth, protect_namespace};
 use super::restore_marker::{Origin, RestoreMarker};
 use crate::backup::RestorePoint;
@@ -105,6 +106,7 @@ pub struct Source {
     pub(crate) uncertain_writes: Vec<UncertainWrite>,
     /// The namespaces whose log `recover` could not read to its end, and the revision that each has reached.
     pub(crate) cut_at_damage: Vec<(Arc<str>, Revision)>,
+    pub(crate) left_out_groups: Vec<LeftOutGroup>,
     pub(crate) namespaces: Vec<String>,
     /// `None` unless this is a single namespace that had no authentication of its own.
     pub(crate) namespace_auth: Option<NamespaceAuth>,
@@ -129,6 +131,7 @@ impl Source {
             lost_keys,
             uncertain_writes: Vec::new(),
             cut_at_damage: Vec::new(),
+            left_out_groups: Vec::new(),
             namespaces: state.readers().list_names(),
             namespace_auth: None,
             namespaces_with_tokens: state.readers().list_namespaces_with_tokens(),

@@ -5,6 +5,7 @@ use crate::net::tls::{ClientAuth, format_unix_seconds};
 use crate::node::config::{Settings, TlsMode};
 use crate::raft::Consensus;
 use crate::service::Service;
+use crate::service::auth::AuthMode;
 use crate::telemetry::build::{INSTALL_COMMAND, IS_OPTIMISED};
 use serde_json::json;
 use std::net::SocketAddr;
@@ -24,7 +25,7 @@ pub(in crate::node) fn print_banner(
 ) {
     // Until a member has caught up with its cluster, its state may be empty or out of date.
     let is_caught_up = consensus.state().recovered;
-    let (address, status, auth) = (listener.address(), service.health().status(), service.auth().is_enabled());
+    let (address, status, auth) = (listener.address(), service.health().status(), service.auth().mode());
     let mode = config.tls.as_ref().map(|tls| tls.mode);
     let is_local = address.ip().is_loopback();
     let tls = match mode {
@@ -34,9 +35,10 @@ pub(in crate::node) fn print_banner(
         None => "NO TLS",
     };
     let auth_status = match (auth, is_local) {
-        (true, _) => "auth on",
-        (false, true) => "no auth",
-        (false, false) => "NO AUTH",
+        (AuthMode::On, _) => "auth on",
+        (AuthMode::Off, true) => "no auth",
+        (AuthMode::Off, false) => "NO AUTH",
+        (AuthMode::Unknown, _) => "auth not known yet",
     };
     let place = if is_local { " (loopback)" } else { "" };
     let (scheme, url, option) = match config.advertise_client.starts_with("https://") {
@@ -71,7 +73,6 @@ pub(in crate::node) fn print_banner(
             (true, true) => format!("learner  revision {}", status.revision),
             (true, false) => format!("{role}  revision {}", status.revision),
         };
-        let auth_status = if is_caught_up { auth_status } else { "auth not known yet" };
         let tls = if matches!(mode, Some(TlsMode::Allow | TlsMode::Prefer)) { "TLS optional" } else { tls };
         let note = match IS_OPTIMISED {
             true => String::new(),

@@ -21,6 +21,7 @@ use super::join::{waiting, wrong_cluster};
 use super::ports::certificates::PortTls;
 use super::ports::monitoring::MetricsPort;
 use super::ports::peer::{PeerPort, RunningPeerPort};
+use super::recovery::recover::suggest_recover;
 use super::recovery::restore_forming;
 use super::recovery::restore_marker::RestoreMarker;
 use super::tasks::announce_urls::{self, AdvertisedUrls};
@@ -218,7 +219,10 @@ pub(super) async fn wait_for_cluster(
     // This may change the log and the snapshots, so they are opened afterwards.
     let settled = restore_forming::found_or_join_restored_cluster(&config.forming, reception, asker);
     supervisor.report_ready_if_slow(waiting::serve_while_forming(listener, tasks, settled)).await?;
-    let stores = stores::open(data, config.shares.group_0, clock, metrics, disk)?;
+    let stores = stores::open(data, config.shares.group_0, clock, metrics, disk).map_err(|error| match error {
+        NodeError::Log(error) => NodeError::Log(suggest_recover(error, config)),
+        error => error,
+    })?;
     let has_log = has_had_entries(&stores.recovered);
     if reception.identity().bootstrapped && !has_log {
         return Err(NodeError::LogLost);

@@ -9,7 +9,7 @@ use crate::node::data_dir::autopilot_marker;
 use crate::node::data_dir::loose_files::DataDirFiles;
 use crate::node::data_dir::replica_dirs::ReplicaDirs;
 use crate::node::join::secret::Secret;
-use crate::node::join::wrong_cluster;
+use crate::node::join::{second_cluster, wrong_cluster};
 use crate::node::recovery::backup_reader::list_retention_flags;
 use crate::node::recovery::restore_forming;
 use crate::node::tasks::jwt_keys::OidcKeyFetcher;
@@ -122,6 +122,13 @@ pub(in crate::node) fn start_background_tasks(
     tasks.spawn_until_stop("wrong cluster", detector.run());
     let visits = wrong_cluster::notify_unreachable_members(consensus.clone(), asker.clone(), identity.cluster_id);
     tasks.spawn_until_stop("silent members", visits);
+    let lookout = second_cluster::Lookout {
+        reception: reception.clone(),
+        asker: asker.clone(),
+        consensus: consensus.clone(),
+        service: service.clone(),
+    };
+    tasks.spawn_until_stop("second cluster", lookout.run(config.forming.clone()));
     let (settings, in_effect) = watch::channel(config.clone());
     let auto_compact = watch::channel(reload::to_compaction_policy(config)).0;
     tasks.spawn_until_stop("tokens", auth::run(service.clone()));

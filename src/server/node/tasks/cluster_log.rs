@@ -46,7 +46,10 @@ pub(in crate::node) async fn log_cluster_events(consensus: Consensus, service: S
         silent += pause;
         if silent >= election_max * LEADERLESS_TIMEOUTS_MAX {
             let answered = consensus.roster().describe_all(NO_QUORUM_POLL_INTERVAL).await;
-            let voters = told.members.values().filter(|member| member.role == MemberRole::Voter);
+            // A damaged log may no longer say who votes.
+            let may_vote =
+                |member: &&KnownMember| member.role == MemberRole::Voter || consensus.repairs().lacks_entries();
+            let voters = told.members.values().filter(may_vote);
             let mut missing: Vec<String> =
                 voters.filter(|member| !answered.contains_key(&member.id)).map(|member| member.name.clone()).collect();
             missing.sort_unstable();
@@ -122,6 +125,9 @@ impl LoggedState {
             _ if is_left_out => tracing::warn!(
                 "the cluster has a leader, but it does not call this member. Check the network to the peer URL in `tenure \
                  member ls`. If that URL is not this member's, a copy of its data directory has taken its place"
+            ),
+            [] if self.members.is_empty() => tracing::warn!(
+                "no leader has reached this member yet. Check that the others can connect to its --advertise-peer"
             ),
             [] => tracing::warn!("no leader, but all voters are reachable: waiting for an election"),
             _ => tracing::warn!(missing = names, "no leader: writes are blocked because these voters are unreachable"),

@@ -15,6 +15,7 @@ use super::frames::{self, StreamOpener};
 use super::hello::{HandshakeError, Hello, Identity, check_incarnation};
 use super::introduction::Introduction;
 use super::link::{ConnectOptions, Dialler, find_connect_error, parse_authority};
+use super::lookup::look_up_and_dial;
 use super::server::{EXCHANGE, INTRODUCTION_HEADER, NOT_READY_MESSAGE, add_endorsement_header, lane_path};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::model::limits;
@@ -484,7 +485,7 @@ impl Transport for PeerTransport {
         let timeouts = self.0.settings.dial_timeouts();
         Box::pin(async move {
             let Ok(authority) = parse_authority(&peer.member.peer_url) else { return false };
-            let dialled = Security::Plain.dial(&authority, timeouts).await;
+            let dialled = look_up_and_dial(&Security::Plain, &authority, timeouts).await;
             dialled.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
         })
     }

@@ -30,7 +30,7 @@ use crate::raft::link::agreement::Agreement;
 use crate::raft::link::leader_contact::LeaderContact;
 use crate::raft::link::network::Network;
 use crate::raft::link::server_changes::watch_server_changes;
-use crate::raft::link::{Link, stall};
+use crate::raft::link::{ClusterClocks, Link, stall};
 use crate::raft::log::store::LogStore;
 use crate::raft::proposals::batcher::Batcher;
 use crate::raft::protocol::transport::Transport;
@@ -38,6 +38,7 @@ use crate::raft::settings::{self, Options};
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::state_machine::StateMachine;
 use crate::raft::state::applier::{Applier, ApplierOptions, Publisher};
+use crate::raft::state::continuity::is_state_continued;
 use crate::raft::state::health::{Health, SharedHealth};
 use crate::raft::state::restored::{MachineFactory, NewStore, Restored};
 use crate::raft::state::trimmer;
@@ -47,10 +48,11 @@ use crate::storage::wal::{Recovered, Wal};
 use crate::telemetry::metrics::Metrics;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::watch;
@@ -183,10 +185,8 @@ impl Consensus {
         ));
 
         let network = Network::new(transport.clone(), log.clone(), metrics.peers.clone(), options.election_max);
-        let start_raft = || {
-            let state_machine = StateMachine { applier: applier.clone(), snapshots: snapshots.clone() };
-            Raft::new(options.id, raft_config.clone(), network.clone(), log.clone(), state_machine)
-        };
+        let state_machine = || StateMachine { applier: applier.clone(), snapshots: snapshots.clone() };
+        let start_raft = || Raft::new(options.id, raft_config.clone(), network.clone(), log.clone(), state_machine());
         // Raft applies the committed entries before it returns, so one that cannot be applied would hang the start.
         let started = tokio::select! {
             biased;
@@ -207,6 +207,8 @@ impl Consensus {
         let raft = raft.map_err(start_error)?;
         // Until Raft first publishes its metrics, they show an empty log and no members.
         raft.metrics().changed().await.map_err(start_error)?;
+        let (applied, members) = state_machine().applied_state().await.map_err(start_error)?;
+        let is_continued = is_state_continued(options.id, applied, members.membership(), applier.readers(), &log)?;
 
         let heard = LeaderContact::new(clock.clone(), LEADER_SILENCE_FACTOR * options.election_max);
         let answering = TaskSet::new();
@@ -221,6 +223,8 @@ impl Consensus {
             leader_contact: Arc::new(heard),
             election_max: options.election_max,
             has_lost_quorum: AtomicBool::new(false),
+            elected: Mutex::default(),
+            cluster_clocks: OnceLock::new(),
             outages: Mutex::default(),
             agreement: Agreement::new(health.clone()),
             commit_notices: network.commit_notices.clone(),
@@ -242,6 +246,7 @@ impl Consensus {
             last_term_length: Mutex::default(),
             leaderless_since: watch::Sender::default(),
             recovered,
+            is_state_known: is_continued.into(),
             shutting_down: ending,
             health,
             metrics,
@@ -273,6 +278,8 @@ impl Consensus {
         tasks.spawn_until_stop("rollback watch", lost_entries::exit_when_rolled_back(replica.clone(), fatal.clone()));
         let (lead, leading) = watch::channel(None);
         tasks.spawn_until_stop("raft watch", leadership::monitor_raft_state(replica.clone(), lead, fatal));
+
+        replica.request_tasks.spawn_until_stop("leader check", leadership::confirm_leaders(replica.clone()));
 
         let roster = Arc::new(Roster::new(replica.clone()));
         let leadership = Arc::new(Leadership::new(replica.clone(), roster.clone(), leading));
@@ -322,6 +329,24 @@ impl Consensus {
         let mut recovered = self.0.replica.recovered.clone();
         let wait = recovered.wait_for(|recovered| *recovered);
         tokio::time::timeout(timeout, wait).await.is_ok_and(|result| result.is_ok())
+    }
+
+    /// Whether the state shows who may access the store. One that is new, or that damage has set back, does not until it
+    /// has caught up. Once true, this stays true.
+    pub(crate) fn is_state_known(&self) -> bool {
+        let Replica { is_state_known, recovered, .. } = &*self.0.replica;
+        if !is_state_known.load(Ordering::Acquire) && *recovered.borrow() {
+            is_state_known.store(true, Ordering::Release);
+        }
+        is_state_known.load(Ordering::Acquire)
+    }
+
+    /// Waits for `is_state_known` for as long as any request would wait for a leader, and returns it.
+    pub(crate) async fn wait_until_state_is_known(&self, timeout: Duration) -> bool {
+        if !self.is_state_known() {
+            self.wait_until_caught_up(timeout).await;
+        }
+        self.is_state_known()
     }
 
     /// Lets a request wait while a restarted member finds its leader, or a blocked one repairs a value. Returns what is
@@ -431,6 +456,12 @@ impl Consensus {
     #[must_use]
     pub fn state(&self) -> State {
         self.0.replica.state()
+    }
+
+    /// Has this replica ask group 0's voters for the time while it is the only voter. See `ClusterClocks`.
+    pub(crate) fn use_clocks_of(&self, cluster: &Self, is_alone_for_good: Box<dyn Fn() -> bool + Send + Sync>) {
+        let link = Arc::clone(&cluster.0.replica.link);
+        self.0.replica.link.cluster_clocks.get_or_init(|| ClusterClocks { link, is_alone_for_good });
     }
 
     /// The longest election timeout. If the leader is silent for this long, every member supports an election.

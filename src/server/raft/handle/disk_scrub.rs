@@ -10,6 +10,7 @@ use crate::raft::handle::replica::Replica;
 use crate::raft::handle::retention::write_newer_snapshot;
 use crate::raft::state::health::Event;
 use crate::storage::blocks::CheckCursor;
+use crate::storage::disk::is_host_fault;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -36,6 +37,9 @@ pub(super) async fn run(repairs: Arc<Repairs>) {
         drop(tokio::time::timeout(pause, repairs.scrub_wakeup.notified()).await);
         let began = clock.monotonic();
         let checked = async { Ok::<_, Fault>((check_files(&repairs).await?, check_log(&repairs).await?)) }.await;
+        if let Err(fault) = &checked {
+            tracing::warn!(%fault, "could not check this member's files for damage");
+        }
         repairs.is_scrub_urgent.store(false, Ordering::Relaxed);
         pause = (clock.monotonic().saturating_sub(began) * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
         let mend = async {
@@ -116,18 +120,27 @@ async fn check_files(repairs: &Repairs) -> Result<u64, Fault> {
     let store = snapshots.store().clone();
     let mut damaged = 0;
     for check in snapshots.run_blocking(move || store.begin_checks()).await? {
-        if let Err(fault) = run_steps(repairs, check, |check| check.check_next_blocks(STEP_BYTES)).await {
+        if let Some(fault) = find_damage(run_steps(repairs, check, |check| check.check_next_blocks(STEP_BYTES)).await)?
+        {
             tracing::error!(%fault, "found a damaged snapshot");
             repairs.count_incident();
             damaged += 1;
         }
     }
 
-    if let Err(fault) = read_newest_snapshot_with_values(repairs).await {
+    if let Some(fault) = find_damage(read_newest_snapshot_with_values(repairs).await)? {
         tracing::debug!(%fault, "the newest snapshot needs damaged values");
         repairs.replica.health.report(Event::SnapshotDamaged);
     }
     Ok(damaged)
+}
+
+/// Returns the damage that a check has found, or fails if the host has kept it from looking.
+fn find_damage<T>(checked: Result<T, Fault>) -> Result<Option<Fault>, Fault> {
+    match checked {
+        Err(fault) if is_host_fault(&fault) => Err(fault),
+        checked => Ok(checked.err()),
+    }
 }
 
 /// A start needs the blocks that the snapshot refers to, also those that the store has moved or dropped since.

@@ -32,7 +32,7 @@ pub(super) async fn run(repairs: Arc<Repairs>) {
         while tokio::time::timeout(REMINDER_INTERVAL, &mut entries).await.is_err() {
             tracing::error!(
                 "this member's log was damaged, and it still waits for a leader to send the lost entries: start all \
-                 other members, and see \"Damaged files\" in docs/on-call.md"
+                 other members. If read errors have passed, restart this member. See \"Damaged files\" in docs/on-call.md"
             );
         }
         // A log that fails ends the process.

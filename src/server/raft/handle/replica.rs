@@ -5,7 +5,7 @@
 use crate::env::{Clock, TaskSet};
 use crate::model::{Failure, Outcome, Why, to_millis};
 use crate::raft::handle::backup_work::BackupWork;
-use crate::raft::link::{Link, time_since_quorum_ack};
+use crate::raft::link::{LeaderStatus, Link, time_since_quorum_ack};
 use crate::raft::proposals::batcher::Batcher;
 use crate::raft::protocol::types::{Member, MemberId};
 use crate::raft::settings::{DiskStall, Options};
@@ -26,6 +26,7 @@ use tokio::sync::watch;
 pub struct State {
     pub id: MemberId,
     pub term: u64,
+    /// The leader, if a quorum has confirmed it recently.
     pub leader: Option<MemberId>,
     pub leader_member: Option<Member>,
     pub is_leader: bool,
@@ -39,7 +40,7 @@ pub struct State {
     /// On a leader, the time since a quorum last confirmed it. `is_leader` is not enough, because an isolated leader
     /// still believes that it leads.
     pub millis_since_quorum_ack: Option<u64>,
-    /// The time since this member last heard from its leader or, if it leads, from a quorum.
+    /// The time since this member last heard from a leader that had a quorum or, if it leads, from a quorum.
     pub millis_since_leader_heard: Option<u64>,
     /// Whether everything that this member had durably logged before it started is committed and applied.
     pub recovered: bool,
@@ -66,6 +67,8 @@ pub(super) struct Replica {
     /// When this member lost contact with its leader. `None` if it had contact at the last heartbeat interval.
     pub(super) leaderless_since: watch::Sender<Option<Duration>>,
     pub(super) recovered: watch::Receiver<bool>,
+    /// See `Consensus::is_state_known`.
+    pub(super) is_state_known: AtomicBool,
     /// Set at shutdown. From then on it is not a fault if Raft ends.
     pub(super) shutting_down: AtomicBool,
     pub(super) health: SharedHealth,
@@ -127,11 +130,7 @@ impl Replica {
         let membership = metrics.membership_config.membership();
         let quorum_acked = time_since_quorum_ack(&metrics);
         let leads = metrics.state == ServerState::Leader;
-        // Report another member as leader only while we hear from it, and this member only while a quorum responds to
-        // it.
-        let silence = if leads { quorum_acked } else { self.link.leader_contact.elapsed() };
-        let leader =
-            metrics.current_leader.filter(|_| silence.is_some_and(|age| age <= self.link.leader_contact.timeout));
+        let LeaderStatus { confirmed: leader, silence } = self.link.find_leader(&metrics);
         State {
             id: metrics.id,
             term: metrics.current_term,

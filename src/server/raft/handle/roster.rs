@@ -1,5 +1,8 @@
 //! The list of members, how far each has replicated, and what each reports about itself. It never changes the
 //! membership.
+//!
+//! Damage can cost the log its newest membership. Until the lost entries are back, the members are those that were saved
+//! beside the log. They do not say who votes.
 
 use crate::model::group::GroupMembership;
 use crate::model::{Failure, Why, to_millis};
@@ -25,16 +28,26 @@ const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Roster {
     replica: Arc<Replica>,
+    /// Set if this replica has started without some of its entries.
+    saved_members: Option<BTreeMap<MemberId, Member>>,
     db_bytes: AtomicU64,
 }
 
 impl Roster {
     pub(super) fn new(replica: Arc<Replica>) -> Self {
-        Self { replica, db_bytes: AtomicU64::new(0) }
+        let saved_members = replica.health.get().lost_up_to().and_then(|_| replica.link.log.read_saved_members());
+        Self { replica, saved_members, db_bytes: AtomicU64::new(0) }
+    }
+
+    fn find_saved_members(&self) -> Option<&BTreeMap<MemberId, Member>> {
+        self.saved_members.as_ref().filter(|_| self.replica.health.get().lost_up_to().is_some())
     }
 
     #[must_use]
     pub fn list(&self) -> BTreeMap<MemberId, Member> {
+        if let Some(saved) = self.find_saved_members() {
+            return saved.clone();
+        }
         let metrics = self.replica.link.server_metrics.borrow_watched();
         metrics.membership_config.nodes().map(|(id, member)| (*id, member.clone())).collect()
     }
@@ -57,6 +70,9 @@ impl Roster {
 
     #[must_use]
     pub fn get(&self, id: MemberId) -> Option<Member> {
+        if let Some(member) = self.find_saved_members().and_then(|saved| saved.get(&id)) {
+            return Some(member.clone());
+        }
         let metrics = self.replica.link.server_metrics.borrow_watched();
         metrics.membership_config.membership().get_node(&id).cloned()
     }

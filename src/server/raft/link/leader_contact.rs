@@ -1,4 +1,9 @@
-//! Tracks when this member last heard from a leader, and whether the leader's stream of appends is still open.
+//! Tracks when this member last heard from a leader, whether that leader had a quorum, and whether its stream of appends
+//! is still open.
+//!
+//! A heartbeat does not show a quorum. But a leader that has lost its quorum falls silent for a whole `timeout` before it
+//! sends more (`quorum_loss_probe_interval`). So a leader stays confirmed while it is heard without a long pause. At the
+//! first contact, and after such a pause, it has to be asked.
 //!
 //! It must not know who leads, or what follows from a leader's silence.
 
@@ -17,6 +22,9 @@ pub(crate) struct LeaderContact {
     pub(crate) clock: Arc<dyn Clock>,
     /// The monotonic time of the last contact in ms, plus one. 0 means never.
     last_contact_ms: AtomicU64,
+    /// Like `last_contact_ms`, for the last contact with a confirmed leader.
+    last_confirmed_ms: AtomicU64,
+    unconfirmed_contact: Notify,
     /// A leader that is silent for this long is considered lost.
     pub(crate) timeout: Duration,
     stream: Mutex<NewestStream>,
@@ -37,11 +45,44 @@ pub(crate) struct OpenStream {
 
 impl LeaderContact {
     pub(crate) fn new(clock: Arc<dyn Clock>, timeout: Duration) -> Self {
-        Self { clock, last_contact_ms: 0.into(), timeout, stream: Mutex::default(), stream_closed: Notify::new() }
+        let (last_contact_ms, last_confirmed_ms, unconfirmed_contact, stream, stream_closed) = Default::default();
+        Self { clock, last_contact_ms, last_confirmed_ms, unconfirmed_contact, timeout, stream, stream_closed }
     }
 
     pub(crate) fn record(&self) {
-        self.last_contact_ms.store(to_millis(self.clock.monotonic()).saturating_add(1), Ordering::Relaxed);
+        let now_ms = to_millis(self.clock.monotonic()).saturating_add(1);
+        self.last_contact_ms.store(now_ms, Ordering::Relaxed);
+        let confirmed_ms = self.last_confirmed_ms.load(Ordering::Relaxed);
+        if confirmed_ms > 0 && now_ms.saturating_sub(confirmed_ms) <= to_millis(self.timeout / 2) {
+            self.last_confirmed_ms.fetch_max(now_ms, Ordering::Relaxed);
+        } else {
+            self.unconfirmed_contact.notify_one();
+        }
+    }
+
+    /// Records that the leader has just said that it has a quorum.
+    pub(crate) fn confirm(&self) {
+        self.last_confirmed_ms.fetch_max(to_millis(self.clock.monotonic()).saturating_add(1), Ordering::Relaxed);
+    }
+
+    /// Waits until a leader is heard that has to be asked whether it has a quorum. Only one task may wait.
+    pub(crate) async fn wait_for_unconfirmed_leader(&self) {
+        loop {
+            self.unconfirmed_contact.notified().await;
+            if self.elapsed_since_confirmed().is_none_or(|age| age > self.timeout / 2) {
+                return;
+            }
+        }
+    }
+
+    /// Returns the time since the last contact with a confirmed leader, or `None` if there was none.
+    pub(crate) fn elapsed_since_confirmed(&self) -> Option<Duration> {
+        let at_ms = self.last_confirmed_ms.load(Ordering::Relaxed).checked_sub(1)?;
+        Some(self.clock.monotonic().saturating_sub(Duration::from_millis(at_ms)))
+    }
+
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.elapsed_since_confirmed().is_some_and(|age| age <= self.timeout)
     }
 
     fn last_contact(&self) -> Option<Duration> {
@@ -91,6 +132,22 @@ impl Drop for OpenStream {
 mod tests {
     use super::*;
     use crate::env::ManualClock;
+
+    #[test]
+    fn heartbeats_after_a_long_pause_do_not_confirm_a_leader() {
+        let clock = Arc::new(ManualClock::new(0));
+        let contact = LeaderContact::new(clock.clone(), Duration::from_secs(2));
+        let hear_after = |millis| {
+            clock.advance(Duration::from_millis(millis));
+            contact.record();
+            contact.elapsed_since_confirmed().map(to_millis)
+        };
+        assert_eq!(hear_after(0), None);
+        contact.confirm();
+        assert_eq!([900, 900, 1_100, 100].map(hear_after), [0, 0, 1_100, 1_200].map(Some));
+        contact.confirm();
+        assert_eq!(hear_after(100), Some(0));
+    }
 
     #[test]
     fn leader_is_disconnected_from_the_end_of_its_newest_stream_until_it_is_heard() {

@@ -36,8 +36,8 @@ use openraft::{Instant, ServerState};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The timeout for asking a member for its wall clock, after which all members are asked again. The first batch of a
@@ -59,8 +59,12 @@ pub(crate) struct Link {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) leader_contact: Arc<LeaderContact>,
     pub(crate) election_max: Duration,
-    /// Set while this member leads but no quorum has responded to it within `LeaderContact::timeout`.
+    /// Set while this member leads but is not a confirmed leader. Responses read this, because `find_leader` costs more.
     pub(crate) has_lost_quorum: AtomicBool,
+    /// The last term that this member has won, and when. Its votes were a quorum's first confirmation.
+    pub(crate) elected: Mutex<Option<(u64, Duration)>>,
+    /// Set in a group other than 0.
+    pub(crate) cluster_clocks: OnceLock<ClusterClocks>,
     pub(crate) outages: Mutex<Outages>,
     pub(crate) agreement: Agreement,
     pub(crate) commit_notices: CommitNotices,
@@ -68,6 +72,21 @@ pub(crate) struct Link {
     pub(crate) confirmed_by: Mutex<BTreeSet<MemberId>>,
     #[cfg(feature = "planted-bugs")]
     pub(crate) acceptances: tokio::sync::watch::Sender<()>,
+}
+
+/// What a replica knows of its leader.
+pub(crate) struct LeaderStatus {
+    /// The leader, if a quorum has confirmed it within `LeaderContact::timeout`.
+    pub(crate) confirmed: Option<MemberId>,
+    /// The time since this member has heard from a confirmed leader or, if it leads, from a quorum.
+    pub(crate) silence: Option<Duration>,
+}
+
+/// Group 0, whose clocks a group with a single voter asks for the time.
+pub(crate) struct ClusterClocks {
+    pub(crate) link: Arc<Link>,
+    /// Whether the group is meant to have one replica. It must then serve even if no other member answers.
+    pub(crate) is_alone_for_good: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 /// The times in which this member was paused, or led without being able to serve. Moments are monotonic.
@@ -108,6 +127,21 @@ impl Link {
 
     pub(crate) fn is_leader(&self) -> bool {
         self.server_metrics.borrow_watched().state == ServerState::Leader
+    }
+
+    /// Decides whether this member has a leader, for the APIs, the metrics and the status.
+    pub(crate) fn find_leader(&self, metrics: &RaftMetrics<Types>) -> LeaderStatus {
+        let contact = &self.leader_contact;
+        let since_election = || {
+            let (_, at) = self.elected.lock().filter(|(term, _)| *term == metrics.current_term)?;
+            Some(contact.clock.monotonic().saturating_sub(at))
+        };
+        let silence = match metrics.state {
+            ServerState::Leader => time_since_quorum_ack(metrics).or_else(since_election),
+            _ => contact.elapsed_since_confirmed(),
+        };
+        let is_recent = silence.is_some_and(|age| age <= contact.timeout);
+        LeaderStatus { confirmed: metrics.current_leader.filter(|_| is_recent), silence }
     }
 
     pub(crate) fn route_to_leader(&self) -> Route {
@@ -208,18 +242,16 @@ impl batcher::Log for Link {
     }
 
     async fn fetch_median_wall_ms(&self, own_ms: u64) -> Option<u64> {
-        let others = self.other_voters(self.server_metrics.borrow_watched().membership_config.membership());
-        let quorum = others.len().div_ceil(2) + 1;
-        let asked =
-            others.into_iter().map(|peer| self.call::<u64>(peer, Lane::Control, &Call::WallClock, WALL_CLOCK_TIMEOUT));
-        let mut asked: FuturesUnordered<_> = asked.collect();
-
-        // Stop at a quorum, so that a member that is down does not delay the first write of the term.
-        let mut walls_ms = vec![own_ms];
-        while walls_ms.len() < quorum {
-            if let Ok(wall_ms) = asked.next().await? {
-                walls_ms.push(wall_ms);
-            }
+        let Some(cluster) = self.cluster_clocks.get().filter(|_| self.is_leader_and_sole_voter()) else {
+            return median(self.fetch_quorum_walls_ms(own_ms).await?);
+        };
+        // A group begins with its founder as the only voter, and log time never goes back.
+        let Some(mut walls_ms) = cluster.link.fetch_quorum_walls_ms(own_ms).await else {
+            return (cluster.is_alone_for_good)().then_some(own_ms);
+        };
+        // Of two clocks, one that is far behind would win. Group 0's log time breaks the tie.
+        if walls_ms.len() % 2 == 0 {
+            walls_ms.push(cluster.link.applied_log_time_ms());
         }
         median(walls_ms)
     }
@@ -242,6 +274,24 @@ impl batcher::Log for Link {
 }
 
 impl Link {
+    /// Returns the wall clocks of a quorum, given that this member's reads `own_ms`.
+    async fn fetch_quorum_walls_ms(&self, own_ms: u64) -> Option<Vec<u64>> {
+        let others = self.other_voters(self.server_metrics.borrow_watched().membership_config.membership());
+        let quorum = others.len().div_ceil(2) + 1;
+        let asked =
+            others.into_iter().map(|peer| self.call::<u64>(peer, Lane::Control, &Call::WallClock, WALL_CLOCK_TIMEOUT));
+        let mut asked: FuturesUnordered<_> = asked.collect();
+
+        // Stop at a quorum, so that a member that is down does not delay the first write of the term.
+        let mut walls_ms = vec![own_ms];
+        while walls_ms.len() < quorum {
+            if let Ok(wall_ms) = asked.next().await? {
+                walls_ms.push(wall_ms);
+            }
+        }
+        Some(walls_ms)
+    }
+
     fn other_voters(&self, membership: &Membership) -> Vec<Peer> {
         let voters = membership.voter_ids().filter(|id| *id != self.id);
         voters.filter_map(|id| Some(Peer { id, member: membership.get_node(&id)?.clone() })).collect()

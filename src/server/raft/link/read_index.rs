@@ -183,7 +183,9 @@ impl FollowerReadIndex {
             self.fallbacks_left.store(FALLBACK_REQUESTS, Ordering::Relaxed);
         }
         // Report every failure as `NoLeader` so that it is retried. The leader may recover or hand over a moment later.
-        answer.ok().and_then(Result::ok).ok_or_else(no_leader_error)
+        let index = answer.ok().and_then(Result::ok).ok_or_else(no_leader_error)?;
+        self.link.leader_contact.confirm();
+        Ok(index)
     }
 }
 

@@ -1,9 +1,9 @@
-//! The watchdog for the log's disk. Heartbeats do not touch the disk, so a leader whose disk hangs would otherwise keep
+//! The watchdog for the disk. Heartbeats do not touch the disk, so a leader whose disk hangs would otherwise keep
 //! leading without ever committing again.
 //!
-//! `DiskStall` tracks how long the oldest unfinished write or flush of the log has been outstanding. Request handlers
-//! check it, so a stalled member refuses requests at once. `run_watchdog` does the slower work: it logs the stall,
-//! transfers leadership, and finally aborts the process.
+//! `DiskStall` tracks how long the oldest unfinished write or flush of the log, or a hanging call to the history's
+//! engine, has been outstanding. Request handlers check it, so a stalled member refuses requests at once. `run_watchdog`
+//! does the slower work: it logs the stall, transfers leadership, and finally aborts the process.
 //!
 //! Invariants: nothing here waits for the disk; a stall ends as soon as the write does; proposals from before the stall
 //! keep their own deadlines.

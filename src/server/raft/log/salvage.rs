@@ -3,14 +3,17 @@
 //! The new log has the entries that continue the newest snapshot without a gap. If the old one went further, the vote
 //! records how far, and `state::health` keeps the member from voting as though it had never had the rest.
 //!
+//! The old log is set aside until the entries are back. Each start reads it again, because a read error may have passed.
+//!
 //! Invariants: a member never goes on with an older vote. A log that loses entries is left alone unless another voter
 //! can have them. This module must not know how the entries come back.
 
 use crate::model::{Fault, LogPosition, codec};
+use crate::raft::log::store::next_index;
 use crate::raft::log::vote::StoredVote;
 use crate::raft::protocol::entry;
 use crate::raft::protocol::types::{LogId, MemberId, Vote, to_log_id, to_position};
-use crate::storage::disk::Disk;
+use crate::storage::disk::{Disk, is_host_fault};
 use crate::storage::snapshot::SnapshotStore;
 use crate::storage::wal::{LogEnd, NewLog, Recovered, Remains, Wal, WalError, WalOptions};
 use bytes::Bytes;
@@ -20,40 +23,72 @@ use std::sync::Arc;
 /// The index in `StoredVote::lost_up_to` if damage hides how far the log went.
 const UNKNOWN_INDEX: u64 = u64::MAX;
 
-/// Like `Wal::open`, but first replaces a damaged log where that is safe.
+/// Like `Wal::open`, but first replaces a damaged log where that is safe, and takes back what can be read again of the
+/// logs that it has replaced.
 pub(crate) fn open_log(
     disk: Arc<dyn Disk>,
     options: WalOptions,
     snapshots: &SnapshotStore,
 ) -> Result<(Wal, Recovered), WalError> {
     let error = match Wal::open(disk.clone(), options.clone()) {
+        Ok(opened) => return recall_lost_entries(keep_newer_vote(opened)?, disk, options, snapshots),
         // Records that contradict each other although their checksums fit are not the disk's fault.
-        Err(error) if !matches!(error, WalError::Gap { .. } | WalError::Inconsistent { .. }) => error,
-        opened => return keep_newer_vote(opened?),
+        Err(error @ (WalError::Gap { .. } | WalError::Inconsistent { .. })) => return Err(error),
+        Err(WalError::Io(fault)) if is_host_fault(&fault) => return Err(fault.into()),
+        Err(error) => error,
     };
     let remains = Remains::read(&*disk, &options.dir)?;
     let is_damage = remains.has_read_errors || !matches!(error, WalError::Io(Fault::Io { .. }));
     // Without its second copy, the damage may hide a later vote.
-    let Some(anchored) = remains.anchored_vote().filter(|_| is_damage) else { return Err(error) };
-    let copies = [StoredVote::decode(remains.vote.as_ref())?, StoredVote::decode(anchored)?];
-    let mut stored = copies.into_iter().flatten().max_by_key(|stored| stored.vote.leader_id);
-
-    // If no snapshot reaches the purge, the start fetches one.
-    let purged = find_purged(&remains)?;
-    let kept = choose_entries(&remains, find_newest_snapshot(snapshots)?.max(purged), purged, stored)?;
-    if kept.lost_up_to.is_some() {
-        if !remains.is_replicated() {
-            return Err(error);
-        }
-        let stored = stored.get_or_insert(StoredVote { vote: Vote::new(0, 0), lost_up_to: None });
-        stored.lost_up_to = kept.lost_up_to.as_ref().map(to_position);
+    if !is_damage || remains.anchored_vote().is_none() {
+        return Err(error);
     }
-
-    let vote = stored.as_ref().map(StoredVote::encode).transpose()?;
-    remains.rewrite(&*disk, &options, NewLog { vote, ..kept.log })?;
-    let outcome = if kept.lost_up_to.is_some() { "the rest must come from a leader" } else { "no write is lost" };
-    tracing::error!(dir = %options.dir.display(), "found a damaged log, and kept what can be read: {outcome}");
+    let older = remains.read_set_aside(&*disk, &options.dir)?;
+    let best = choose_best_log(&remains, &older, Purpose::Start, find_newest_snapshot(snapshots)?)?;
+    let is_cut = best.lost_up_to.is_some();
+    if is_cut && !remains.is_replicated() {
+        return Err(error);
+    }
+    replace_log(&remains, best, &*disk, &options)?;
+    let outcome = if is_cut { "the rest must come from a leader" } else { "no write is lost" };
+    tracing::error!(dir = %options.dir.display(), cause = %first_sentence(&error), "found a damaged log, and kept what can be read: {outcome}");
     Wal::open(disk, options)
+}
+
+/// The rest of the error is advice for a member that does not start.
+fn first_sentence(error: &WalError) -> String {
+    error.to_string().split(". ").next().unwrap_or_default().to_owned()
+}
+
+/// Writes the log again if it has lost entries, and more can be read now than when it was salvaged.
+fn recall_lost_entries(
+    (wal, recovered): (Wal, Recovered),
+    disk: Arc<dyn Disk>,
+    options: WalOptions,
+    snapshots: &SnapshotStore,
+) -> Result<(Wal, Recovered), WalError> {
+    let Some(StoredVote { lost_up_to: Some(lost_up_to), .. }) = StoredVote::decode(recovered.vote.as_ref())? else {
+        return Ok((wal, recovered));
+    };
+    wal.close();
+    let remains = Remains::read(&*disk, &options.dir)?;
+    let older = remains.read_set_aside(&*disk, &options.dir)?;
+    let best = choose_best_log(&remains, &older, Purpose::Start, find_newest_snapshot(snapshots)?)?;
+    let last_index = recovered.last_index.or(recovered.purged.map(|(index, _)| index));
+    let has_gained = best.last.map(|id| id.index) > last_index || best.lost_up_to < Some(to_log_id(lost_up_to));
+    // A read error now would cost entries, and must not pass for a gain.
+    if has_gained && !remains.has_read_errors {
+        replace_log(&remains, best, &*disk, &options)?;
+        tracing::info!(dir = %options.dir.display(), "took back log entries that an earlier start could not read");
+    }
+    keep_newer_vote(Wal::open(disk, options)?)
+}
+
+fn replace_log(current: &Remains, best: Kept<'_>, disk: &dyn Disk, options: &WalOptions) -> Result<(), Fault> {
+    let lost_up_to = best.lost_up_to.as_ref().map(to_position);
+    let vote = find_vote(current)?.map(|stored| stored.vote).or(lost_up_to.map(|_| Vote::new(0, 0)));
+    let vote = vote.map(|vote| StoredVote { vote, lost_up_to }.encode()).transpose()?;
+    current.rewrite(best.source, disk, options, NewLog { vote, ..best.to_new_log()? })
 }
 
 /// After a power cut, damage to the last vote can pass for a torn write. Its second copy is always flushed.
@@ -77,14 +112,11 @@ pub(crate) fn copy_readable_log(
     to: &WalOptions,
     snapshots: &SnapshotStore,
 ) -> Result<bool, WalError> {
-    let (remains, snapshot) = (Remains::read(disk, from)?, find_newest_snapshot(snapshots)?);
-    let stored = StoredVote::decode(remains.anchored_vote().unwrap_or(remains.vote.as_ref()))?;
-    // Purged entries stay in their segment for a while, and can make up for a damaged snapshot.
-    let purged = find_purged(&remains)?;
-    let kept = choose_entries(&remains, snapshot, purged.min(snapshot), stored)?;
-    let is_before_purge = purged.is_some_and(|purged| kept.log.entries.end <= purged.index);
-    remains.rewrite(disk, to, kept.log)?;
-    Ok(kept.lost_up_to.is_some() || is_before_purge)
+    let remains = Remains::read(disk, from)?;
+    let older = remains.read_set_aside(disk, from)?;
+    let best = choose_best_log(&remains, &older, Purpose::Recover, find_newest_snapshot(snapshots)?)?;
+    remains.rewrite(best.source, disk, to, best.to_new_log()?)?;
+    Ok(best.lost_up_to.is_some() || best.last < find_purged(&remains)?.max(find_purged(best.source)?))
 }
 
 /// Whether a log holds entries, or has purged or lost some.
@@ -100,45 +132,116 @@ fn find_purged(remains: &Remains) -> Result<Option<LogId>, Fault> {
     super::store::decode_position(remains.purged.as_ref().map(|(_, position)| &position[..]))
 }
 
-struct Kept {
-    log: NewLog,
+/// Returns the newer copy of the vote.
+fn find_vote(remains: &Remains) -> Result<Option<StoredVote>, Fault> {
+    let copies = [StoredVote::decode(remains.vote.as_ref())?, StoredVote::decode(remains.anchored_vote().flatten())?];
+    Ok(copies.into_iter().flatten().max_by_key(|stored| stored.vote.leader_id))
+}
+
+/// What the new log is for.
+#[derive(Clone, Copy)]
+enum Purpose {
+    /// If no snapshot reaches the purge, the member fetches one.
+    Start,
+    /// There are only these files. Purged entries stay in their segment for a while, and can make up for a damaged snapshot.
+    Recover,
+}
+
+/// The entries after `purged` and up to `last` that one log can give.
+struct Kept<'a> {
+    source: &'a Remains,
+    purged: Option<LogId>,
+    last: Option<LogId>,
     lost_up_to: Option<LogId>,
 }
 
-/// Chooses the entries that continue `base`, which is committed, and as many between `purged` and `base` as possible.
-fn choose_entries(
-    remains: &Remains,
-    base: Option<LogId>,
-    purged: Option<LogId>,
-    stored: Option<StoredVote>,
-) -> Result<Kept, Fault> {
-    let next_after = super::store::next_index;
-    let id_at = |index| entry::decode_log_id(&remains.read_entry(index)?).map(Some);
-    let former_end = find_former_end(remains, stored, next_after(base))?;
+impl Kept<'_> {
+    fn to_new_log(&self) -> Result<NewLog, Fault> {
+        let encode = |id: LogId| codec::encode(&to_position(&id)).map(|position| (id.index, Bytes::from(position)));
+        let entries = next_index(self.purged)..next_index(self.last);
+        Ok(NewLog { vote: None, purged: self.purged.map(encode).transpose()?, entries })
+    }
 
-    let mut run = remains.find_run(next_after(base)).unwrap_or_default();
+    /// Whether this has all that `other` has, and more. Two logs with the same entry agree up to there.
+    fn extends(&self, other: &Self) -> Result<bool, Fault> {
+        let is_longer = next_index(self.last) > next_index(other.last);
+        match other.last.filter(|last| is_longer && last.index >= next_index(self.purged)) {
+            Some(last) => Ok(read_id(self.source, last.index)? == other.last),
+            None => Ok(is_longer && other.last <= self.purged),
+        }
+    }
+}
+
+/// Chooses between the current log and the `older` ones that it has replaced, which are ordered newest first.
+///
+/// Each log's vote records how far the logs before it may have gone. That is only an upper bound. It is replaced by the
+/// real end of the next older log, provided that this log and all newer ones still have their anchors. Invariant: the
+/// result's `lost_up_to`, or else its last entry, is not before any entry that this member has acknowledged.
+fn choose_best_log<'a>(
+    current: &'a Remains,
+    older: &'a [Remains],
+    purpose: Purpose,
+    snapshot: Option<LogId>,
+) -> Result<Kept<'a>, Fault> {
+    let choose = |log: &'a Remains| {
+        let purged = find_purged(log)?.max(find_purged(current)?);
+        match purpose {
+            Purpose::Start => choose_entries(log, snapshot.max(purged), purged),
+            Purpose::Recover => choose_entries(log, snapshot, purged.min(snapshot)),
+        }
+    };
+    let find_recorded_loss = |log| Ok::<_, Fault>(find_vote(log)?.and_then(|stored| stored.lost_up_to).map(to_log_id));
+    let mut best = choose(current)?;
+    let (recorded_loss, mut latest_end) = (find_recorded_loss(current)?, best.lost_up_to);
+    let (mut unverified_loss, mut have_all_anchors) = (recorded_loss, true);
+    // Without a loss, the older logs are leftovers, whose entries a leader may have replaced since.
+    for log in older.iter().take_while(|_| recorded_loss.is_some()) {
+        let kept = choose(log)?;
+        have_all_anchors &= log.anchored_vote().is_some();
+        if have_all_anchors {
+            latest_end = latest_end.max(kept.lost_up_to).max(kept.last.min(unverified_loss));
+            unverified_loss = find_recorded_loss(log)?;
+        }
+        // Without an anchor, entries that were truncated can pass for the end of a log.
+        if (have_all_anchors || kept.last <= unverified_loss) && kept.extends(&best)? {
+            best = kept;
+        }
+        if unverified_loss.is_none() {
+            break;
+        }
+    }
+    Ok(Kept { lost_up_to: latest_end.max(unverified_loss).filter(|end| Some(*end) > best.last), ..best })
+}
+
+fn read_id(remains: &Remains, index: u64) -> Result<Option<LogId>, Fault> {
+    entry::decode_log_id(&remains.read_entry(index)?).map(Some)
+}
+
+/// Chooses the entries that continue `base`, which is committed, and as many between `purged` and `base` as possible.
+/// The result's `lost_up_to` is only about this log.
+fn choose_entries(remains: &Remains, base: Option<LogId>, purged: Option<LogId>) -> Result<Kept<'_>, Fault> {
+    let id_at = |index| read_id(remains, index);
+    let former_end = find_former_end(remains, find_vote(remains)?, next_index(base))?;
+
+    let mut run = remains.find_run(next_index(base)).unwrap_or_default();
     // The damage may hide that entries were truncated. They must not pass for the end of the log.
-    while run.end > next_after(base) && id_at(run.end - 1)? > former_end {
+    while run.end > next_index(base) && id_at(run.end - 1)? > former_end {
         run.end -= 1;
     }
     let continues_base = match base {
         Some(at) if run.contains(&at.index) => id_at(at.index)? == base,
-        _ => run.contains(&next_after(base)) && id_at(run.start)? > base,
+        _ => run.contains(&next_index(base)) && id_at(run.start)? > base,
     };
 
     let (purged, last) = if !continues_base {
         (base, base)
-    } else if run.start <= next_after(purged) {
+    } else if run.start <= next_index(purged) {
         (purged, id_at(run.end - 1)?)
     } else {
         // The log records the id of the last purged entry. The entry before the run is unreadable, so use an id we know.
         (id_at(run.start)?.min(base), id_at(run.end - 1)?)
     };
-    let encode = |id: LogId| codec::encode(&to_position(&id)).map(|position| (id.index, Bytes::from(position)));
-    let log =
-        NewLog { vote: None, purged: purged.map(encode).transpose()?, entries: next_after(purged)..next_after(last) };
-    let lost_before = stored.and_then(|stored| stored.lost_up_to).map(to_log_id);
-    Ok(Kept { log, lost_up_to: former_end.max(lost_before).filter(|end| Some(*end) > last) })
+    Ok(Kept { source: remains, purged, last, lost_up_to: former_end.filter(|end| Some(*end) > last) })
 }
 
 /// Returns the last entry of the log before the damage, or a position that is certainly not before it. Returns `None`

@@ -193,7 +193,7 @@ pub(super) fn decode_position(bytes: Option<&[u8]>) -> Result<Option<LogId>, Fau
     }
 }
 
-pub(super) fn next_index(last: Option<LogId>) -> u64 {
+pub(crate) fn next_index(last: Option<LogId>) -> u64 {
     last.map_or(0, |id| id.index + 1)
 }
 

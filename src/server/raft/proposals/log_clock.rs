@@ -7,7 +7,7 @@
 //! counts, and one member's wrong clock does not. The exception is a quorum of two: the clock that is behind wins, and
 //! the next term may jump. That is why requests do not age by jumps (`machine::state::idempotency`). A term issues no
 //! timestamp until a quorum's clocks are known. Otherwise history and tokens stamped too early would age by the whole
-//! of the next term's jump.
+//! of the next term's jump. A group with one voter, as every new one is, asks a quorum of group 0.
 //!
 //! Invariants: log time never goes back, within or across terms; between two timestamps of one term it advances by 90
 //! to 110 % of the elapsed time.

@@ -2,6 +2,7 @@
 
 pub(super) mod applier;
 pub(super) mod blockage;
+pub(super) mod continuity;
 pub(super) mod health;
 mod recent_hashes;
 pub(super) mod restored;

@@ -191,6 +191,86 @@ fn loss_is_remembered_after_a_power_cut_at_any_step_and_after_more_damage() {
     for_each_damage(&finished, |disk, case| assert_nothing_is_forgotten(&start(disk).unwrap(), case));
 }
 
+fn list_segments(disk: &SimDisk) -> Vec<PathBuf> {
+    read_files(disk).into_iter().map(|(path, _)| path).filter(|path| path.extension().unwrap() == "wal").collect()
+}
+
+/// Starts with read errors in these files, and returns the disk after a kill.
+fn start_with_read_errors(disk: &SimDisk, paths: &[PathBuf]) -> SimDisk {
+    let disk = disk.fork();
+    paths.iter().for_each(|path| disk.make_unreadable(path));
+    let log = start(&disk).unwrap();
+    assert_nothing_is_forgotten(&log, &format!("{paths:?}"));
+    disk.fork()
+}
+
+fn assert_all_comes_back(disk: &SimDisk, case: &str) {
+    disk.make_readable();
+    let is_cut = copy_readable_log(disk, Path::new(DIR), &build_options("/copy"), &open_snapshots(disk)).unwrap();
+    let (_, copy) = Wal::open(Arc::new(disk.clone()), build_options("/copy")).unwrap();
+    assert_eq!((is_cut, copy.last_index), (false, Some(LAST.index)), "{case}: recover");
+    let log = start(disk).unwrap();
+    assert_nothing_is_forgotten(&log, case);
+    assert_eq!(log.lost_at_startup(), None, "{case}");
+}
+
+#[test]
+fn read_errors_that_pass_cost_nothing_however_many_starts_they_hit() {
+    for disk in write_stopped_logs(true) {
+        let all = list_segments(&disk);
+        for paths in all.chunks(1).chain([&all[..]]) {
+            let mut disk = start_with_read_errors(&disk, paths);
+            for starts in 1..=3 {
+                assert_all_comes_back(&disk.fork(), &format!("{paths:?}, {starts} starts"));
+                disk = start_with_read_errors(&disk, &list_segments(&disk));
+            }
+        }
+    }
+}
+
+#[test]
+fn entries_come_back_after_a_power_cut_at_any_step_of_either_start() {
+    let [intact, _] = write_stopped_logs(true);
+    let (unreadable, salvaged) = (intact.fork(), start_with_read_errors(&intact, &list_segments(&intact)));
+    list_segments(&intact).iter().for_each(|path| unreadable.make_unreadable(path));
+    salvaged.make_readable();
+    for (before, name) in [(unreadable, "salvage"), (salvaged, "recall")] {
+        let finished = before.fork();
+        drop(start(&finished).unwrap());
+        let steps_max = finished.operation_count() - before.operation_count();
+        for (steps, seed) in (0..=steps_max).flat_map(|steps| (0..8).map(move |seed| (steps, seed))) {
+            let disk = before.fork();
+            let snapshots = open_snapshots(&disk);
+            disk.cut_power_after(disk.operation_count() + steps);
+            drop(open_log(Arc::new(disk.clone()), build_options(DIR), &snapshots));
+            disk.crash(Survivors::Seeded(seed));
+            assert_all_comes_back(&disk, &format!("{name}, {steps} steps, seed {seed}"));
+        }
+    }
+}
+
+#[test]
+fn segments_that_were_set_aside_without_an_anchor_come_back_despite_a_later_read_error() {
+    let [_, intact] = write_stopped_logs(true);
+    let disk = start_with_read_errors(&intact, &list_segments(&intact));
+    let (anchor, _) =
+        read_files(&disk).into_iter().find(|(path, _)| path.to_string_lossy().contains(".anchor")).unwrap();
+    disk.remove(&anchor).unwrap();
+    assert_all_comes_back(&start_with_read_errors(&disk, &list_segments(&disk)), "a clean stop shows the end");
+}
+
+#[test]
+fn entries_that_come_back_never_replace_those_of_a_later_leader() {
+    let [_, intact] = write_stopped_logs(true);
+    let disk = start_with_read_errors(&intact, &list_segments(&intact));
+    let (wal, _) = Wal::open(Arc::new(disk.clone()), build_options(DIR)).unwrap();
+    append(&wal, 1, SNAPSHOT.index + 1..19);
+    append(&wal, LAST_TERM, 19..20);
+    wal.close();
+    disk.make_readable();
+    assert_eq!(start(&disk).unwrap().last_position(), Some(LogPosition { term: LAST_TERM, node: 1, index: 19 }));
+}
+
 #[test]
 fn scrub_finds_damage_in_any_entry_and_mends_the_anchor() {
     let find_damage = |wal: &Wal| {

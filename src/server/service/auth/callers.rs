@@ -28,6 +28,13 @@ fn parse_token_namespace(token: &str) -> Option<TokenNamespace<'_>> {
     token.strip_prefix(TOKEN_PREFIX)?.split_once('.').map(|(name, _)| TokenNamespace::Named(name))
 }
 
+impl PresentedCredentials<'_> {
+    /// Whether this is a token that claims to belong to a namespace other than `default`.
+    pub(crate) fn names_namespace(self) -> bool {
+        matches!(self, Self::Token(token) if parse_token_namespace(token).is_some())
+    }
+}
+
 impl Login<'_> {
     /// Identifies the caller. Also returns a handle on the namespace that the request names, or else on the token's
     /// namespace.
@@ -144,13 +151,16 @@ impl Login<'_> {
     /// Identifies the caller. While authentication is off, every caller is `Anonymous`.
     ///
     /// # Errors
-    /// `InvalidToken` or `Failed` if the credentials are wrong.
+    /// `InvalidToken` or `Failed` if the credentials are wrong. `NotReady` if this member cannot tell yet.
     async fn identify(
         self,
         shown: PresentedCredentials<'_>,
         from: Option<IpAddr>,
         home: Option<&Service>,
     ) -> Result<Bearer, Failure> {
+        if !self.service.auth().is_mode_known() {
+            Box::pin(self.service.auth().wait_until_mode_is_known(AUTHENTICATE_TIMEOUT)).await?;
+        }
         let unlimited = |caller| Bearer { caller, ends_ms: None };
         let bearer = match shown {
             PresentedCredentials::Nothing => unlimited(Caller::Anonymous),

@@ -2,7 +2,8 @@
 //!
 //! Invariants: `machine` decides what a caller may do, never this module; a password leaves this module only as a
 //! salted hash, and a token only to the client that authenticated; hashing runs on the blocking pool with bounded
-//! concurrency; a token or password is refused only after a read barrier, so a lagging member still finds a valid one.
+//! concurrency; a token or password is refused only after a read barrier, so a lagging member still finds a valid one;
+//! nobody is identified or admitted while the `AuthMode` is unknown.
 
 mod accounts;
 mod callers;
@@ -36,7 +37,7 @@ pub use tokens::{KeyHolder, Token};
 
 use super::{Answer, Auth, Context, ReadOptions};
 use crate::machine::{NeedsRights, RequiredRights};
-use crate::model::{AuthRefusal, Caller, Failure, Need};
+use crate::model::{AuthRefusal, Caller, Failure, Need, Why};
 use jwt::{OwnTokens, Provider};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +45,7 @@ use tokio::sync::watch;
 
 /// The timeout for calls to the cluster that are made to authenticate a request.
 const AUTHENTICATE_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// The credentials that a request presents.
 #[derive(Clone, Copy)]
@@ -99,6 +101,15 @@ pub struct AuthStatus {
     pub auth_revision: i64,
 }
 
+/// Whether callers must authenticate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AuthMode {
+    On,
+    Off,
+    /// This member's state is new, or damage has set it back, and it has not caught up yet.
+    Unknown,
+}
+
 /// The kinds of JWT that this member accepts in addition to the store's own tokens.
 #[derive(Debug, Clone, Default)]
 pub struct JwtConfig {
@@ -142,10 +153,59 @@ impl<'a> Auth<'a> {
         AuthStatus { enabled, auth_revision }
     }
 
-    /// Whether authentication is on, as far as this member knows.
+    /// Whether authentication is on in this member's state. `false` does not prove that it is off in the cluster, because
+    /// the member may not have caught up.
     #[must_use]
     pub fn is_enabled(self) -> bool {
         self.local_status().enabled
+    }
+
+    pub(crate) fn mode(self) -> AuthMode {
+        match (self.is_mode_known(), self.is_enabled()) {
+            (false, _) => AuthMode::Unknown,
+            (true, true) => AuthMode::On,
+            (true, false) => AuthMode::Off,
+        }
+    }
+
+    /// A namespace in another group also depends on group 0, which has the cluster's users and tokens.
+    pub(crate) fn is_mode_known(self) -> bool {
+        self.core.cluster().is_state_known() && self.core.parts().consensus.is_state_known()
+    }
+
+    /// Waits until the mode is known.
+    ///
+    /// # Errors
+    /// `NotReady`.
+    pub(crate) async fn wait_until_mode_is_known(self, timeout: Duration) -> Result<(), Failure> {
+        let (cluster, own) = (self.core.cluster(), &self.core.parts().consensus);
+        let known =
+            async { tokio::join!(cluster.wait_until_state_is_known(timeout), own.wait_until_state_is_known(timeout)) };
+        match self.core.shutdown_token().run_until_cancelled(known).await {
+            Some((true, true)) => Ok(()),
+            _ => Err(Failure::not_proposed(Why::NotReady)),
+        }
+    }
+
+    /// Like `is_enabled`, but never guesses.
+    ///
+    /// # Errors
+    /// `NotReady`.
+    pub(crate) async fn wait_and_check_enabled(self) -> Result<bool, Failure> {
+        self.wait_until_mode_is_known(AUTHENTICATE_TIMEOUT).await.map(|()| self.is_enabled())
+    }
+
+    /// Catches up with the leader, and waits for one for the whole `timeout`, as a change of members does.
+    pub(crate) async fn catch_up_with_leader(self, timeout: Duration) -> Result<(), Failure> {
+        let clock = &self.core.parts().clock;
+        let deadline = clock.monotonic().saturating_add(timeout);
+        loop {
+            match self.core.read_barrier(&Context::system(deadline.saturating_sub(clock.monotonic()))).await {
+                Err(Failure::Unavailable { why: Why::NoLeader, .. }) if clock.monotonic() + RETRY_PAUSE < deadline => {}
+                settled => return settled,
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
     }
 
     /// Whether the cluster has authentication on and this namespace is not `default`. The namespace cannot turn it off
@@ -172,45 +232,59 @@ impl<'a> Auth<'a> {
         is_on_call_duty: bool,
         timeout: Duration,
     ) -> Result<(), Failure> {
-        let need = match admits {
-            Admits::Anybody => return Ok(()),
+        let has_leader = || self.core.parts().consensus.state().leader.is_some();
+        match admits {
             Admits::Users => {
-                let admitted = self.authorize(caller, &Need::Grant);
-                if admitted.is_ok() || !matches!(caller, Caller::User { .. }) {
+                let admitted = self.check_admission(caller, admits, is_on_call_duty);
+                if admitted.is_ok() || !matches!(caller, Caller::User { .. }) || !has_leader() {
                     return admitted;
                 }
                 // The user may have just become a guest through another member.
-                if self.core.parts().consensus.state().leader.is_some() {
-                    Box::pin(self.core.read_barrier(&Context::system(timeout))).await.ok();
-                }
-                Need::Grant
+                Box::pin(self.core.read_barrier(&Context::system(timeout))).await.ok();
             }
-            Admits::Root | Admits::Operators | Admits::Backups => {
-                // With no leader and no authentication, skip the barrier and let the operation report the problem.
-                if self.is_enabled() || self.core.parts().consensus.state().leader.is_some() {
-                    let confirmed = self.core.read_barrier(&Context::system(timeout)).await;
-                    if self.is_enabled() {
-                        confirmed?;
-                    }
-                }
-                match admits {
-                    Admits::Operators => Need::Operate,
-                    Admits::Backups => Need::Backup,
-                    _ => Need::Administer,
+            // With no leader and no authentication, skip the barrier and let the operation report the problem.
+            Admits::Root | Admits::Operators | Admits::Backups if self.is_enabled() || has_leader() => {
+                let confirmed = self.core.read_barrier(&Context::system(timeout)).await;
+                if self.is_enabled() {
+                    confirmed?;
                 }
             }
-            Admits::RootHere => Need::Administer,
-            Admits::OperatorsHere => Need::Operate,
-        };
-        if is_on_call_duty && need == Need::Operate {
-            self.authorize(caller, &RequiredRights::for_on_call_role())
-        } else {
-            self.authorize(caller, &need)
+            _ => {}
+        }
+        self.check_admission(caller, admits, is_on_call_duty)
+    }
+
+    /// Like `admit_with_on_call`, on the state that this member has now.
+    pub(crate) fn check_admission(self, caller: &Caller, admits: Admits, is_on_call_duty: bool) -> Result<(), Failure> {
+        match admits {
+            Admits::Anybody => Ok(()),
+            Admits::Users => self.authorize(caller, &Need::Grant),
+            Admits::Root | Admits::RootHere => self.authorize(caller, &Need::Administer),
+            Admits::Backups => self.authorize(caller, &Need::Backup),
+            Admits::Operators | Admits::OperatorsHere if is_on_call_duty => {
+                self.authorize(caller, &RequiredRights::for_on_call_role())
+            }
+            Admits::Operators | Admits::OperatorsHere => self.authorize(caller, &Need::Operate),
+        }
+    }
+
+    /// Returns the refusal once `check_admission` fails.
+    pub(crate) async fn wait_until_denied(self, caller: &Caller, admits: Admits, is_on_call_duty: bool) -> Failure {
+        let mut rights = self.subscribe_to_rights();
+        loop {
+            if let Err(denial) = self.check_admission(caller, admits, is_on_call_duty) {
+                return denial;
+            }
+            // This cannot fail, because `self` owns the sender.
+            rights.changed().await.ok();
         }
     }
 
     /// Checks a request against the rights that this member knows.
     pub(crate) fn authorize(self, caller: &Caller, request: &dyn NeedsRights) -> Result<(), Failure> {
+        if !self.is_mode_known() && *caller != Caller::System {
+            return Err(Failure::not_proposed(Why::NotReady));
+        }
         Ok(self.core.view().require_access(caller, request)?)
     }
 

@@ -273,6 +273,9 @@ impl<'a> Backups<'a> {
             // Check again, because staging may have taken minutes.
             self.ensure_auth_stays_on(context, may_open).await?;
             self.find_lost_namespace(context, lost_namespace.as_deref()).await?;
+            // The log entry does not name the caller, so apply cannot check the right.
+            self.core.read_barrier(context).await?;
+            self.service.auth().require(context, &Need::Administer)?;
             Ok(missing)
         };
         let missing = match stage_on_others.await {

@@ -110,6 +110,10 @@ impl RunningReplica {
             fatal,
         };
         let consensus = Box::pin(Consensus::start(options, parts)).await?;
+        let cluster_state = group_0.reader();
+        let is_alone =
+            move || cluster_state.view().group_table().groups.get(&group).is_some_and(|group| group.members.len() == 1);
+        consensus.use_clocks_of(group_0, Box::new(is_alone));
         history.set(consensus.reader());
         let (clock, entropy, key, audit) = (clock.clone(), entropy.clone(), key.clone(), audit.clone());
         let parts = Parts { consensus, snapshots, hubs, clock, entropy, lessor, tasks, metrics, key, audit };

@@ -34,6 +34,8 @@ pub const BACKUP: &str = "backup-behind";
 pub const NAMESPACE_STOPPED: &str = "namespace-stopped";
 /// The cluster has found a second cluster that was made from the same restore.
 pub(crate) const SPLIT_RESTORE: &str = "split-restore";
+/// An address in this member's `--join`, or in another's, leads from one cluster to another.
+pub(crate) const SECOND_CLUSTER: &str = "second-cluster";
 /// The member's disk is nearly full, but enough others have room.
 pub(crate) const DISK_LOW: &str = "disk-low";
 /// The alarm of a member that is near its memory limit.
@@ -64,6 +66,7 @@ pub(in crate::service) struct HealthState {
     /// Another cluster expects one of its members at this address.
     is_in_wrong_cluster: AtomicBool,
     has_split_restore: AtomicBool,
+    has_met_second_cluster: AtomicBool,
     /// Why this member no longer serves data.
     out_of_service: OnceLock<String>,
     /// What is wrong with the backups of the groups that this member leads.
@@ -174,8 +177,21 @@ impl<'a> Health<'a> {
             minor("backup", self.describe_backup_alarm()),
         ];
         checks.extend(self.find_damage_alarm().map(|alarm| minor(VALUES_DAMAGED, Some(alarm))));
+        checks.extend(self.explain_unknown_state().map(|why| minor("caught-up", Some(why.to_owned()))));
         checks.extend(groups.flatten());
         checks
+    }
+
+    /// Says why this member does not know yet whether authentication is on. `None` if it knows.
+    pub(crate) fn explain_unknown_state(self) -> Option<&'static str> {
+        let cluster = self.core.cluster();
+        (!cluster.is_state_known()).then_some(if cluster.repairs().lacks_entries() {
+            "this member has lost log entries to disk damage (alarm log-damaged), and waits for a leader that has them"
+        } else if cluster.state().leader.is_some() {
+            "this member is still catching up with its cluster"
+        } else {
+            "this member has not caught up with its cluster, and no leader has reached it"
+        })
     }
 
     /// Returns this handle, and for `default` also those of this member's other replicas.
@@ -250,7 +266,9 @@ impl<'a> Health<'a> {
     /// Returns some of the keys on this member whose current value is lost. Only those on call may see them.
     pub(crate) fn list_lost_keys(self, caller: &Caller) -> Vec<LostKey> {
         let table = self.core.table_view();
-        if !self.core.is_default() || table.require_access(caller, &RequiredRights::for_on_call_role()).is_err() {
+        let is_known = *caller == Caller::System || self.core.cluster().is_state_known();
+        let may_see = is_known && table.require_access(caller, &RequiredRights::for_on_call_role()).is_ok();
+        if !self.core.is_default() || !may_see {
             return Vec::new();
         }
         let describe = |(id, key, revision)| LostKey {
@@ -294,6 +312,9 @@ impl<'a> Health<'a> {
         }
         if self.state.has_split_restore.load(Ordering::Relaxed) {
             alarms.push(SPLIT_RESTORE);
+        }
+        if self.state.has_met_second_cluster.load(Ordering::Relaxed) {
+            alarms.push(SECOND_CLUSTER);
         }
         let replicas = self.list_replicas();
         let is_short_of = |resource| replicas.iter().any(|replica| replica.disk().is_cluster_short_of(resource));
@@ -361,6 +382,10 @@ impl<'a> Health<'a> {
 
     pub(crate) fn set_split_restore_alarm(self, is_split: bool) {
         self.state.has_split_restore.store(is_split, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_second_cluster_alarm(self, is_on: bool) {
+        self.state.has_met_second_cluster.store(is_on, Ordering::Relaxed);
     }
 
     /// Makes the APIs refuse all requests for data until this process ends.

@@ -9,6 +9,7 @@ use super::read::{BlockLocation, BlockSource};
 use super::state::{DamageCounts, SealedBlock, SealedContent, State};
 use super::{BlockStore, Shared};
 use crate::model::{Fault, Revision};
+use crate::storage::disk::is_host_fault;
 use crate::storage::record::Block;
 use std::sync::Arc;
 
@@ -146,7 +147,10 @@ impl BlockStore {
             blocks.iter().filter_map(|located| Some((located, engine.find_slot(located.id)?))).collect();
         // The system's cached copy may be the last good one, so read it before it is dropped.
         let copies: Vec<_> = blocks.iter().map(|(_, slot)| engine.file.read_block(*slot).ok()).collect();
-        let named = engine.file.reopen();
+        let named = match engine.file.reopen() {
+            Err(fault) if is_host_fault(&fault) => return Err(fault),
+            named => named,
+        };
         named.iter().for_each(|named| named.evict_from_cache(blocks.iter().map(|(_, slot)| *slot)));
         for ((located, slot), copy) in blocks.iter().zip(copies) {
             if let Err(cause) = named.as_ref().map_err(Fault::clone).and_then(|named| named.check_block(*slot)) {

@@ -191,12 +191,16 @@ impl SimDisk {
         self.state.lock().read_error = fail;
     }
 
-    /// Makes all reads of one file fail for good, as bad sectors do.
+    /// Makes all reads of one file fail until `make_readable`, as bad sectors do.
     pub(crate) fn make_unreadable(&self, path: &Path) {
         let state = &mut *self.state.lock();
         if let Some(node) = state.names.get(path).and_then(|node| state.files.get_mut(node)) {
             node.is_unreadable = true;
         }
+    }
+
+    pub(crate) fn make_readable(&self) {
+        self.state.lock().files.values_mut().for_each(|node| node.is_unreadable = false);
     }
 
     /// Sets the disk's total size. Growth beyond it fails as on a full disk.

@@ -2,7 +2,7 @@
 //!
 //! It must not know when that is due, or how a damaged snapshot is replaced.
 
-use super::{Inner, SnapshotId, SnapshotReader, SnapshotStore, Verification};
+use super::{Inner, SnapshotId, SnapshotReader, SnapshotStore};
 use crate::model::Fault;
 use crate::storage::value_files::parse_file_name;
 use std::sync::atomic::Ordering;
@@ -52,7 +52,7 @@ impl SnapshotCheck {
     /// Verifies about `bytes_max` more. Returns how many bytes that was, or `None` at the end.
     ///
     /// # Errors
-    /// The damage that was found. The snapshot no longer counts.
+    /// The damage that was found. The snapshot no longer counts, unless the fault is the host's.
     pub(crate) fn check_next_blocks(&mut self, bytes_max: u64) -> Result<Option<u64>, Fault> {
         let checked = self.read_next_blocks(bytes_max);
         let inner = &self.store.inner;
@@ -61,9 +61,7 @@ impl SnapshotCheck {
             self.reader = None;
             return inner.free_unused_removed_files().map(|()| None);
         }
-        checked.inspect_err(|fault| {
-            inner.state.lock().verifications.insert(self.id, Verification::Damaged(fault.clone()));
-        })
+        checked.inspect_err(|fault| inner.note_damage(self.id, fault))
     }
 
     fn read_next_blocks(&mut self, bytes_max: u64) -> Result<Option<u64>, Fault> {

@@ -31,7 +31,7 @@ pub use reader::{ReadAhead, SnapshotBytes, SnapshotReader, read_file, verify_fil
 pub(crate) use references::{LOCAL_KIND, Reference, ReferencedFiles};
 pub use writer::{SnapshotImport, SnapshotWriter, VerifiedImport};
 
-use super::disk::{Disk, DiskFile, remove_incrementally};
+use super::disk::{Disk, DiskFile, is_host_fault, remove_incrementally};
 use super::value_files::ValueFiles;
 use crate::model::{Fault, LogPosition, Revision};
 use bytes::Bytes;
@@ -213,13 +213,15 @@ pub struct YieldHooks {
     pub take_turns: fn(&dyn Fn() -> io::Result<()>) -> io::Result<()>,
 }
 
+const NO_YIELD: YieldHooks = YieldHooks { give_way: || {}, take_turns: |sync| sync() };
+
 impl SnapshotStore {
     /// Creates the directory if needed, and removes files that a crash left half-written.
     ///
     /// # Errors
     /// A disk fault.
     pub fn open(disk: Arc<dyn Disk>, dir: impl Into<PathBuf>) -> Result<Self, Fault> {
-        Self::open_with_hooks(disk, dir, YieldHooks { give_way: || {}, take_turns: |sync| sync() })
+        Self::open_with_hooks(disk, dir, NO_YIELD)
     }
 
     /// Like `open`, but calls the hooks in `courtesy` while reading and writing.
@@ -232,16 +234,25 @@ impl SnapshotStore {
         if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             disk.sync_dir(parent).map_err(|error| Fault::io("flush the data directory", &error))?;
         }
-        let value_files = ValueFiles::find(Arc::clone(&disk), dir.clone())?;
-        value_files.remove_new_files()?;
-        let (has_failed_read, state) = Default::default();
-        let inner = Inner { disk, dir, yield_hooks: courtesy, value_files, has_failed_read, state };
-        for name in inner.list_file_names()? {
+        let store = Self::find_files(disk, dir, courtesy)?;
+        store.inner.value_files.remove_new_files()?;
+        for name in store.inner.list_file_names()? {
             if name.ends_with(TEMPORARY_SUFFIX) {
-                inner.remove_file(&inner.dir.join(name))?;
+                store.inner.remove_file(&store.inner.dir.join(name))?;
             }
         }
-        Ok(Self { inner: Arc::new(inner) })
+        Ok(store)
+    }
+
+    /// Like `open`, but changes nothing in the directory, which must exist.
+    pub(crate) fn open_for_reading(disk: Arc<dyn Disk>, dir: PathBuf) -> Result<Self, Fault> {
+        Self::find_files(disk, dir, NO_YIELD)
+    }
+
+    fn find_files(disk: Arc<dyn Disk>, dir: PathBuf, yield_hooks: YieldHooks) -> Result<Self, Fault> {
+        let value_files = ValueFiles::find(Arc::clone(&disk), dir.clone())?;
+        let (has_failed_read, state) = Default::default();
+        Ok(Self { inner: Arc::new(Inner { disk, dir, yield_hooks, value_files, has_failed_read, state }) })
     }
 
     /// Starts writing a snapshot. Dropping the writer before it is finished leaves nothing behind.
@@ -286,7 +297,7 @@ impl SnapshotStore {
         loop {
             let found = self.newest_loadable()?;
             match &found.snapshot {
-                Some((summary, _)) if self.check_values(SnapshotId::from_meta(&summary.meta)).is_err() => {}
+                Some((summary, _)) if !self.has_intact_values(SnapshotId::from_meta(&summary.meta))? => {}
                 _ => return Ok(found),
             }
         }
@@ -516,7 +527,7 @@ impl Inner {
         let mut damaged = Vec::new();
         let mut good = 0;
         for id in self.list_ids_newest_first()? {
-            match self.verify_cached(id) {
+            match self.verify_cached(id)? {
                 Verification::Good(verified) => {
                     good += 1;
                     if good == n {
@@ -529,17 +540,25 @@ impl Inner {
         Ok(Found { snapshot: None, damaged })
     }
 
-    fn verify_cached(&self, id: SnapshotId) -> Verification {
+    fn verify_cached(&self, id: SnapshotId) -> Result<Verification, Fault> {
         if let Some(checked) = self.state.lock().verifications.get(&id) {
-            return checked.clone();
+            return Ok(checked.clone());
         }
-        // An unreadable sector counts as damage here, because the older file may still be intact.
         let checked = match self.verify(id) {
             Ok(verified) => Verification::Good(Arc::new(verified)),
+            Err(fault) if is_host_fault(&fault) => return Err(fault),
+            // An unreadable sector counts as damage here, because the older file may still be intact.
             Err(fault) => Verification::Damaged(fault),
         };
         self.state.lock().verifications.insert(id, checked.clone());
-        checked
+        Ok(checked)
+    }
+
+    /// Stops counting a snapshot that could not be read, unless the fault is the host's.
+    fn note_damage(&self, id: SnapshotId, fault: &Fault) {
+        if !is_host_fault(fault) {
+            self.state.lock().verifications.insert(id, Verification::Damaged(fault.clone()));
+        }
     }
 
     fn verify(&self, id: SnapshotId) -> Result<VerifiedSnapshot, Fault> {

@@ -7,9 +7,10 @@ use super::format::{
 use super::references::{Reference, ReferencedFiles, is_local};
 use super::{SnapshotMeta, SnapshotSummary, VerifiedSnapshot};
 use crate::model::{Fault, codec, limits};
-use crate::storage::disk::{Disk, DiskFile, read_fully};
+use crate::storage::disk::{Disk, DiskFile, is_host_fault, read_fully};
 use crate::storage::panic_message;
 use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -200,10 +201,18 @@ impl SnapshotReader {
     /// be long enough.
     pub(super) fn verify_without_values(mut self) -> Result<VerifiedSnapshot, Fault> {
         let (mut referenced_bytes, mut needs_intact_values) = (0, false);
+        let mut value_files = BTreeSet::new();
         while let Some(block) = self.next_stored_block()? {
             let Some((reference, files)) = self.parse_reference(&block)? else { continue };
             for extent in &reference.extents {
                 let opened = files.open(extent.file);
+                match &opened {
+                    Err(fault) if is_host_fault(fault) => return Err(fault.clone()),
+                    // The file is missing.
+                    Err(Fault::Corrupt { .. }) => {}
+                    // One that cannot be opened now is still needed, and must not be removed.
+                    _ => drop(value_files.insert(extent.file)),
+                }
                 if extent.span.is_none() {
                     needs_intact_values = true;
                     opened?.check_reaches(extent)?;
@@ -211,11 +220,10 @@ impl SnapshotReader {
             }
             referenced_bytes += reference.bytes();
         }
-        let value_files = self.value_files.as_ref().map(ReferencedFiles::list_opened).unwrap_or_default();
         let has_references = self.has_references();
         Ok(VerifiedSnapshot {
             has_references,
-            value_files,
+            value_files: value_files.into_iter().collect(),
             referenced_bytes,
             needs_intact_values,
             ..VerifiedSnapshot::new(self.into_summary()?)

@@ -68,10 +68,6 @@ impl ReferencedFiles {
         Ok(file)
     }
 
-    pub(super) fn list_opened(&self) -> Vec<u64> {
-        self.opened.keys().copied().collect()
-    }
-
     /// Returns the ordinary block that `reference` stands for.
     pub(super) fn resolve(&mut self, reference: &Reference) -> Result<Bytes, Fault> {
         let mut resolved = vec![reference.kind];

@@ -7,6 +7,7 @@ use super::format::Format;
 use super::{Inner, RawSnapshot, ReferencedFiles, SnapshotId, SnapshotMeta, SnapshotReader, SnapshotStore};
 use super::{SnapshotWriter, Verification, VerifiedSnapshot, YieldHooks};
 use crate::model::Fault;
+use crate::storage::disk::is_host_fault;
 use crate::storage::mutant::PlantedBug;
 use crate::storage::value_files::ValueFiles;
 use std::sync::Arc;
@@ -49,18 +50,22 @@ impl SnapshotStore {
 
     /// Whether a snapshot has failed to load because of its values. It then counts as damaged from now on.
     pub(crate) fn has_damaged_values(&self, id: SnapshotId) -> bool {
-        self.needs_intact_values(id) && self.check_values(id).is_err()
+        self.needs_intact_values(id) && self.has_intact_values(id).is_ok_and(|is_intact| !is_intact)
     }
 
     /// Reads all that a snapshot refers to, and marks the snapshot as damaged if that fails.
-    pub(super) fn check_values(&self, id: SnapshotId) -> Result<(), Fault> {
+    ///
+    /// # Errors
+    /// Only for `is_host_fault`.
+    pub(super) fn has_intact_values(&self, id: SnapshotId) -> Result<bool, Fault> {
         if self.referenced_bytes(id) == 0 {
-            return Ok(());
+            return Ok(true);
         }
         let checked = self.read(id).map(SnapshotReader::skip_digest).and_then(SnapshotReader::verify);
-        checked.map(drop).inspect_err(|fault| {
-            self.inner.state.lock().verifications.insert(id, Verification::Damaged(fault.clone()));
-        })
+        match checked.inspect_err(|fault| self.inner.note_damage(id, fault)) {
+            Err(fault) if is_host_fault(&fault) => Err(fault),
+            checked => Ok(checked.is_ok()),
+        }
     }
 
     /// Removes the value files that have no handle, and that no snapshot refers to.
@@ -71,7 +76,7 @@ impl SnapshotStore {
     /// Returns the self-contained form of a snapshot.
     pub(super) fn assemble(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
         let file = self.inner.open_file(&self.inner.snapshot_path(id))?;
-        let verified = match self.inner.verify_cached(id) {
+        let verified = match self.inner.verify_cached(id)? {
             Verification::Good(verified) => verified,
             Verification::Damaged(fault) => return Err(fault),
         };
@@ -100,7 +105,7 @@ impl Inner {
         let considered = if PlantedBug::ValueFileRemovedEarly.is_active() { 1 } else { usize::MAX };
         for id in self.list_ids_newest_first()?.into_iter().take(considered) {
             // Nobody knows what a damaged snapshot needs, and it may yet be repaired. The next snapshot removes it.
-            let Verification::Good(verified) = self.verify_cached(id) else { return Ok(()) };
+            let Verification::Good(verified) = self.verify_cached(id)? else { return Ok(()) };
             unused.retain(|number| !verified.value_files.contains(number));
         }
         if unused.is_empty() {

@@ -54,9 +54,9 @@ pub(super) fn is_expected(names: &[String]) -> bool {
 
 impl Anchor {
     /// Reads the file past the page cache. Returns `None` if it is missing, damaged or out of date.
-    pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Option<Self> {
-        disk.open_read(&dir.join(OLD_SPARE_NAME)).err()?;
-        small_file::read(disk, &dir.join(FILE_NAME))
+    pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Self>, Fault> {
+        let anchor = small_file::read(disk, &dir.join(FILE_NAME))?;
+        Ok(anchor.filter(|_| disk.open_read(&dir.join(OLD_SPARE_NAME)).is_err()))
     }
 
     pub(super) fn replace_file(&self, disk: &dyn Disk, dir: &Path) -> io::Result<Arc<dyn DiskFile>> {
@@ -80,7 +80,7 @@ impl AnchorFile {
 
     /// Opens the file, or creates it if it is missing or damaged, and makes the content durable.
     pub(super) fn attach(&mut self, disk: &dyn Disk) -> Result<(), Fault> {
-        if Anchor::read(disk, &self.dir).is_some() {
+        if Anchor::read(disk, &self.dir)?.is_some() {
             self.file = Some(disk.open(&self.dir.join(FILE_NAME)).map_err(|error| self.to_fault(&error))?);
             return self.write_and_sync();
         }
@@ -94,8 +94,8 @@ impl AnchorFile {
     }
 
     /// Whether the file under its name has what was last written. Only a flushed file is really read from the disk.
-    pub(super) fn is_intact(&self, disk: &dyn Disk) -> bool {
-        self.file.is_some() && Anchor::read(disk, &self.dir).as_ref() == Some(&self.content)
+    pub(super) fn is_intact(&self, disk: &dyn Disk) -> Result<bool, Fault> {
+        Ok(self.file.is_some() && Anchor::read(disk, &self.dir)?.as_ref() == Some(&self.content))
     }
 
     pub(super) fn handle(&self) -> Option<Arc<dyn DiskFile>> {

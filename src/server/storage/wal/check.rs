@@ -6,7 +6,7 @@ use super::index::Position;
 use super::recover::saturating_offset;
 use super::{Wal, record, segment};
 use crate::model::Fault;
-use crate::storage::disk::{DiskFile, read_fully};
+use crate::storage::disk::{DiskFile, is_host_error, read_fully};
 
 /// One pass over the segments, up to where the log ended when it began.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Wal {
         let file = shared.anchor.lock().handle();
         let is_flushed = file.as_ref().is_some_and(|file| file.sync_data().is_ok());
         let mut anchor = shared.anchor.lock();
-        if is_flushed && anchor.is_intact(disk) {
+        if is_flushed && anchor.is_intact(disk)? {
             return Ok(false);
         }
         if file.is_some() {
@@ -54,7 +54,10 @@ impl LogCheck {
 
         let from = self.next.max(Position::new(number, segment::HEADER_BYTES)).offset;
         let path = self.wal.inner.options.dir.join(segment::file_name(number));
-        let file = self.wal.inner.disk.open_read(&path).ok();
+        let file = match self.wal.inner.disk.open_read(&path) {
+            Err(error) if is_host_error(&error) => return Err(Fault::io(format!("open {}", path.display()), &error)),
+            file => file.ok(),
+        };
         let len = (end - from).min(u32::try_from(max_bytes).unwrap_or(u32::MAX));
         let reached = file.and_then(|file| check_records(&*file, seed, from, len as usize));
         self.next = match reached {

@@ -92,7 +92,9 @@ pub(super) fn unexplained_end_error(segment: u32, offset: u32) -> WalError {
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Record(offset) => write!(f, "the intact record at byte {offset} was written after it was durable"),
+            Self::Record(offset) => {
+                write!(f, "the intact record at byte {offset} was written after that part had been flushed")
+            }
             Self::NextSegment => f.write_str("the next file was started after it was durable"),
             Self::Checkpoint => f.write_str("the file got its name after it was durable"),
         }

@@ -268,7 +268,7 @@ impl Wal {
     }
 
     pub(crate) fn read_members(&self) -> Option<Bytes> {
-        small_file::read(&*self.inner.disk, &self.inner.options.dir.join(MEMBERS_FILE))
+        small_file::read(&*self.inner.disk, &self.inner.options.dir.join(MEMBERS_FILE)).ok()?
     }
 
     /// Returns whether so much is queued that `append` would wait.

@@ -26,7 +26,7 @@ pub(super) fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Wal, Rec
         disk.sync_dir(parent).map_err(|error| io("sync the directory of", &error))?;
     }
 
-    let anchor = Anchor::read(&*disk, &options.dir);
+    let anchor = Anchor::read(&*disk, &options.dir)?;
     finish_rewrite(&*disk, &options.dir, anchor.as_ref()).map_err(|error| io("replace the segments in", &error))?;
     let names = disk.list(&options.dir).map_err(|error| io("list", &error))?;
     let found: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();

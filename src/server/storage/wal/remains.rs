@@ -13,7 +13,7 @@ use super::recover::{decode_segment_header, find_later_durable_record, find_nonz
 use super::state::OpenSegment;
 use super::{WalError, read, rewrite, segment};
 use crate::model::Fault;
-use crate::storage::disk::{Disk, DiskFile, read_fully};
+use crate::storage::disk::{Disk, DiskFile, is_host_error, is_host_fault, read_fully};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -56,18 +56,57 @@ pub(crate) struct Remains {
     files: BTreeMap<u32, OpenSegment>,
 }
 
+/// The files of one log.
+pub(super) struct LogFiles<'a> {
+    pub(super) segments: BTreeMap<u32, &'a str>,
+    /// The last segment, if another file's name shows it.
+    pub(super) last_segment: Option<u32>,
+    pub(super) anchor: Option<Anchor>,
+    /// Whether the log had an anchor, which is lost.
+    pub(super) lacks_anchor: bool,
+}
+
 impl Remains {
     /// # Errors
     /// If a file cannot be opened, or is not damaged but belongs to another log or release.
     pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Self, WalError> {
-        let names = disk.list(dir).map_err(|error| Fault::io(format!("log: list {}", dir.display()), &error))?;
-        let mut remains = Self { anchor: Anchor::read(disk, dir), ..Self::default() };
+        let (names, anchor) = (list_names(disk, dir)?, Anchor::read(disk, dir)?);
+        let segments = rewrite::list_current_segments(&names, anchor.as_ref());
+        let (last_segment, lacks_anchor) =
+            (segment::find_last_by_spare(&names), anchor::is_expected(&names) && anchor.is_none());
+        Self::read_files(disk, dir, LogFiles { segments, last_segment, anchor, lacks_anchor })
+    }
+
+    /// Reads the logs that this one has replaced and that are still set aside, newest first.
+    ///
+    /// # Errors
+    /// The same as `read`.
+    pub(crate) fn read_set_aside(&self, disk: &dyn Disk, dir: &Path) -> Result<Vec<Self>, Fault> {
+        let names = list_names(disk, dir)?;
+        let mut logs = Vec::new();
+        for files in rewrite::list_set_aside(disk, dir, &names, self.first_segment())? {
+            match Self::read_files(disk, dir, files) {
+                Ok(log) => logs.push(log),
+                Err(WalError::Io(fault)) if is_host_fault(&fault) => return Err(fault),
+                // It has nothing to give, and nobody knows where it ended.
+                Err(_) => logs.push(Self::default()),
+            }
+        }
+        Ok(logs)
+    }
+
+    pub(super) fn first_segment(&self) -> u32 {
+        self.files.keys().next().copied().unwrap_or(self.last_segment)
+    }
+
+    fn read_files(disk: &dyn Disk, dir: &Path, files: LogFiles<'_>) -> Result<Self, WalError> {
+        let mut remains = Self { anchor: files.anchor, ..Self::default() };
         let mut segments = BTreeMap::new();
-        for (number, name) in rewrite::list_current_segments(&names, remains.anchor.as_ref()) {
+        for (number, name) in files.segments {
             let file = disk.open_read(&dir.join(name));
             segments.insert(number, file.map_err(|error| Fault::io(format!("log: open {name}"), &error))?);
         }
-        let named = segments.keys().copied().chain(segment::find_last_by_spare(&names));
+        let named = segments.keys().copied().chain(files.last_segment);
         remains.last_segment = named.fold(remains.durable_end().segment, u32::max);
 
         for (&number, file) in &segments {
@@ -84,7 +123,7 @@ impl Remains {
                 let lacks_entries = Position::new(number, end + ENTRY_BYTES_MIN) <= remains.durable_end();
                 let is_whole = read_header(&**file).is_some_and(|header| bytes.len() >= header.allocated as usize);
                 let is_torn = find_nonzero_end(&bytes, end) > end;
-                let is_unexplained = is_torn && remains.anchor.is_none() && anchor::is_expected(&names);
+                let is_unexplained = is_torn && files.lacks_anchor;
                 // In a file that was cut short, half a record may be followed by more. Only zeros show the end.
                 let shows_end = is_whole || !is_torn && bytes.len() >= end + ENTRY_BYTES_MIN;
                 !lacks_entries && !is_unexplained && unreadable_end <= end && shows_end
@@ -216,6 +255,10 @@ impl Remains {
     }
 }
 
+fn list_names(disk: &dyn Disk, dir: &Path) -> Result<Vec<String>, Fault> {
+    disk.list(dir).map_err(|error| Fault::io(format!("log: list {}", dir.display()), &error))
+}
+
 fn read_header(file: &dyn DiskFile) -> Option<segment::Header> {
     let mut bytes = [0; segment::HEADER_BYTES];
     read_fully(file, &mut bytes, 0).ok()?;
@@ -234,6 +277,7 @@ fn read_despite_errors(file: &dyn DiskFile) -> Result<(Vec<u8>, usize), Fault> {
                 let used = find_nonzero_end(&buffer[..filled], 0);
                 block[..used].copy_from_slice(&buffer[..used]);
             }
+            Err(error) if is_host_error(&error) => return Err(Fault::io("log: read a file", &error)),
             Err(_) => unreadable_end = at + block.len(),
         }
     }

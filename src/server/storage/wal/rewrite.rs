@@ -1,23 +1,34 @@
 //! Writes a new log from the remains of a damaged one.
 //!
 //! The new segments get higher numbers and a temporary suffix. Replacing the anchor then commits them, and `open` gives
-//! them their names. Invariants: a crash leaves the old log or the new one. The old segments are only renamed, because
-//! they may have the last copy of an entry. This module must not know which entries are needed.
+//! them their names. Invariants: a crash leaves the old log or the new one. The old log is only set aside, with a copy of
+//! its anchor, because a read error may pass and it may have the last copy of an entry. This module must not know which
+//! entries are needed.
 
 use super::anchor::Anchor;
 use super::index::LogIndex;
-use super::remains::Remains;
+use super::remains::{LogFiles, Remains};
 use super::state::{SegmentWrite, State, Tail};
-use super::{Wal, WalOptions, record, segment};
+use super::{Wal, WalOptions, record, segment, small_file};
 use crate::model::Fault;
 use crate::storage::disk::Disk;
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
 
 const NEW_SUFFIX: &str = ".new";
+/// The suffix of the anchor of a log that was set aside. The name is that of the log's last segment.
+const OLD_ANCHOR_SUFFIX: &str = ".anchor.damaged";
+
+/// The content of that file.
+#[derive(Default, Serialize, Deserialize)]
+struct SetAside {
+    first_segment: u32,
+    anchor: Option<Anchor>,
+}
 
 /// What the new log holds.
 #[derive(Debug)]
@@ -28,8 +39,15 @@ pub(crate) struct NewLog {
 }
 
 impl Remains {
-    /// Writes the log that the next `Wal::open` with these options finds.
-    pub(crate) fn rewrite(&self, disk: &dyn Disk, options: &WalOptions, log: NewLog) -> Result<(), Fault> {
+    /// Writes the log that the next `Wal::open` with these options finds in place of this one. Its entries come from
+    /// `source`, which is this log or one that was set aside.
+    pub(crate) fn rewrite(
+        &self,
+        source: &Self,
+        disk: &dyn Disk,
+        options: &WalOptions,
+        log: NewLog,
+    ) -> Result<(), Fault> {
         let (dir, mut index) = (&options.dir, LogIndex::default());
         let to_fault = |error| Fault::io(format!("log: write a new log in {}", dir.display()), &error);
         log.purged.into_iter().for_each(|(last, position)| index.purge(last, position));
@@ -45,7 +63,7 @@ impl Remains {
             state.take_write_group().iter().try_for_each(|piece| write_piece(disk, options, piece)).map_err(to_fault)
         };
         for index in log.entries {
-            let bytes = self.read_entry(index)?;
+            let bytes = source.read_entry(index)?;
             state.append(index, bytes.clone(), record::payload_crc(&bytes));
             if state.queued_bytes >= options.queue_bytes {
                 write_queued(&mut state)?;
@@ -53,9 +71,13 @@ impl Remains {
         }
         write_queued(&mut state)?;
 
+        // Without its anchor, nobody could tell later whether the old log's end is whole.
+        let old_anchor = segment::file_name(self.last_segment) + OLD_ANCHOR_SUFFIX;
+        let set_aside = SetAside { first_segment: self.first_segment(), anchor: self.anchor.clone() };
+        small_file::replace(disk, dir, &old_anchor, &set_aside).map_err(to_fault)?;
         let (end, is_replicated) = (state.tail.position(), self.is_replicated());
         let anchor = Anchor { end, vote: state.vote, is_replicated, closed_at: None };
-        disk.sync_dir(dir).and_then(|()| anchor.replace_file(disk, dir)).map(drop).map_err(to_fault)
+        anchor.replace_file(disk, dir).map(drop).map_err(to_fault)
     }
 }
 
@@ -85,6 +107,36 @@ pub(super) fn list_current_segments<'a>(names: &'a [String], anchor: Option<&Anc
     current
 }
 
+/// Returns the files of each log that was set aside before the segment `first_current`, newest first.
+pub(super) fn list_set_aside<'a>(
+    disk: &dyn Disk,
+    dir: &Path,
+    names: &'a [String],
+    first_current: u32,
+) -> Result<Vec<LogFiles<'a>>, Fault> {
+    // The anchor of a rewrite that was not committed has a later number.
+    let list = |suffix| {
+        let parse = move |name: &'a String| Some((segment::parse_file_name(name.strip_suffix(suffix)?)?, &name[..]));
+        names.iter().filter_map(parse).filter(move |(number, _)| *number < first_current)
+    };
+    // An interrupted rewrite has yet to rename some of the old segments.
+    let mut segments: BTreeMap<_, _> = list(segment::DAMAGED_SUFFIX).chain(list("")).collect();
+    // 0.6.0 set segments aside without an anchor.
+    let to_unanchored = |segments: BTreeMap<_, _>| {
+        (!segments.is_empty()).then_some(LogFiles { segments, last_segment: None, anchor: None, lacks_anchor: true })
+    };
+    let mut logs = Vec::new();
+    for (last, name) in list(OLD_ANCHOR_SUFFIX).collect::<BTreeMap<_, _>>() {
+        let SetAside { first_segment, anchor } = small_file::read(disk, &dir.join(name))?.unwrap_or_default();
+        logs.extend(to_unanchored(segments.extract_if(..first_segment, |_, _| true).collect()));
+        let own = segments.extract_if(..=last, |_, _| true).collect();
+        logs.push(LogFiles { segments: own, last_segment: Some(last), lacks_anchor: anchor.is_none(), anchor });
+    }
+    logs.extend(to_unanchored(segments));
+    logs.reverse();
+    Ok(logs)
+}
+
 /// Completes a rewrite that was committed, and undoes one that was not.
 pub(super) fn finish_rewrite(disk: &dyn Disk, dir: &Path, anchor: Option<&Anchor>) -> io::Result<()> {
     let names = disk.list(dir)?;
@@ -105,7 +157,7 @@ pub(super) fn finish_rewrite(disk: &dyn Disk, dir: &Path, anchor: Option<&Anchor
 }
 
 impl Wal {
-    /// Deletes the segments that a rewrite has set aside. Returns whether there were any.
+    /// Deletes the files that a rewrite has set aside. Returns whether there were any.
     pub(crate) fn remove_damaged_segments(&self) -> Result<bool, Fault> {
         let (disk, dir) = (&self.inner.disk, &self.inner.options.dir);
         let to_fault = |error| Fault::io(format!("log: remove the damaged files in {}", dir.display()), &error);

@@ -1,7 +1,7 @@
 //! A small file beside the segments: a length, a checksum and an encoded value. It must not know what the value means.
 
-use crate::model::codec;
-use crate::storage::disk::{Disk, DiskFile, read_fully};
+use crate::model::{Fault, codec};
+use crate::storage::disk::{Disk, DiskFile, is_host_error, read_fully};
 use bytes::Buf;
 use crc32c::crc32c;
 use serde::Serialize;
@@ -14,13 +14,27 @@ use std::sync::Arc;
 const SECTOR_BYTES: usize = 512;
 const READ_BYTES_MAX: u64 = 1 << 20;
 
-/// Reads a file past the page cache. Returns `None` if it is missing or damaged.
-pub(super) fn read<T: DeserializeOwned>(disk: &dyn Disk, path: &Path) -> Option<T> {
-    let file = disk.open_read(path).ok()?;
-    let mut buffer = vec![0; usize::try_from(file.len().ok()?.min(READ_BYTES_MAX)).ok()?];
+/// Reads a file past the page cache. Returns `None` if it is missing, damaged or unreadable.
+///
+/// # Errors
+/// Only for `is_host_error`.
+pub(super) fn read<T: DeserializeOwned>(disk: &dyn Disk, path: &Path) -> Result<Option<T>, Fault> {
+    match read_bytes(disk, path) {
+        Err(error) if is_host_error(&error) => Err(Fault::io(format!("log: read {}", path.display()), &error)),
+        bytes => Ok(bytes.ok().and_then(|bytes| decode(&bytes))),
+    }
+}
+
+fn read_bytes(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
+    let file = disk.open_read(path)?;
+    let mut bytes = vec![0; usize::try_from(file.len()?.min(READ_BYTES_MAX)).map_err(io::Error::other)?];
     file.evict_from_cache(0, READ_BYTES_MAX);
-    let filled = read_fully(&*file, &mut buffer, 0).ok()?;
-    let mut bytes = &buffer[..filled];
+    let filled = read_fully(&*file, &mut bytes, 0)?;
+    bytes.truncate(filled);
+    Ok(bytes)
+}
+
+fn decode<T: DeserializeOwned>(mut bytes: &[u8]) -> Option<T> {
     let (len, crc) = (bytes.try_get_u32_le().ok()?, bytes.try_get_u32_le().ok()?);
     codec::decode("a file of the log", bytes.get(..len as usize).filter(|body| crc32c(body) == crc)?).ok()
 }

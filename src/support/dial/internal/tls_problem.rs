@@ -42,3 +42,10 @@ impl TlsProblem {
         known.into_iter().find_map(|(problem, description)| message.contains(&description).then_some(problem))
     }
 }
+
+/// Whether one end of a handshake has refused the other's certificate.
+#[must_use]
+pub fn is_certificate_refusal(error: &(dyn StdError + 'static)) -> bool {
+    let cause = std::iter::successors(Some(error), |cause| (*cause).source()).find_map(find_rustls_error);
+    matches!(cause, Some(Error::InvalidCertificate(_) | Error::AlertReceived(_)))
+}

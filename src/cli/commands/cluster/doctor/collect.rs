@@ -115,7 +115,11 @@ async fn fetch_member_report(
         async move { session.client.send_to(endpoint, &request).await }
     };
     let page = async || ask("/metrics").await.map(|answer| Metrics::parse(&String::from_utf8_lossy(&answer.body)));
-    let settings: Settings = ask("/v1/config").await?.json()?;
+    let settings = match ask("/v1/config").await {
+        // A member that has not caught up shows only its status and metrics.
+        Err(error) if error.problem().is_some_and(|problem| problem.code == "not-ready") => Default::default(),
+        answer => answer?.json::<Settings>()?.index_by_name(),
+    };
     let before = page().await?;
     tokio::time::sleep(SAMPLE_INTERVAL).await;
     let (after, again) = join(page(), fetch_status_and_clock(session, endpoint)).await;
@@ -132,7 +136,7 @@ async fn fetch_member_report(
     };
     Ok(MemberReport {
         status,
-        settings: settings.index_by_name(),
+        settings,
         metrics_before: before,
         metrics_after: after?,
         clock: first.pick_more_exact(second),

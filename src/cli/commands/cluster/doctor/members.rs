@@ -88,6 +88,9 @@ pub(in crate::commands) async fn discover_members(session: &Session) -> Result<D
     }
     here.sort_by_key(|responder| Reverse(responder.identity.rank_view()));
     let mut view = choose_largest_cluster(session, &here).await?;
+    if view.members.is_empty() {
+        view = build_view_from_statuses(&here);
+    }
     view.normalize();
     if let Some(newer) = fetch_newer_view(session, &view, &here, &silent).await {
         view = newer;
@@ -166,6 +169,20 @@ async fn choose_largest_cluster(session: &Session, answers: &[Responder<'_>]) ->
         }
     }
     Ok(largest)
+}
+
+/// Lists only the members that answered, without roles. One that has not caught up shows its status, but not its cluster.
+fn build_view_from_statuses(answers: &[Responder<'_>]) -> View {
+    let mut sound = answers.iter().filter(|responder| !responder.identity.has_wrong_cluster_alarm()).peekable();
+    let Some(id) = sound.peek().map(|first| first.identity.cluster_id.clone()) else { return View::default() };
+    let to_member = |Responder { identity: who, endpoint }: &Responder<'_>| Known {
+        id: who.id.clone(),
+        name: who.name.clone(),
+        client_url: endpoint.base_url().to_owned(),
+        ..Known::default()
+    };
+    let members = sound.filter(|responder| responder.identity.cluster_id == id).map(to_member).collect();
+    View { id, members, ..View::default() }
 }
 
 /// Returns the cluster view of the first endpoint that responds.

@@ -59,9 +59,10 @@ pub(crate) async fn set_enabled(call: &mut Call) -> Outcome {
 pub(crate) async fn list_login_methods(call: &mut Call) -> Outcome {
     call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
+    let is_enabled = call.service.auth().wait_and_check_enabled().await?;
     let mut json = Writer::with_capacity(160);
     json.begin_object();
-    json.write_bool("password", call.service.auth().is_enabled());
+    json.write_bool("password", is_enabled);
     match call.service.auth().identity_provider() {
         Some(provider) => {
             let settings = provider.settings();

@@ -26,8 +26,8 @@ pub(crate) async fn start_or_poll_sign_in(call: &mut Call) -> Outcome {
     let (device_code, is_for_browser) =
         (fields.take_string("device_code")?, fields.take_bool("cookie")?.unwrap_or(false));
     fields.reject_unknown_fields()?;
-    let Some(provider) = call.service.auth().identity_provider().filter(|_| call.service.auth().is_enabled()).cloned()
-    else {
+    let is_enabled = call.service.auth().wait_and_check_enabled().await?;
+    let Some(provider) = call.service.auth().identity_provider().filter(|_| is_enabled).cloned() else {
         let problem = Problem::new(Code::AuthOff, "login with an identity provider is not configured");
         return Err(problem.with_hint("enable authentication, and start the members with `oidc-issuer`"));
     };

@@ -16,18 +16,20 @@ pub(crate) struct AllowedParams {
 
 /// Extracts `ns` from a raw query, before the operation's other parameters are known.
 pub(crate) fn parse_namespace_param(raw: Option<&str>) -> Result<Option<String>, Problem> {
-    let Some(raw) = raw else { return Ok(None) };
-    for part in raw.split('&') {
-        let (name, value) = part.split_once('=').unwrap_or((part, ""));
-        if form_decode(name).is_some_and(|name| name == b"ns") {
-            let named = form_decode(value).and_then(|value| String::from_utf8(value).ok());
-            let named = named.filter(|name| !name.is_empty());
-            return named
-                .map(Some)
-                .ok_or_else(|| Problem::invalid_parameter("ns", "`ns` is not a valid namespace name"));
-        }
-    }
-    Ok(None)
+    let Some(value) = find_raw_param(raw, b"ns") else { return Ok(None) };
+    let named = form_decode(value).and_then(|value| String::from_utf8(value).ok()).filter(|name| !name.is_empty());
+    named.map(Some).ok_or_else(|| Problem::invalid_parameter("ns", "`ns` is not a valid namespace name"))
+}
+
+/// Extracts a valid `timeout` from a raw query. The operation reports an invalid one.
+pub(crate) fn find_timeout_param(raw: Option<&str>) -> Option<Duration> {
+    let text = String::from_utf8(form_decode(find_raw_param(raw, b"timeout")?)?).ok()?;
+    parse_duration(&text).filter(|timeout| !timeout.is_zero())
+}
+
+fn find_raw_param<'a>(raw: Option<&'a str>, wanted: &[u8]) -> Option<&'a str> {
+    let mut pairs = raw?.split('&').map(|part| part.split_once('=').unwrap_or((part, "")));
+    pairs.find(|(name, _)| form_decode(name).is_some_and(|name| name == wanted)).map(|(_, value)| value)
 }
 
 #[derive(Debug, Default)]

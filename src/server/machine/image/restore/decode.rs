@@ -9,6 +9,7 @@ use crate::machine::state::index::{self, Head, History, KeyRecord, ValueSlot};
 use crate::machine::writer::ContentTypes;
 use crate::model::Fault;
 use crate::storage::blocks::{EncodedBlock, Remains};
+use crate::storage::disk::is_host_fault;
 use crate::storage::record::{Block, Place, Record, RecordKind};
 use crate::storage::value_files::{Extent, StoredBlock, ValueFile};
 use bytes::Bytes;
@@ -94,6 +95,7 @@ impl DecodedBlock {
             give_way();
             let (blocks, file) = match file.clone().and_then(|file| Ok((file.read_extent(extent)?, file))) {
                 Ok(read) => read,
+                Err(cause) if is_host_fault(&cause) => return Err(cause),
                 Err(cause) => {
                     let remains = Remains::from_extent(extent.clone(), file.clone().ok());
                     self.damaged.push((remains.ok_or_else(|| cause.clone())?, cause));

@@ -255,6 +255,21 @@ impl DataDir {
     }
 }
 
+/// Keeps a member from starting on a directory for as long as the result lives. It changes nothing there.
+pub(in crate::node) fn lock_for_reading(root: &Path) -> Result<Option<File>, IdentityError> {
+    let path = root.join("LOCK");
+    let lock = match File::open(&path) {
+        // A running member would have created the file.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        lock => lock.map_err(io_error(format!("open {}", path.display())))?,
+    };
+    match lock.try_lock_shared() {
+        Ok(()) => Ok(Some(lock)),
+        Err(std::fs::TryLockError::WouldBlock) => Err(IdentityError::InUse(root.to_path_buf())),
+        Err(std::fs::TryLockError::Error(error)) => Err(io_error(format!("lock {}", path.display()))(error)),
+    }
+}
+
 /// Whether the member in this directory has joined a cluster.
 pub(in crate::node) fn has_joined(root: &Path) -> bool {
     find_best_copy(root).is_some_and(|identity| identity.bootstrapped)
@@ -323,8 +338,9 @@ pub(super) fn mend_from_other_copy(root: &Path) -> Result<bool, IdentityError> {
 fn mend_copies(root: &Path, identity: &Identity) -> Result<bool, IdentityError> {
     let is_intact = |dir: &PathBuf| read_copy(dir).as_ref() == Some(identity) && has_checksum_of(dir, identity);
     let Some(dir) = list_copy_dirs(root).into_iter().find(|dir| !is_intact(dir)) else { return Ok(false) };
-    tracing::error!(path = %dir.join(FILE).display(), "found a copy of the identity damaged, and writes it again");
-    write_copies(root, identity).map(|()| true)
+    write_copies(root, identity)?;
+    tracing::error!(path = %dir.join(FILE).display(), "could not read a copy of the identity, and wrote it again");
+    Ok(true)
 }
 
 fn write_copies(root: &Path, identity: &Identity) -> Result<(), IdentityError> {

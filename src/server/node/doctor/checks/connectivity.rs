@@ -42,7 +42,7 @@ fn count_running_voters(examined: &ClusterFacts) -> usize {
 }
 
 /// A member may still name a leader after the majority is gone.
-fn has_leader(examined: &ClusterFacts) -> bool {
+pub(super) fn has_leader(examined: &ClusterFacts) -> bool {
     examined.member_reports().any(|(_, own)| knows_leader(own))
         && count_running_voters(examined) >= quorum_size(examined)
 }
@@ -178,11 +178,24 @@ pub(super) fn check_quorum(examined: &ClusterFacts) -> Vec<Finding> {
     vec![Finding::new(Level::Now, "no-leader", problem).with_advice(advice)]
 }
 
-/// Reports members that we or their peers cannot reach, and endpoints that do not respond.
+/// Reports the members that answered, when none of them knows the voters.
+pub(super) fn report_unknown_cluster(examined: &ClusterFacts) -> Vec<Finding> {
+    let names = member_names(&examined.members);
+    let problem =
+        format!("cannot check the cluster through {}: not caught up with a leader yet", join_with_and(&names));
+    let advice = "start any member that has stopped, and name all members in --endpoints. If the others have a leader, \
+                  check that they can connect to the address in --advertise-peer";
+    vec![Finding::new(Level::Now, "not-examined", problem).with_members(names).with_advice(advice)]
+}
+
+/// Reports members that we or their peers cannot reach.
 pub(super) fn check_reachability(examined: &ClusterFacts) -> Vec<Finding> {
     let has_leader = has_leader(examined);
-    let mut findings: Vec<Finding> =
-        examined.members.iter().filter_map(|member| check_member_reachable(examined, member, has_leader)).collect();
+    examined.members.iter().filter_map(|member| check_member_reachable(examined, member, has_leader)).collect()
+}
+
+pub(super) fn check_silent_endpoints(examined: &ClusterFacts) -> Vec<Finding> {
+    let mut findings = Vec::new();
     for silent in examined.silent_endpoints.iter().filter(|silent| advice_for_tls_failure(&silent.reason).is_none()) {
         let problem = format!("cannot reach a member at {}: {}", silent.url, silent.reason);
         let advice = "if a member should be running there, start it with its usual settings and data directory. \
@@ -327,6 +340,24 @@ fn describe_failure_tolerance(examined: &ClusterFacts) -> String {
         0 => format!("If another voter fails, writes{place} will stop"),
         spare => format!("Writes{place} will stop if {} more voters fail", spare + 1),
     }
+}
+
+/// Reports members whose `--join` leads to another cluster, and those that it leads to.
+pub(super) fn check_second_cluster(examined: &ClusterFacts) -> Vec<Finding> {
+    let names: Vec<&str> =
+        examined.member_reports().filter(|(_, own)| own.has_alarm("second-cluster")).map(|(name, _)| name).collect();
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let problem = "members that were meant to be in one cluster seem to be in two. Both may accept writes, and grant the \
+                   same lock";
+    let advice = format!(
+        "to find the other member, search the log of {} for \"second cluster\". Choose one cluster to keep, and export any \
+         data that you need from the unwanted one. Then stop its members, empty their data directories, and restart \
+         them with --join and without --bootstrap-expect. If the clusters are meant to be separate, correct --join",
+        join_with_and(&names)
+    );
+    vec![Finding::new(Level::Now, "second-cluster", problem).with_members(names).with_advice(advice)]
 }
 
 /// Reports members that know of a second cluster created from the same restore.

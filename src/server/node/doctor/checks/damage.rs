@@ -94,8 +94,8 @@ pub(super) fn check_unrepaired_damage(examined: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn check_damaged_logs(examined: &ClusterFacts) -> Vec<Finding> {
     let report = |(name, _): (&str, &MemberReport)| {
         let problem = format!("{name} has lost log entries to disk damage, and waits for a leader that has them");
-        let advice =
-            "start all other members. If this lasts although they run, see \"Damaged files\" in docs/on-call.md";
+        let advice = "start all other members. If the disk had read errors that have passed, restart this member. If the \
+                      alarm still lasts, see \"Damaged files\" in docs/on-call.md";
         Finding::new(Level::Now, "log-damaged", problem).with_members([name]).with_advice(advice)
     };
     examined.member_reports().filter(|(_, own)| own.has_alarm("log-damaged")).map(report).collect()

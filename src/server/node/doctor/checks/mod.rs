@@ -26,6 +26,7 @@ type Check = fn(&ClusterFacts) -> Vec<Finding>;
 const CHECKS: &[Check] = &[
     connectivity::check_wrong_cluster,
     connectivity::check_split_restore,
+    connectivity::check_second_cluster,
     maintenance::check_certificates,
     maintenance::check_tls_handshakes,
     resources::check_disk_stalls,
@@ -37,6 +38,7 @@ const CHECKS: &[Check] = &[
     connectivity::check_quorum,
     groups::check_groups,
     connectivity::check_reachability,
+    connectivity::check_silent_endpoints,
     connectivity::check_leader_agreement,
     autopilot::check_autopilot,
     connectivity::check_corrupt_members,
@@ -66,9 +68,23 @@ const CHECKS: &[Check] = &[
     maintenance::check_unoptimised_builds,
 ];
 
+/// What can be checked if no member that answered has caught up. The rest would be about a cluster without voters.
+const CHECKS_WITHOUT_VOTERS: &[Check] = &[
+    connectivity::check_wrong_cluster,
+    maintenance::check_certificates,
+    maintenance::check_tls_handshakes,
+    resources::check_disk_stalls,
+    resources::check_storage_space,
+    damage::check_damaged_logs,
+    connectivity::report_unknown_cluster,
+    connectivity::check_silent_endpoints,
+];
+
 /// Runs all checks and returns the findings, most urgent first.
 pub fn run_checks(examined: &ClusterFacts) -> Vec<Finding> {
-    let mut findings: Vec<Finding> = CHECKS.iter().flat_map(|check| check(examined)).collect();
+    let knows_voters = examined.members.is_empty() || examined.voters().next().is_some();
+    let checks = if knows_voters { CHECKS } else { CHECKS_WITHOUT_VOTERS };
+    let mut findings: Vec<Finding> = checks.iter().flat_map(|check| check(examined)).collect();
     findings.sort_by_key(|finding| finding.level);
     findings
 }

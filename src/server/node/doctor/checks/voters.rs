@@ -2,7 +2,7 @@
 
 use super::LAG_ENTRIES_MAX;
 use super::autopilot::is_autopilot;
-use super::connectivity::member_names;
+use super::connectivity::{has_leader, member_names};
 use super::groups::{name_group_0, name_groups_on};
 use crate::model::quote;
 use crate::node::doctor::facts::{ClusterFacts, MemberFacts};
@@ -64,6 +64,7 @@ pub(super) fn check_voters_and_learners(examined: &ClusterFacts) -> Vec<Finding>
     }
     let is_ready = |member: &&MemberFacts| {
         is_caught_up_learner(member)
+            && has_leader(examined)
             && name_groups_on(examined, &member.info.name).is_none()
             && !is_autopilot(examined, "on")
             && !examined.has_unknown_groups()

@@ -9,6 +9,7 @@ mod tests;
 
 pub(in crate::node) use restored::{Report, RestoreState, Stage};
 
+use super::second_cluster::add_cluster_to_refusal;
 use super::secret::{Proof, Secret};
 use crate::env::{Clock, TaskSet};
 use crate::model::limits::MEMBER_NAME_BYTES_MAX;
@@ -170,6 +171,8 @@ struct Inner {
     restore: Mutex<RestoreState>,
     /// The latest `Expect` message from another cluster.
     expectation: watch::Sender<Option<Expectation>>,
+    /// The latest sign of a second cluster, in words for the log.
+    second_cluster: watch::Sender<String>,
     was_adopted: AtomicBool,
     /// The cluster id of the latest `Expect` message from this member's own cluster.
     called_by: AtomicU64,
@@ -237,6 +240,7 @@ impl JoinHandler {
             discovered: met,
             restore,
             expectation: watch::Sender::new(None),
+            second_cluster: watch::Sender::default(),
             was_adopted: AtomicBool::new(false),
             called_by: AtomicU64::new(0),
             identity_lock: Mutex::new(()),
@@ -277,6 +281,14 @@ impl JoinHandler {
 
     pub(super) fn watch_expectations(&self) -> watch::Receiver<Option<Expectation>> {
         self.0.expectation.subscribe()
+    }
+
+    pub(super) fn note_second_cluster(&self, sign: String) {
+        self.0.second_cluster.send_replace(sign);
+    }
+
+    pub(super) fn watch_second_cluster(&self) -> watch::Receiver<String> {
+        self.0.second_cluster.subscribe()
     }
 
     /// Whether a founder has taken this member into a new cluster since it started.
@@ -409,7 +421,9 @@ impl JoinHandler {
         // refusal for an unreachable address, and run as a duplicate of this member.
         let forms = !matches!(asked.question, Question::Join(_) | Question::Session);
         if forms && secret.is_some() && !is_proven {
-            return Err(format!("{} accepts only members that have the same --cluster-secret-file", self.0.card.name));
+            let own = self.own_card();
+            let refusal = format!("{} accepts only members that have the same --cluster-secret-file", own.name);
+            return Err(add_cluster_to_refusal(refusal, &own));
         }
 
         let mut told = self.dispatch_request(asked, Requester { key: Some(key), has_proven_secret: is_proven }).await?;
@@ -442,6 +456,7 @@ impl JoinHandler {
             Question::Report(other) => Ok(self.handle_restore_report(&other, visitor)),
             Question::JoinRestored(other) => self.handle_restored_join(other, visitor).await,
             Question::Describe(card) => {
+                self.note_if_in_other_cluster(&card);
                 // Otherwise, new members whose --join names only this one would never find each other.
                 if self.0.shares_cards && card.cluster_id == 0 {
                     self.record_discovered_member(card);

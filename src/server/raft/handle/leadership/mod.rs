@@ -7,8 +7,11 @@ use crate::env::start_aligned_interval;
 use crate::model::{Failure, Fault, Why};
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
+use crate::raft::link::Outages;
 use crate::raft::link::transfer::TransferOutcome;
-use crate::raft::link::{Outages, time_since_quorum_ack};
+use crate::raft::proposals::batcher::Route;
+use crate::raft::protocol::message::{About, Call};
+use crate::raft::protocol::transport::Lane;
 use crate::raft::protocol::types::{LogId, MemberId};
 use crate::storage::Fatal;
 use openraft::ServerState;
@@ -76,11 +79,11 @@ impl Leadership {
         (server.vote.leader_id.term, server.current_leader.filter(counts))
     }
 
-    /// The leader's name, if it is another member and was heard from recently.
+    /// The leader's name, if it is another member and a quorum has confirmed it recently.
     #[must_use]
     pub fn name(&self) -> Option<Arc<str>> {
         let server = self.replica.link.server_metrics.borrow_watched();
-        let leader = server.current_leader.filter(|_| self.replica.link.leader_contact.is_recent())?;
+        let leader = server.current_leader.filter(|_| self.replica.link.leader_contact.is_confirmed())?;
         let membership = *server.membership_config.log_id();
         let mut known = self.leader_name.lock();
         if let Some(known) = &*known
@@ -209,6 +212,19 @@ impl Leadership {
     }
 }
 
+/// Asks a leader whether it has a quorum, whenever its messages alone do not show that (`leader_contact`).
+pub(super) async fn confirm_leaders(replica: Arc<Replica>) {
+    let (link, options) = (&replica.link, &replica.options);
+    loop {
+        link.leader_contact.wait_for_unconfirmed_leader().await;
+        let Route::To(leader) = link.route_to_leader() else { continue };
+        match link.call::<About>(leader, Lane::Control, &Call::About, link.leader_contact.timeout).await {
+            Ok(about) if about.leads => link.leader_contact.confirm(),
+            _ => tokio::time::sleep(options.heartbeat / 2).await,
+        }
+    }
+}
+
 /// The time in which this member was in contact with the leader of a term.
 struct ServedTerm {
     term: u64,
@@ -221,7 +237,7 @@ struct ServedTerm {
 pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sender<Option<u64>>, fatal: Fatal) {
     let (link, metrics) = (&replica.link, &replica.metrics);
     let (server, mut changes) = (&link.server_metrics, link.server_changes.clone());
-    let (mut known, mut leads_since) = (None, None);
+    let mut known = None;
     let mut served: Option<ServedTerm> = None;
     let mut looks = start_aligned_interval(replica.options.heartbeat);
     loop {
@@ -237,20 +253,15 @@ pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sende
         lead.send_if_modified(|leading| std::mem::replace(leading, led_term) != led_term);
 
         let now = link.leader_contact.clock.monotonic();
-        leads_since = if leads { leads_since.or(Some(now)) } else { None };
-        let heard = match leads_since {
-            // A leader that was just elected has not heard from a quorum yet.
-            Some(since) => {
-                let age = time_since_quorum_ack(&link.raft.metrics().borrow_watched());
-                age.unwrap_or(now.saturating_sub(since)) <= link.leader_contact.timeout
-            }
-            None => link.leader_contact.is_recent(),
-        };
-        link.has_lost_quorum.store(leads && !heard, Ordering::Relaxed);
-        let is_unable = leads && (!heard || replica.ensure_writable().is_err());
+        if leads {
+            let mut elected = link.elected.lock();
+            *elected = elected.filter(|(won, _)| *won == term).or(Some((term, now)));
+        }
+        let has_leader = link.find_leader(&link.raft.metrics().borrow_watched()).confirmed.is_some();
+        link.has_lost_quorum.store(leads && !has_leader, Ordering::Relaxed);
+        let is_unable = leads && (!has_leader || replica.ensure_writable().is_err());
         link.outages.lock().record_check(now, is_unable, link.leader_contact.timeout);
 
-        let has_leader = leader.is_some() && heard;
         let had_leader = replica.leaderless_since.borrow().is_none();
         if has_leader != had_leader {
             replica.leaderless_since.send_replace(if has_leader { None } else { Some(now) });
@@ -259,7 +270,7 @@ pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sende
             served.get_or_insert(ServedTerm { term, since: now, until: now }).until = now;
         }
         metrics.has_leader.set(i64::from(has_leader));
-        metrics.is_leader.set(i64::from(leads && heard));
+        metrics.is_leader.set(i64::from(leads && has_leader));
         if leader.is_some() && leader != known {
             metrics.leader_changes.inc();
             known = leader;

@@ -1,0 +1,60 @@
+//! Checks a caller's right again while its operation runs.
+//!
+//! An operation may wait for a leader, for its body or for other members, and then runs on a later state than the one
+//! that admitted it. Invariant: the result goes only to a caller that the newest state admits. This module must not know
+//! what an operation does.
+
+use super::check::RequiredAccess;
+use crate::model::{Caller, Failure};
+use crate::service::Service;
+use std::pin::Pin;
+
+/// When an operation's right is checked again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Recheck {
+    /// The operation is public, or checks the right itself on the state that it uses, as apply does.
+    Never,
+    BeforeResponse,
+    /// The operation is also abandoned as soon as the caller loses the right.
+    Throughout,
+}
+
+/// What is needed to repeat the access check of a running operation. It is boxed, because the hottest ones need none.
+#[derive(Default)]
+pub(in crate::api) struct OpenAccess(Option<Box<Admitted>>);
+
+struct Admitted {
+    service: Service,
+    caller: Caller,
+    required: RequiredAccess,
+}
+
+impl OpenAccess {
+    pub(super) fn new(service: &Service, caller: &Caller, required: RequiredAccess) -> Self {
+        let admitted = || Box::new(Admitted { service: service.clone(), caller: caller.clone(), required });
+        Self((required.recheck != Recheck::Never).then(admitted))
+    }
+
+    /// Runs `work`. If the caller has lost the right meanwhile, the refusal takes the place of a successful result.
+    pub(in crate::api) async fn run<T>(
+        &self,
+        work: Pin<&mut impl Future<Output = T>>,
+        is_success: fn(&T) -> bool,
+    ) -> Result<T, Failure> {
+        let Some(Admitted { service, caller, required }) = self.0.as_deref() else { return Ok(work.await) };
+        let RequiredAccess { admits, is_on_call_duty, recheck, .. } = *required;
+        let done = if recheck == Recheck::Throughout {
+            tokio::select! {
+                biased;
+                denial = Box::pin(service.auth().wait_until_denied(caller, admits, is_on_call_duty)) => return Err(denial),
+                done = work => done,
+            }
+        } else {
+            work.await
+        };
+        if is_success(&done) {
+            service.auth().check_admission(caller, admits, is_on_call_duty)?;
+        }
+        Ok(done)
+    }
+}

@@ -1,0 +1,92 @@
+//! Raises an alarm when two clusters meet.
+//!
+//! With `--bootstrap-expect`, members form a cluster although addresses in their `--join` are silent. A cluster may be
+//! running there, behind a firewall. So they go on asking.
+//!
+//! Invariants: the alarm needs another cluster's id, because a member that is still waiting, or one of this cluster with
+//! a newer secret, refuses requests too. Neither cluster stops serving, because only an operator knows which one to keep.
+
+use super::client::FormingClient;
+use super::server::{Card, JoinHandler};
+use crate::node::config::Forming;
+use crate::raft::Consensus;
+use crate::service::Service;
+use futures_util::future::join_all;
+use std::time::Duration;
+
+const ASK_INTERVAL: Duration = Duration::from_secs(3);
+/// The alarm ends after this long without a sign of the other cluster.
+const ALARM_DURATION: Duration = Duration::from_secs(15);
+
+/// A refusal is only text. That of a running member ends with this and its cluster's id.
+const CLUSTER_IN_REFUSAL: &str = "; it belongs to cluster ";
+
+pub(super) fn add_cluster_to_refusal(refusal: String, own: &Card) -> String {
+    if own.begun { format!("{refusal}{CLUSTER_IN_REFUSAL}{:016x}", own.cluster_id) } else { refusal }
+}
+
+fn find_cluster_in_refusal(refusal: &str) -> Option<u64> {
+    u64::from_str_radix(refusal.rsplit_once(CLUSTER_IN_REFUSAL)?.1, 16).ok()
+}
+
+pub(in crate::node) struct Lookout {
+    pub(in crate::node) reception: JoinHandler,
+    pub(in crate::node) asker: FormingClient,
+    pub(in crate::node) consensus: Consensus,
+    pub(in crate::node) service: Service,
+}
+
+impl Lookout {
+    /// Runs until stopped.
+    pub(in crate::node) async fn run(self, forming: Forming) {
+        let urls = if let Forming::Expect { join, .. } = forming { join } else { Vec::new() };
+        tokio::join!(join_all(urls.iter().map(|url| self.ask_until_it_is_ours(url))), self.keep_alarm());
+    }
+
+    async fn ask_until_it_is_ours(&self, url: &str) {
+        let mut has_warned = false;
+        loop {
+            tokio::time::sleep(ASK_INTERVAL).await;
+            let own = self.reception.own_card();
+            if self.consensus.roster().list().values().any(|member| member.peer_url == url) {
+                return;
+            }
+            match self.asker.fetch_card(url, &own).await {
+                Ok((found, _)) if found.card.cluster_id == own.cluster_id => return,
+                Ok((found, _)) => self.reception.note_if_in_other_cluster(&found.card),
+                Err(error) => match find_cluster_in_refusal(&error.to_string()) {
+                    Some(cluster_id) if cluster_id == own.cluster_id => return,
+                    Some(_) => self.reception.note_second_cluster(format!("at {url}, {error}")),
+                    None if std::mem::replace(&mut has_warned, true) => {}
+                    None => {
+                        tracing::warn!(url, %error, "cannot tell whether another cluster runs at this address in --join")
+                    }
+                },
+            }
+        }
+    }
+
+    async fn keep_alarm(&self) {
+        let mut signs = self.reception.watch_second_cluster();
+        while signs.changed().await.is_ok() {
+            let sign = signs.borrow_and_update().clone();
+            tracing::error!("found a second cluster: {sign}. Run `tenure doctor`");
+            self.service.health().set_second_cluster_alarm(true);
+            while tokio::time::timeout(ALARM_DURATION, signs.changed()).await.is_ok() {}
+            self.service.health().set_second_cluster_alarm(false);
+        }
+    }
+}
+
+impl JoinHandler {
+    /// Notes a member that this one has asked, or was asked by, if their running clusters differ.
+    pub(super) fn note_if_in_other_cluster(&self, other: &Card) {
+        let own = self.own_card();
+        if other.begun && own.begun && ![0, own.cluster_id].contains(&other.cluster_id) {
+            let Card { name, peer_url, cluster_id, .. } = other;
+            self.note_second_cluster(format!(
+                "the member {name:?} at {peer_url:?} belongs to cluster {cluster_id:016x}"
+            ));
+        }
+    }
+}
