@@ -1,7 +1,8 @@
 //! Checks progress around a change of leader, also with slow flushes and long round trips.
 //!
 //! Each seed has two faults. The first must depose nobody. The second replaces the leader, and every healthy member must
-//! then take writes again within a bound that follows from the run's disks and network.
+//! then take writes again within a bound that follows from the run's disks and network. The seeds go through the kinds of
+//! fault in turn, so that a short run has them all.
 
 use super::client::Client;
 use super::net::{CallOutcome, Firewall, MemberHandles};
@@ -30,15 +31,21 @@ enum Nuisance {
     AllProxiesRestart,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 enum Loss {
     Killed,
     Paused,
     Isolated,
+    /// Of five members, one follower stays on the leader's side.
+    Split,
     AllRestart,
     /// Leadership is transferred again and again, while a lease's holder is dead.
     Churn,
 }
+
+const NUISANCES: [Nuisance; 4] =
+    [Nuisance::FollowerStalls, Nuisance::LinkIsRejected, Nuisance::LeadersProxyRestarts, Nuisance::AllProxiesRestart];
+const LOSSES: [Loss; 6] = [Loss::Killed, Loss::Paused, Loss::Isolated, Loss::Split, Loss::AllRestart, Loss::Churn];
 
 struct Run {
     world: World,
@@ -49,11 +56,16 @@ struct Run {
 
 pub(crate) fn run_seed(seed: u64) -> Report {
     let mut rng = Rng::new(!seed);
+    let turn = usize::try_from(seed).unwrap();
+    let (round, loss) = (turn / LOSSES.len(), LOSSES[turn % LOSSES.len()]);
+    // Each round shifts the nuisances, so that four rounds have every pair.
+    let nuisance = NUISANCES[(round + loss as usize) % NUISANCES.len()];
     let flush_us = *rng.pick(&[2_000, 2_000, 250_000, 500_000]).unwrap();
     let one_way_us = *rng.pick(&[500, 500, 75_000, 150_000]).unwrap();
     let world = World::start(seed, |swarm| RunParameters {
         sync_us: (flush_us * 9 / 10, flush_us),
         delay_us: (one_way_us * 9 / 10, one_way_us),
+        members: if loss == Loss::Split { 5 } else { swarm.members },
         loss_rate: 0,
         response_loss_rate: 0,
         ..swarm
@@ -65,11 +77,11 @@ pub(crate) fn run_seed(seed: u64) -> Report {
     // Without writes, only heartbeats keep the leader in place.
     run.pass_time(1_500_000);
     run.start_clients();
-    run.cause_nuisance();
+    run.cause_nuisance(nuisance);
     if run.highest_term() != term {
         run.world.record_violation("stability: a healthy leader was replaced".to_owned());
     }
-    run.replace_leader();
+    run.replace_leader(loss);
     run.world.finish(seed, 2)
 }
 
@@ -139,13 +151,11 @@ impl Run {
         });
     }
 
-    fn cause_nuisance(&mut self) {
+    fn cause_nuisance(&mut self, nuisance: Nuisance) {
         use Nuisance::*;
         let Some(leader) = self.world.leader() else { return self.world.record_violation("no leader".to_owned()) };
         let (all, followers) = (self.world.running_members(), self.list_followers(leader));
         let follower = *self.rng.pick(&followers).unwrap();
-        let nuisance =
-            *self.rng.pick(&[FollowerStalls, LinkIsRejected, LeadersProxyRestarts, AllProxiesRestart]).unwrap();
         self.world.trace().record(format!("{} ms: {nuisance:?}, leader {leader}", self.world.now_us() / 1000));
         match nuisance {
             FollowerStalls => {
@@ -171,12 +181,11 @@ impl Run {
         calls.iter().for_each(|(from, to)| self.world.net().set_firewall(*from, *to, None));
     }
 
-    fn replace_leader(&mut self) {
+    fn replace_leader(&mut self, loss: Loss) {
         use Loss::*;
         const SILENCE_US: u64 = 900_000;
         let Some(leader) = self.world.leader() else { return };
-        let (followers, loss) =
-            (self.list_followers(leader), *self.rng.pick(&[Killed, Paused, Isolated, AllRestart, Churn]).unwrap());
+        let followers = self.list_followers(leader);
         self.world.trace().record(format!("{} ms: {loss:?}, leader {leader}", self.world.now_us() / 1000));
         let detection_us = match loss {
             Killed => {
@@ -187,12 +196,15 @@ impl Run {
                 self.world.pause(leader, u64::MAX);
                 SILENCE_US
             }
-            Isolated => {
-                for follower in &followers {
-                    self.world.net().cut_link(leader, *follower);
-                    self.world.net().cut_link(*follower, leader);
+            Isolated | Split => {
+                let (near, far) = followers.split_at(usize::from(loss == Split));
+                let minority = [near, &[leader]].concat();
+                for (one, other) in minority.iter().flat_map(|one| far.iter().map(move |other| (*one, *other))) {
+                    self.world.net().cut_link(one, other);
+                    self.world.net().cut_link(other, one);
                 }
-                SILENCE_US
+                self.expect_writes(far, SILENCE_US + self.recovery_us());
+                return self.expect_no_leader(&minority);
             }
             AllRestart => {
                 self.world.running_members().into_iter().for_each(|id| self.world.kill(id, None, 0));
@@ -201,6 +213,17 @@ impl Run {
             Churn => return self.expect_dead_lease_to_end(),
         };
         self.expect_writes(&followers, detection_us + self.recovery_us());
+    }
+
+    /// The old leader's heartbeats still reach these members from time to time, and must not pass for a quorum.
+    fn expect_no_leader(&mut self, minority: &[MemberId]) {
+        self.pass_time(3_000_000);
+        for _ in 0..100 {
+            self.pass_time(50_000);
+            if let Some(id) = minority.iter().find(|id| self.world.has_leader(**id)) {
+                return self.world.record_violation(format!("leader: member {id} reports one without a quorum"));
+            }
+        }
     }
 
     fn expect_dead_lease_to_end(&mut self) {

@@ -172,6 +172,10 @@ impl World {
         self.hosts[&id].process.as_ref().is_some_and(Process::has_recovered)
     }
 
+    pub(crate) fn has_leader(&self, id: MemberId) -> bool {
+        self.hosts[&id].process.as_ref().is_some_and(|process| process.read_state(&process.consensus).leader.is_some())
+    }
+
     pub(crate) fn is_paused(&self, id: MemberId) -> bool {
         self.hosts[&id].paused_until_us > self.now_us()
     }
