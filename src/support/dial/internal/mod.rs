@@ -4,10 +4,12 @@
 
 mod atomic_file;
 mod backoff;
+#[cfg(feature = "program")]
 mod resolved;
 mod tls_problem;
 
 pub use atomic_file::{create_temp_file, flush_and_rename, replace_file, sync_dir};
 pub use backoff::Backoff;
+#[cfg(feature = "program")]
 pub use resolved::dial_addresses;
 pub use tls_problem::{TlsProblem, is_certificate_refusal};
