@@ -4,7 +4,7 @@
 use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, Scope};
 use super::access::credentials::Credentials;
 use super::access::credentials::client_ip;
-use super::access::recheck::OpenAccess;
+use super::access::recheck::AccessRecheck;
 use super::access::token_expiry::TokenLimits;
 use super::access::{browser, resolve_namespace};
 use super::body::Body;
@@ -409,7 +409,7 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
     let mut token = TokenLimits::default();
     let mut response = match next {
         NextStep::Run { operation, rest } => match identify_caller(&parts, operation, state, trail.as_deref()).await {
-            Ok(IdentifiedCaller { caller, service, token_limits, permission, counted, open_access }) => {
+            Ok(IdentifiedCaller { caller, service, token_limits, permission, counted, access_recheck }) => {
                 token = token_limits;
                 let call = Call {
                     service,
@@ -425,7 +425,7 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
                     pretty: false,
                     dry_run: None,
                 };
-                let response = run_operation(operation, call, permission, &token, &open_access).await;
+                let response = run_operation(operation, call, permission, &token, &access_recheck).await;
                 if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
                     counted.refund();
                 }
@@ -654,7 +654,7 @@ async fn run_operation(
     mut call: Call,
     permission: Result<(), Failure>,
     token: &TokenLimits,
-    access: &OpenAccess,
+    access: &AccessRecheck,
 ) -> hyper::Response<Body> {
     let (state, service) = (Arc::clone(&call.state), call.service.clone());
     let (mutates, request_id) = (call.operation.can_change_state(), call.request_id.clone());
@@ -681,6 +681,7 @@ async fn run_operation(
         }
         Err(problem) => {
             let problem = allow_retry_after_account_change(problem, &call.parts.headers);
+            let problem = if mutates { problem } else { allow_retry_after_auth_enabled(problem, &call.parts.headers) };
             let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, problem)).await;
             let mut problem = limits::add_limit_details(problem, operation, &service);
             if let Some(name) = service.namespace() {
@@ -702,13 +703,26 @@ fn allow_retry_after_account_change(problem: Problem, headers: &HeaderMap) -> Pr
     problem
 }
 
+/// Credentials are ignored while authentication is off. A read that outlasts that time has not been refused for them, and
+/// a 401 would end a client that has the right.
+fn allow_retry_after_auth_enabled(problem: Problem, headers: &HeaderMap) -> Problem {
+    let is_anonymous = matches!(problem.cause(), Some(Failure::Rejected(Rejection::Auth(AuthRefusal::NobodyGiven))));
+    if !is_anonymous
+        || !matches!(Credentials::from_rest(headers), Ok(Credentials::Password { .. } | Credentials::Token(_)))
+    {
+        return problem;
+    }
+    Problem::new(Code::NotReady, "authentication was turned on while this request ran")
+        .with_hint("send the request again")
+}
+
 /// Calls the handler. It is refused if the caller loses the right meanwhile. A read, or a wait for a claim, is also
 /// refused if the caller's token is revoked.
 async fn call_until_revoked(
     operation: Operation,
     call: &mut Call,
     token: &TokenLimits,
-    access: &OpenAccess,
+    access: &AccessRecheck,
 ) -> Outcome {
     if find_header(&call.parts.headers, message::TENURE_MESSAGE).is_some() {
         Box::pin(message::attach_from_header(call)).await?;

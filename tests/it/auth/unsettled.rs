@@ -233,3 +233,16 @@ async fn relaying_member_serves_nothing_that_needs_a_right() {
     pair.cluster.kill(1);
     assert_serves_only(call_everything(&relay, &callers, async || pair.cluster.launch(1)).await, &[], "only relaying");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn read_with_credentials_may_be_retried_if_authentication_is_turned_on_meanwhile() {
+    let (_node, door) = super::start_node(&[]).await;
+    let root = Credentials::Basic("root", "rootpw");
+    let read = |who| door.send_for_status(who, "GET", "/v1/top?for=20s", "");
+    let enable = async {
+        tokio::time::sleep(WAIT).await;
+        door.enable_auth().await
+    };
+    let (with_password, anonymous, _) = tokio::join!(read(&root), read(&Credentials::Anonymous), enable);
+    assert_eq!((with_password, anonymous), (503, 401));
+}

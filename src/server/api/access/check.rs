@@ -7,7 +7,7 @@
 //! protocol formats a refusal.
 
 use super::credentials::{Credentials, client_ip};
-use super::recheck::{OpenAccess, Recheck};
+use super::recheck::{AccessRecheck, Recheck};
 use super::resolve_namespace::is_non_default_namespace;
 use super::token_expiry::TokenLimits;
 use crate::api::State;
@@ -16,15 +16,12 @@ use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::namespace::USER_NAMESPACE_HEADER;
 use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
 use crate::service::audit::Trail;
-use crate::service::auth::AuthMode;
 use crate::service::auth::jwt::Bearer;
+use crate::service::auth::{AuthMode, LOCAL_WAIT_MAX};
 use crate::service::{Admits, CountedRequest, Sender, Service};
 use hyper::header::HeaderMap;
 use hyper::http::Extensions;
 use std::time::Duration;
-
-/// How long an operation that needs no leader waits for this member to catch up. `doctor` makes several in a row.
-const LOCAL_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// The scope of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,7 +87,7 @@ pub(in crate::api) struct IdentifiedCaller {
     /// Whether the caller may request the operation. A denial still identifies the caller, so that REST can explain it.
     pub(in crate::api) permission: Result<(), Failure>,
     pub(in crate::api) counted: CountedRequest,
-    pub(in crate::api) open_access: OpenAccess,
+    pub(in crate::api) access_recheck: AccessRecheck,
 }
 
 impl IdentifiedCaller {
@@ -101,7 +98,7 @@ impl IdentifiedCaller {
             token_limits: TokenLimits::default(),
             permission: Ok(()),
             counted: CountedRequest::default(),
-            open_access: OpenAccess::default(),
+            access_recheck: AccessRecheck::default(),
         }
     }
 }
@@ -184,7 +181,7 @@ impl AccessCheck<'_> {
         let permission = self.authorize(authority, &caller).await;
         let counted = count_request(&entered, || Sender::from(&caller), permission.is_ok())?;
         Ok(IdentifiedCaller {
-            open_access: OpenAccess::new(authority, &caller, self.required_access),
+            access_recheck: AccessRecheck::new(authority, &caller, self.required_access),
             caller,
             service: if is_in_namespace { entered } else { state.service.clone() },
             token_limits: TokenLimits { expires_ms: ends_ms, revocable },

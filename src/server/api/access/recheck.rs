@@ -21,7 +21,7 @@ pub(crate) enum Recheck {
 
 /// What is needed to repeat the access check of a running operation. It is boxed, because the hottest ones need none.
 #[derive(Default)]
-pub(in crate::api) struct OpenAccess(Option<Box<Admitted>>);
+pub(in crate::api) struct AccessRecheck(Option<Box<Admitted>>);
 
 struct Admitted {
     service: Service,
@@ -29,7 +29,7 @@ struct Admitted {
     required: RequiredAccess,
 }
 
-impl OpenAccess {
+impl AccessRecheck {
     pub(super) fn new(service: &Service, caller: &Caller, required: RequiredAccess) -> Self {
         let admitted = || Box::new(Admitted { service: service.clone(), caller: caller.clone(), required });
         Self((required.recheck != Recheck::Never).then(admitted))

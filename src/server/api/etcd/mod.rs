@@ -33,7 +33,7 @@ pub(super) use call_metrics::read_method_totals;
 
 use super::State;
 use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
-use super::access::recheck::OpenAccess;
+use super::access::recheck::AccessRecheck;
 use super::access::resolve_namespace;
 use super::access::token_expiry::{TokenEnd, TokenLimits};
 use super::relay::{Continuation, Relay, Relayed, RepeatableRequest, resume_after_moves};
@@ -233,8 +233,11 @@ impl Etcd {
         let (named, trail) = (named.as_deref(), extensions.get::<Arc<Trail>>().map(Arc::as_ref));
         // The access check would answer `NotReady`, after which etcd's client opens its stream again and tells nobody.
         let is_behind = right.admits != Admits::Anybody && !self.handler.service.auth().is_mode_known();
-        if is_behind && errors::asks_for_leader(headers) && !self.handler.has_leader() {
-            return Err(etcd_error_to_status(NO_LEADER));
+        if is_behind && errors::asks_for_leader(headers) {
+            Box::pin(self.handler.service.membership().wait_out_election()).await;
+            if !self.handler.has_leader() {
+                return Err(etcd_error_to_status(NO_LEADER));
+            }
         }
         let check = AccessCheck {
             protocol: Protocol::Etcd,
@@ -247,13 +250,13 @@ impl Etcd {
         };
         let checked = check.identify_and_authorize(&self.handler.state).await;
         let failure = match checked {
-            Ok(IdentifiedCaller { permission: Ok(()), caller, service, token_limits, counted, open_access }) => {
+            Ok(IdentifiedCaller { permission: Ok(()), caller, service, token_limits, counted, access_recheck }) => {
                 request.extensions_mut().insert(Identity(Ok(caller)));
                 return Ok(AuthorizedCall {
                     handler: self.handler.for_request(service, request),
                     token_limits,
                     counted,
-                    open_access,
+                    access_recheck,
                 });
             }
             Ok(IdentifiedCaller { permission: Err(failure), .. }) => failure,
@@ -285,7 +288,7 @@ impl Etcd {
             handler: self.handler.for_request(self.handler.service.clone(), request),
             token_limits: TokenLimits::default(),
             counted: CountedRequest::default(),
-            open_access: OpenAccess::default(),
+            access_recheck: AccessRecheck::default(),
         })
     }
 
@@ -310,7 +313,7 @@ impl Etcd {
     }
 
     async fn dispatch_to_service(&self, mut request: Request, right: RequiredAccess) -> Response {
-        let AuthorizedCall { handler: door, token_limits, counted, open_access } =
+        let AuthorizedCall { handler: door, token_limits, counted, access_recheck } =
             match self.identify_caller(&mut request, right).await {
                 Ok(admitted) => admitted,
                 Err(status) => return status_response(status),
@@ -325,7 +328,7 @@ impl Etcd {
             None => {
                 let trail = door.trail.clone();
                 let mut work = Box::pin(self.serve_with_tonic(door, request));
-                let answer = open_access.run(work.as_mut(), |answer| audit::is_success(answer.headers())).await;
+                let answer = access_recheck.run(work.as_mut(), |answer| audit::is_success(answer.headers())).await;
                 answer.unwrap_or_else(|denial| {
                     trail.inspect(|trail| trail.record_access_denial(&denial));
                     status_response(failure_to_status(&denial))
@@ -414,7 +417,7 @@ struct AuthorizedCall {
     handler: GrpcHandler,
     token_limits: TokenLimits,
     counted: CountedRequest,
-    open_access: OpenAccess,
+    access_recheck: AccessRecheck,
 }
 
 /// A revocation is reported as unavailable. Only then does etcd's client open its streams again, with a new token if it

@@ -1,6 +1,7 @@
 //! Finds the members that `--join` leads to. It must not know what is decided from them.
 
 use super::client::{DiscoveredMember, FormingClient};
+use super::second_cluster::find_cluster_in_refusal;
 use super::server::{Card, JoinHandler};
 use crate::peer::MeetError;
 use crate::raft::MemberId;
@@ -14,8 +15,8 @@ pub(super) struct Discovery {
     pub(super) seeds: BTreeSet<MemberId>,
 }
 
-/// The addresses in `--join` whose last answer was a refusal, with its reason. A cluster may run there, also if the
-/// address has been silent since.
+/// The addresses in `--join` whose last answer was a refusal, with its reason. A cluster may run there. A refusal
+/// that names one still counts after the address has fallen silent.
 pub(super) type Refusals = BTreeMap<String, String>;
 
 /// Returns the URLs in `join`, and those of all members that this one has heard of.
@@ -53,7 +54,10 @@ pub(super) async fn discover_members(
                     refusals.insert(url.clone(), why);
                     continue;
                 }
-                Err(_) => continue,
+                Err(_) => {
+                    refusals.retain(|refuser, why| refuser != url || find_cluster_in_refusal(why).is_some());
+                    continue;
+                }
             };
             refusals.remove(url);
             seeds.extend(join.contains(url).then_some(member.card.node_id));

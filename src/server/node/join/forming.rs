@@ -278,7 +278,7 @@ async fn form_with_expected_count(
         if let Some(why) = refusals.values().next() {
             progress.log_reason(format!(
                 "not creating a cluster, because a member in --join refuses this one, and may belong to a running \
-                 cluster: {why}. Correct the settings of either member. If that one is gone for good, restart this one"
+                 cluster: {why}. Correct the settings of either member, or remove that address from --join"
             ));
         } else if found.len() + 1 < expect {
             progress.log_reason(format!("found {} of {expect} members, waiting for the others", found.len() + 1));

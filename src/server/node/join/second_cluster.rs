@@ -15,35 +15,36 @@ use futures_util::future::join_all;
 use std::time::Duration;
 
 const ASK_INTERVAL: Duration = Duration::from_secs(3);
-/// The alarm ends after this long without a sign of the other cluster.
+/// The alarm ends after this long without evidence of the other cluster.
 const ALARM_DURATION: Duration = Duration::from_secs(15);
 
-/// A refusal is only text. That of a running member ends with this and its cluster's id.
+/// A refusal is only text. That of a running member ends with this and its cluster's id. Other releases parse
+/// it, so it must never change.
 const CLUSTER_IN_REFUSAL: &str = "; it belongs to cluster ";
 
 pub(super) fn add_cluster_to_refusal(refusal: String, own: &Card) -> String {
     if own.begun { format!("{refusal}{CLUSTER_IN_REFUSAL}{:016x}", own.cluster_id) } else { refusal }
 }
 
-fn find_cluster_in_refusal(refusal: &str) -> Option<u64> {
+pub(super) fn find_cluster_in_refusal(refusal: &str) -> Option<u64> {
     u64::from_str_radix(refusal.rsplit_once(CLUSTER_IN_REFUSAL)?.1, 16).ok()
 }
 
-pub(in crate::node) struct Lookout {
+pub(in crate::node) struct SecondClusterDetector {
     pub(in crate::node) reception: JoinHandler,
     pub(in crate::node) asker: FormingClient,
     pub(in crate::node) consensus: Consensus,
     pub(in crate::node) service: Service,
 }
 
-impl Lookout {
+impl SecondClusterDetector {
     /// Runs until stopped.
     pub(in crate::node) async fn run(self, forming: Forming) {
         let urls = if let Forming::Expect { join, .. } = forming { join } else { Vec::new() };
-        tokio::join!(join_all(urls.iter().map(|url| self.ask_until_it_is_ours(url))), self.keep_alarm());
+        tokio::join!(join_all(urls.iter().map(|url| self.poll_join_address(url))), self.update_alarm());
     }
 
-    async fn ask_until_it_is_ours(&self, url: &str) {
+    async fn poll_join_address(&self, url: &str) {
         let mut has_warned = false;
         loop {
             tokio::time::sleep(ASK_INTERVAL).await;
@@ -66,13 +67,13 @@ impl Lookout {
         }
     }
 
-    async fn keep_alarm(&self) {
-        let mut signs = self.reception.watch_second_cluster();
-        while signs.changed().await.is_ok() {
-            let sign = signs.borrow_and_update().clone();
-            tracing::error!("found a second cluster: {sign}. Run `tenure doctor`");
+    async fn update_alarm(&self) {
+        let mut reports = self.reception.watch_second_cluster();
+        while reports.changed().await.is_ok() {
+            let evidence = reports.borrow_and_update().clone();
+            tracing::error!("found a second cluster: {evidence}. Run `tenure doctor`");
             self.service.health().set_second_cluster_alarm(true);
-            while tokio::time::timeout(ALARM_DURATION, signs.changed()).await.is_ok() {}
+            while tokio::time::timeout(ALARM_DURATION, reports.changed()).await.is_ok() {}
             self.service.health().set_second_cluster_alarm(false);
         }
     }

@@ -122,13 +122,13 @@ pub(in crate::node) fn start_background_tasks(
     tasks.spawn_until_stop("wrong cluster", detector.run());
     let visits = wrong_cluster::notify_unreachable_members(consensus.clone(), asker.clone(), identity.cluster_id);
     tasks.spawn_until_stop("silent members", visits);
-    let lookout = second_cluster::Lookout {
+    let detector = second_cluster::SecondClusterDetector {
         reception: reception.clone(),
         asker: asker.clone(),
         consensus: consensus.clone(),
         service: service.clone(),
     };
-    tasks.spawn_until_stop("second cluster", lookout.run(config.forming.clone()));
+    tasks.spawn_until_stop("second cluster", detector.run(config.forming.clone()));
     let (settings, in_effect) = watch::channel(config.clone());
     let auto_compact = watch::channel(reload::to_compaction_policy(config)).0;
     tasks.spawn_until_stop("tokens", auth::run(service.clone()));

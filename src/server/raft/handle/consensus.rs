@@ -38,7 +38,7 @@ use crate::raft::settings::{self, Options};
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::state_machine::StateMachine;
 use crate::raft::state::applier::{Applier, ApplierOptions, Publisher};
-use crate::raft::state::continuity::is_state_continued;
+use crate::raft::state::continuity::has_latest_access_rules;
 use crate::raft::state::health::{Health, SharedHealth};
 use crate::raft::state::restored::{MachineFactory, NewStore, Restored};
 use crate::raft::state::trimmer;
@@ -208,7 +208,8 @@ impl Consensus {
         // Until Raft first publishes its metrics, they show an empty log and no members.
         raft.metrics().changed().await.map_err(start_error)?;
         let (applied, members) = state_machine().applied_state().await.map_err(start_error)?;
-        let is_continued = is_state_continued(options.id, applied, members.membership(), applier.readers(), &log)?;
+        let has_access_rules =
+            has_latest_access_rules(options.id, applied, members.membership(), applier.readers(), &log)?;
 
         let heard = LeaderContact::new(clock.clone(), LEADER_SILENCE_FACTOR * options.election_max);
         let answering = TaskSet::new();
@@ -246,7 +247,7 @@ impl Consensus {
             last_term_length: Mutex::default(),
             leaderless_since: watch::Sender::default(),
             recovered,
-            is_state_known: is_continued.into(),
+            is_state_known: has_access_rules.into(),
             shutting_down: ending,
             health,
             metrics,

@@ -192,6 +192,7 @@ fn choose_best_log<'a>(
     };
     let find_recorded_loss = |log| Ok::<_, Fault>(find_vote(log)?.and_then(|stored| stored.lost_up_to).map(to_log_id));
     let mut best = choose(current)?;
+    // `latest_end` is the furthest end of the logs read so far, and `unverified_loss` the bound on all older ones.
     let (recorded_loss, mut latest_end) = (find_recorded_loss(current)?, best.lost_up_to);
     let (mut unverified_loss, mut have_all_anchors) = (recorded_loss, true);
     // Without a loss, the older logs are leftovers, whose entries a leader may have replaced since.
@@ -199,6 +200,7 @@ fn choose_best_log<'a>(
         let kept = choose(log)?;
         have_all_anchors &= log.anchored_vote().is_some();
         if have_all_anchors {
+            // The member had no entry beyond the bound, whatever this log seems to hold.
             latest_end = latest_end.max(kept.lost_up_to).max(kept.last.min(unverified_loss));
             unverified_loss = find_recorded_loss(log)?;
         }

@@ -11,9 +11,9 @@ use crate::raft::protocol::entry;
 use crate::raft::protocol::types::{LogId, MemberId, Membership};
 use openraft::EntryPayload;
 
-/// Whether the state at entry `applied`, which has this membership, is as far as the replica has ever been in all that
-/// restricts access.
-pub(crate) fn is_state_continued(
+/// Whether the state at entry `applied`, which has this membership, has every restriction of access that the replica may
+/// have applied before this start.
+pub(crate) fn has_latest_access_rules(
     id: MemberId,
     applied: Option<LogId>,
     membership: &Membership,

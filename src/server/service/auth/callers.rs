@@ -151,7 +151,7 @@ impl Login<'_> {
     /// Identifies the caller. While authentication is off, every caller is `Anonymous`.
     ///
     /// # Errors
-    /// `InvalidToken` or `Failed` if the credentials are wrong. `NotReady` if this member cannot tell yet.
+    /// `InvalidToken` or `Failed` if the credentials are wrong. `NotReady` or `NoLeader` if this member cannot tell yet.
     async fn identify(
         self,
         shown: PresentedCredentials<'_>,
@@ -159,7 +159,10 @@ impl Login<'_> {
         home: Option<&Service>,
     ) -> Result<Bearer, Failure> {
         if !self.service.auth().is_mode_known() {
-            Box::pin(self.service.auth().wait_until_mode_is_known(AUTHENTICATE_TIMEOUT)).await?;
+            let known = Box::pin(self.service.auth().wait_until_mode_is_known(AUTHENTICATE_TIMEOUT)).await;
+            // etcd's client ends a watch only if it is told that the namespace's group has no leader.
+            let has_leader = self.core.parts().consensus.state().leader.is_some();
+            known.map_err(|failure| if has_leader { failure } else { Failure::not_proposed(Why::NoLeader) })?;
         }
         let unlimited = |caller| Bearer { caller, ends_ms: None };
         let bearer = match shown {

@@ -45,6 +45,8 @@ use tokio::sync::watch;
 
 /// The timeout for calls to the cluster that are made to authenticate a request.
 const AUTHENTICATE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an operation that needs no leader waits for this member to catch up. `doctor` makes several in a row.
+pub(crate) const LOCAL_WAIT_MAX: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// The credentials that a request presents.
@@ -192,7 +194,7 @@ impl<'a> Auth<'a> {
     /// # Errors
     /// `NotReady`.
     pub(crate) async fn wait_and_check_enabled(self) -> Result<bool, Failure> {
-        self.wait_until_mode_is_known(AUTHENTICATE_TIMEOUT).await.map(|()| self.is_enabled())
+        self.wait_until_mode_is_known(LOCAL_WAIT_MAX).await.map(|()| self.is_enabled())
     }
 
     /// Catches up with the leader, and waits for one for the whole `timeout`, as a change of members does.

@@ -23,7 +23,7 @@ const NEW_SUFFIX: &str = ".new";
 /// The suffix of the anchor of a log that was set aside. The name is that of the log's last segment.
 const OLD_ANCHOR_SUFFIX: &str = ".anchor.damaged";
 
-/// The content of that file.
+/// What is stored under `OLD_ANCHOR_SUFFIX` about a log that was set aside.
 #[derive(Default, Serialize, Deserialize)]
 struct SetAside {
     first_segment: u32,

@@ -65,7 +65,9 @@ pub(super) fn check_autopilot(examined: &ClusterFacts) -> Vec<Finding> {
 
 fn check_credentials(examined: &ClusterFacts) -> Option<Finding> {
     let is_lacking = |own: &MemberReport| {
+        // A member that has not caught up does not show its settings.
         own.status.autopilot.is_some()
+            && !own.settings.is_empty()
             && own.setting("cluster-secret-file").is_empty()
             && own.setting("peer-tls-cert").is_empty()
     };

@@ -171,7 +171,7 @@ struct Inner {
     restore: Mutex<RestoreState>,
     /// The latest `Expect` message from another cluster.
     expectation: watch::Sender<Option<Expectation>>,
-    /// The latest sign of a second cluster, in words for the log.
+    /// The latest evidence of a second cluster, in words for the log.
     second_cluster: watch::Sender<String>,
     was_adopted: AtomicBool,
     /// The cluster id of the latest `Expect` message from this member's own cluster.
@@ -283,8 +283,8 @@ impl JoinHandler {
         self.0.expectation.subscribe()
     }
 
-    pub(super) fn note_second_cluster(&self, sign: String) {
-        self.0.second_cluster.send_replace(sign);
+    pub(super) fn note_second_cluster(&self, evidence: String) {
+        self.0.second_cluster.send_replace(evidence);
     }
 
     pub(super) fn watch_second_cluster(&self) -> watch::Receiver<String> {
