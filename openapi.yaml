@@ -146,7 +146,7 @@ tags:
   - name: operations
     description: Health, metrics and this document.
 
-# Client generators restrict how this document is written. `scripts/generators.sh` runs three of them.
+# Client generators restrict how this document is written. `tests/system/generators.sh` runs three of them.
 # - The media type that a generated client should use comes first.
 # - A property that must be absent is `{ not: {} }`, not `false`. A constant boolean is an `enum`, not a `const`.
 # - An object's choice between its own properties is a `oneOf` inside `allOf`. Otherwise the object loses its type.

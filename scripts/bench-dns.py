@@ -18,6 +18,8 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from statistics import median
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/system"))
+
 from bench_server import Server, find_free_port, read_cpu_seconds, read_proc_field, run_server
 
 INSTANCES, SERVICES = 10_000, 1000

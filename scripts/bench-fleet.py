@@ -29,6 +29,8 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/system"))
+
 from bench_server import HTTP, Server, find_free_port, run_server
 
 ROOT = Path(__file__).resolve().parent.parent

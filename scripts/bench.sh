@@ -60,18 +60,18 @@ if [ -z "${TENURE_BIN:-}" ]; then
     export TENURE_BIN=${CARGO_TARGET_DIR:-$root/target}/dist/tenure
 fi
 if [ -n "$large" ] && [ -z "$against_etcd" ]; then
-    exec scripts/bench-large.py limited "$TENURE_BIN"
+    exec scripts/bench/large.py limited "$TENURE_BIN"
 fi
 if [ -n "$against_etcd" ] && { [ -n "$large" ] || [ "$members$join" = 1 ]; }; then
-    [ -n "$large" ] || scripts/bench-cluster.sh etcd 1 "${1:-}"
-    exec scripts/bench-large.py etcd "$TENURE_BIN" "${ETCD_BIN:-etcd}" "${ROUNDS:-1}"
+    [ -n "$large" ] || scripts/bench/cluster.sh etcd 1 "${1:-}"
+    exec scripts/bench/large.py etcd "$TENURE_BIN" "${ETCD_BIN:-etcd}" "${ROUNDS:-1}"
 fi
 if [ "$members$against_etcd$join${BENCH_BUSY:-}" != 1 ]; then
-    exec scripts/bench-cluster.sh "${join:+join}${against_etcd:+etcd}" "$members" "${1:-}"
+    exec scripts/bench/cluster.sh "${join:+join}${against_etcd:+etcd}" "$members" "${1:-}"
 fi
 seconds=${1:-10}
 if [ -z "${TENURE_URL:-}" ]; then
-    exec scripts/with-node.sh scripts/bench.sh "$seconds"
+    exec tests/system/with-node.sh scripts/bench.sh "$seconds"
 fi
 
 # The value of a JSON member, of the first object that has it; nothing if none has.

@@ -96,4 +96,4 @@ export TENURE_CHAOS_FAULTS=$faults TENURE_CHAOS_LEADERS=$leaders TENURE_CHAOS_CU
 export TENURE_CHAOS_MEMBERS=$members TENURE_CHAOS_CLIENTS=$clients TENURE_CHAOS_PACE_MS=$pace_ms
 [ -z "$seed" ] || export TENURE_SEED=$seed
 echo "chaos: $(nproc) cores, $(uname -sr), $members members, ${TENURE_TEST_BINARY:-the binary of the tests}"
-scripts/run-tests.sh --quiet --test chaos -- --nocapture --exact campaign::faults_break_no_promise
+.ci/run-tests.sh --quiet --test chaos -- --nocapture --exact campaign::faults_break_no_promise

@@ -40,10 +40,10 @@ step cargo test --quiet --locked --package tenure-generated
 step cargo clippy --quiet --locked --all-targets -- -D warnings
 step cargo clippy --quiet --locked --test chaos -- -D warnings
 step cargo test --quiet --locked --lib
-for script in scripts/*.sh .ci/run .ci/*.sh .ci/steps/*.sh; do
+for script in scripts/*.sh scripts/bench/*.sh tests/system/*.sh .ci/run .ci/*.sh .ci/steps/*.sh; do
     bash -n "$script"
 done
 if command -v shellcheck >/dev/null; then
     # The older scripts have minor findings, so report only warnings. `.ci/run scripts` checks the newer ones in full.
-    step shellcheck --severity=warning scripts/*.sh .ci/run
+    step shellcheck --severity=warning scripts/*.sh scripts/bench/*.sh tests/system/*.sh .ci/run
 fi

@@ -63,7 +63,7 @@ if [ -z "${TENURE_SOAK_INSIDE:-}" ]; then
     keep=10s
     [ "$mode" != churn ] || keep=30s
     TENURE_SOAK_INSIDE=1 TENURE_SERVE_ARGS="--auto-compact=$keep --quota-bytes=16GiB" \
-        exec scripts/with-node.sh scripts/soak.sh "$mode" "${given[@]}"
+        exec tests/system/with-node.sh scripts/soak.sh "$mode" "${given[@]}"
 fi
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/tenure-soak.XXXXXX")

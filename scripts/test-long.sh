@@ -28,7 +28,7 @@ failed=
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(getconf _NPROCESSORS_ONLN)}
 
 run() {
-    TENURE_LONG=1 scripts/run-tests.sh --no-fail-fast "$@" || failed="$failed $suite"
+    TENURE_LONG=1 .ci/run-tests.sh --no-fail-fast "$@" || failed="$failed $suite"
 }
 
 # The tests skipped by name are not ignored for being slow. They measure, record, need Go or a planted bug, or are

@@ -8,9 +8,9 @@ prepare() {
     require_program chromium chromium
     require_program javac default-jdk-headless
     require_program mvn maven
-    scripts/programs.py --build java-service
+    tests/system/programs.py --build java-service
 }
 
 check() {
-    scripts/bad-days.py --long
+    tests/system/bad-days.py --long
 }

@@ -14,10 +14,10 @@ prepare_fleet() {
     is_installed haproxy || unpack_packages "$HAPROXY_DIR" haproxy || true
     require_program haproxy
     build_binary
-    for language in rust python typescript; do scripts/behaviour/build-client.sh current "$language"; done
+    for language in rust python typescript; do tests/system/behaviour/build-client.sh current "$language"; done
     npx --yes esbuild@0.25.0 --log-level=warning src/clients/typescript/tests/driver.ts \
         "--outfile=$TOOLS/programs/driver.mjs"
-    scripts/programs.py --build go-service
+    tests/system/programs.py --build go-service
     # The same flags as in programs.py, so that both share the compiled packages.
     go build -C tests/interop/programs/go -buildvcs=false -gcflags='all=-N -l -dwarf=false' \
         -o "$TOOLS/programs/go-watch" ./watch
@@ -28,5 +28,5 @@ prepare() {
 }
 
 check() {
-    scripts/bad-days.py
+    tests/system/bad-days.py
 }

@@ -6,10 +6,10 @@ prepare() {
     require_node_in_ci
     require_program script bsdutils
     build_binary
-    scripts/compare-behaviour.py --build current
+    tests/system/compare-behaviour.py --build current
 }
 
 check() {
-    (cd scripts && python3 -B -m unittest --quiet behaviour.tests)
-    scripts/compare-behaviour.py
+    (cd tests/system && python3 -B -m unittest --quiet behaviour.tests)
+    tests/system/compare-behaviour.py
 }

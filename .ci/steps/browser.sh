@@ -8,5 +8,5 @@ prepare() {
 }
 
 check() {
-    scripts/eventsource.py
+    tests/system/eventsource.py
 }

@@ -11,5 +11,5 @@ prepare() {
 }
 
 check() {
-    PATH=$TOOLS/helm-binary/bin:$PATH "$TOOLS/PyYAML/bin/python" scripts/chart.py
+    PATH=$TOOLS/helm-binary/bin:$PATH "$TOOLS/PyYAML/bin/python" tests/system/chart.py
 }

@@ -7,5 +7,5 @@ prepare() {
 }
 
 check() {
-    scripts/contenders.py
+    tests/system/contenders.py
 }

@@ -13,5 +13,5 @@ check() {
 # generate_requests_for SECONDS
 generate_requests_for() {
     ST=$TOOLS/schemathesis/bin/st TENURE_LOG=$TOOLS/schemathesis-node.log TENURE_SERVE_ARGS='--log-level warn' \
-        scripts/with-node.sh scripts/contract.sh "$1"
+        tests/system/with-node.sh tests/system/contract.sh "$1"
 }

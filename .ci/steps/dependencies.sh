@@ -15,7 +15,7 @@ prepare() {
 }
 
 check() {
-    local deny=("$DENY_DIR/bin/cargo-deny" --locked --workspace) config=(--config scripts/lint/deny.toml)
+    local deny=("$DENY_DIR/bin/cargo-deny" --locked --workspace) config=(--config .ci/lint/deny.toml)
     "${deny[@]}" check "${config[@]}" bans licenses sources
     if timeout 60 "${deny[@]}" fetch "${config[@]}" db >/dev/null 2>&1; then
         "${deny[@]}" check "${config[@]}" advisories

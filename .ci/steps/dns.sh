@@ -20,5 +20,5 @@ check() {
     gofmt -d tests/interop/programs/go/resolve | diff /dev/null -
     go -C tests/interop/programs/go vet ./resolve
     unshare --net --mount true || skip_step 'the whole step' 'it needs root, to create namespaces'
-    LD_LIBRARY_PATH=$DNS_DIR/usr/lib/$(uname -m)-linux-gnu scripts/dns-clients.sh
+    LD_LIBRARY_PATH=$DNS_DIR/usr/lib/$(uname -m)-linux-gnu tests/system/dns-clients.sh
 }

@@ -10,7 +10,7 @@ prepare() {
 check() {
     local seed
     for seed in 1 2 3; do
-        TENURE_SERVE_ARGS='--log-level warn' scripts/with-node.sh \
-            sh -c "scripts/etcd-diff.py etcd \"\$TENURE_URL\" 1000 $seed"
+        TENURE_SERVE_ARGS='--log-level warn' tests/system/with-node.sh \
+            sh -c "tests/system/etcd-diff.py etcd \"\$TENURE_URL\" 1000 $seed"
     done
 }

@@ -7,7 +7,7 @@ prepare() {
     require_program etcdctl etcd-client
     require_node_in_ci
     build_binary
-    # Without protoc, scripts/etcd-clients.sh later builds a replacement for it, and then the Rust library.
+    # Without protoc, tests/system/etcd-clients.sh later builds a replacement for it, and then the Rust library.
     if install_program protoc protobuf-compiler; then
         CARGO_TARGET_DIR=$TOOLS/etcd/rust cargo build --quiet --locked --examples \
             --manifest-path tests/interop/etcd/rust/Cargo.toml

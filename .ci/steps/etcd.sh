@@ -20,7 +20,7 @@ try_all_setups() {
 try_two_namespaces() {
     RIGHT=127.0.0.1:32378 TENURE_LOG=$TOOLS/etcd-node.log \
         TENURE_SERVE_ARGS='--log-level warn --listen-namespace right=127.0.0.1:32378' \
-        scripts/with-node.sh scripts/etcd-tenants.sh
+        tests/system/with-node.sh tests/system/etcd-tenants.sh
 }
 
 try_mutual_tls() {
@@ -34,13 +34,13 @@ try_mutual_tls() {
         TENURE_SERVE_ARGS="--log-level warn --tls-mode allow --tls-cert $tls/n1.crt --tls-key $tls/n1.key
             --tls-client-ca $tls/ca.crt --tls-client-user none
             --auth-token jwt,sign-method=ES256,priv-key=$tls/n1.key" \
-        scripts/with-node.sh scripts/etcd-clients.sh
+        tests/system/with-node.sh tests/system/etcd-clients.sh
 }
 
 try_three_members() {
     export TENURE_LOCAL=$TOOLS/etcd-cluster CLIENT_PORT=32379 PEER_PORT=32380
     trap 'scripts/cluster.sh down' EXIT
     scripts/cluster.sh up 3
-    scripts/etcd-clients.sh "127.0.0.1:$((CLIENT_PORT + 100))"
-    scripts/etcd-member.sh "127.0.0.1:$((CLIENT_PORT + 100))"
+    tests/system/etcd-clients.sh "127.0.0.1:$((CLIENT_PORT + 100))"
+    tests/system/etcd-member.sh "127.0.0.1:$((CLIENT_PORT + 100))"
 }

@@ -9,5 +9,5 @@ check() {
     # Its own target directory keeps this build from blocking the tests that run meanwhile.
     export CARGO_TARGET_DIR=$TOOLS/generated
     cargo clippy --locked --quiet --package tenure-generated --tests -- -D warnings
-    scripts/run-tests.sh --quiet --package tenure-generated
+    .ci/run-tests.sh --quiet --package tenure-generated
 }

@@ -5,9 +5,9 @@ prepare() {
     require_python
     require_node_in_ci
     build_binary
-    allow_skipped_parts scripts/generators.sh --build
+    allow_skipped_parts tests/system/generators.sh --build
 }
 
 check() {
-    allow_skipped_parts scripts/with-node.sh scripts/generators.sh
+    allow_skipped_parts tests/system/with-node.sh tests/system/generators.sh
 }

@@ -6,5 +6,5 @@ prepare() {
 }
 
 check() {
-    PATH=$TOOLS/helm-binary/bin:$PATH scripts/run-tests.sh --test it -- --ignored generated_layers_merge_as_in_helm
+    PATH=$TOOLS/helm-binary/bin:$PATH .ci/run-tests.sh --test it -- --ignored generated_layers_merge_as_in_helm
 }

@@ -16,5 +16,5 @@ prepare() {
 }
 
 check() {
-    scripts/kubernetes.py "$KUBERNETES_DIR/bin/kube-apiserver"
+    tests/system/kubernetes.py "$KUBERNETES_DIR/bin/kube-apiserver"
 }

@@ -15,7 +15,7 @@ prepare() {
 }
 
 check() {
-    scripts/scenarios.py --moving
+    tests/system/scenarios.py --moving
     allow_skipped_parts scripts/clients/python.sh --moving
     allow_skipped_parts scripts/clients/typescript.sh --moving
     if is_installed etcdctl; then
@@ -38,7 +38,7 @@ try_etcd_clients() {
     touch "$RUN_DIR/keep-moving"
     keep_moving &
     local mover=$!
-    scripts/etcd-clients.sh "localhost:$CLIENT_PORT"
+    tests/system/etcd-clients.sh "localhost:$CLIENT_PORT"
     rm "$RUN_DIR/keep-moving"
     wait "$mover"
 }

@@ -11,5 +11,5 @@ prepare() {
 
 check() {
     cargo clippy --locked --quiet --lib --features tenure-server/planted-bugs -- -D warnings
-    scripts/mutants.sh
+    tests/system/mutants.sh
 }

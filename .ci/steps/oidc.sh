@@ -7,5 +7,5 @@ prepare() {
 }
 
 check() {
-    scripts/oidc.sh
+    tests/system/oidc.sh
 }

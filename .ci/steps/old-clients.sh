@@ -9,9 +9,9 @@ prepare() {
     # Without zstd, packed binaries are ignored and built again.
     install_program zstd zstd || true
     [ -n "${TENURE_RELEASED:-}" ] || scripts/released-binaries.sh >/dev/null
-    scripts/compare-behaviour.py --build "$(basename "$(printf '%s\n' tests/released/*/ | sort -V | tail -n 1)")"
+    tests/system/compare-behaviour.py --build "$(basename "$(printf '%s\n' tests/released/*/ | sort -V | tail -n 1)")"
 }
 
 check() {
-    scripts/compare-behaviour.py --old-clients
+    tests/system/compare-behaviour.py --old-clients
 }

@@ -7,9 +7,9 @@ prepare() {
     build_binary
     scripts/clients/python.sh --build
     allow_skipped_parts scripts/clients/typescript.sh --build
-    allow_skipped_parts scripts/programs.py --build
+    allow_skipped_parts tests/system/programs.py --build
 }
 
 check() {
-    allow_skipped_parts scripts/with-node.sh scripts/programs.py
+    allow_skipped_parts tests/system/with-node.sh tests/system/programs.py
 }

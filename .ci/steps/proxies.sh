@@ -16,6 +16,6 @@ prepare() {
 check() {
     local libraries
     libraries=$PROXIES_DIR/usr/lib/$(uname -m)-linux-gnu
-    LD_LIBRARY_PATH=$libraries scripts/with-node.sh scripts/proxies.sh &&
-        LD_LIBRARY_PATH=$libraries scripts/run-tests.sh --test it -- --ignored behind_nginx
+    LD_LIBRARY_PATH=$libraries tests/system/with-node.sh tests/system/proxies.sh &&
+        LD_LIBRARY_PATH=$libraries .ci/run-tests.sh --test it -- --ignored behind_nginx
 }

@@ -14,6 +14,6 @@ prepare() {
 }
 
 check() {
-    scripts/runbooks.py "$TENURE_BIN" --former "$(cat "$RUN_DIR/former-release")"
-    scripts/runbooks.py "$TENURE_BIN" --groups
+    tests/system/runbooks.py "$TENURE_BIN" --former "$(cat "$RUN_DIR/former-release")"
+    tests/system/runbooks.py "$TENURE_BIN" --groups
 }

@@ -7,5 +7,5 @@ prepare() {
 
 check() {
     cargo clippy --locked --quiet --package tenure-test-s3 --tests -- -D warnings
-    TENURE_TIMED=1 scripts/run-tests.sh --package tenure-test-s3
+    TENURE_TIMED=1 .ci/run-tests.sh --package tenure-test-s3
 }

@@ -7,5 +7,5 @@ prepare() {
 }
 
 check() {
-    scripts/scenarios.py
+    tests/system/scenarios.py
 }

@@ -3,15 +3,14 @@
 #
 # The scripts that are not listed are older than these linters.
 
-TYPED_PYTHON=(scripts/package.py scripts/bench-scaling.py scripts/runbooks.py scripts/contenders.py
-    scripts/contenders/program.py scripts/programs.py scripts/scenarios.py scripts/scenarios/*.py
-    scripts/inline-reexports.py scripts/bench-large.py scripts/chart.py scripts/kubernetes.py scripts/count-costs.py
-    scripts/compare-behaviour.py scripts/behaviour/*.py scripts/bad-days.py scripts/bad_days/*.py
-    scripts/runbook_tenants.py scripts/bench-dns.py scripts/bench-fleet.py scripts/bench_server.py)
-SHELL_SCRIPTS=(.ci/run .ci/tools.sh .ci/steps/*.sh scripts/clients/*.sh scripts/packages/*.sh
-    scripts/{check,etcd-member,etcd-tenants,fuzz,generators,oidc,proxies,released-binaries,run-tests,test-long,try-packages}.sh
-    scripts/dns-clients.sh
-    scripts/behaviour/*.sh tests/behaviour/*.sh deploy/helm/check.sh deploy/prometheus/check.sh deploy/debian/p*)
+TYPED_PYTHON=(scripts/{package,bench-scaling,bench-dns,bench-fleet,count-costs}.py scripts/bench/large.py
+    .ci/inline-reexports.py tests/system/{bad_days,behaviour,contenders,scenario}/*.py
+    tests/system/{bad-days,bench_server,chart,compare-behaviour,contenders,kubernetes,programs}.py
+    tests/system/{runbooks,runbook_tenants,scenarios}.py)
+SHELL_SCRIPTS=(.ci/run .ci/*.sh .ci/steps/*.sh scripts/clients/*.sh scripts/packages/*.sh
+    scripts/{check,fuzz,released-binaries,test-long,try-packages}.sh
+    tests/system/{dns-clients,etcd-member,etcd-tenants,generators,oidc,proxies}.sh
+    tests/system/behaviour/*.sh tests/behaviour/*.sh deploy/helm/check.sh deploy/prometheus/check.sh deploy/debian/p*)
 
 prepare() {
     install_python_linters

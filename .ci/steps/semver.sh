@@ -60,9 +60,9 @@ prepare() {
 
 check() {
     local version file library code=0
-    scripts/inline-reexports.py --unhide "$RUN_DIR/rustdoc" "$RUN_DIR/api-today"
+    .ci/inline-reexports.py --unhide "$RUN_DIR/rustdoc" "$RUN_DIR/api-today"
     for version in "${RELEASES[@]}"; do
-        scripts/inline-reexports.py "$(release_dir "$version")" "$RUN_DIR/api-$version"
+        .ci/inline-reexports.py "$(release_dir "$version")" "$RUN_DIR/api-$version"
         for file in "$RUN_DIR/api-$version"/*.json; do
             library=$(basename "$file" .json)
             echo "$library, compared with $version:"

@@ -9,10 +9,10 @@ check() {
     local names code=0
     require_fault_tests
     # The short suite goes first. Later, Cargo would wait for clippy, which runs in the background.
-    scripts/run-tests.sh --test chaos || code=1
+    .ci/run-tests.sh --test chaos || code=1
     # The test runner cannot select tests by the reason for which they are ignored.
     mapfile -t names < <(grep -rh -A 1 '^#\[ignore = "heavy' tests/it tests/faults | sed -nE 's/^(async )?fn (\w+).*/\2/p')
-    scripts/run-tests.sh --no-fail-fast --test it --test faults -- --ignored \
+    .ci/run-tests.sh --no-fail-fast --test it --test faults -- --ignored \
         "${names[@]:?no tests were found}" || code=1
     return "$code"
 }

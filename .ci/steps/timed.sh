@@ -11,6 +11,6 @@ check() {
     # Find the functions that call `check_duration`.
     mapfile -t names < <(grep -rhE --include '*.rs' '^ *(async )?fn |check_duration\(' src tests/{it,faults,chaos} |
         awk -F 'fn |[(<]' '/check_duration\(/ { print name; next } { name = $2 }' | sort -u)
-    TENURE_TIMED=1 scripts/run-tests.sh --no-fail-fast --lib --test it --test faults --test chaos -- \
+    TENURE_TIMED=1 .ci/run-tests.sh --no-fail-fast --lib --test it --test faults --test chaos -- \
         --include-ignored --test-threads 1 "${names[@]:?no tests were found}"
 }

@@ -76,5 +76,5 @@ else
   "$installed" -m pytest -q -p no:cacheprovider "$package/tests"
   options=(--driver "$driver ${1:-}")
 fi
-scripts/scenarios.py "${options[@]}" \
+tests/system/scenarios.py "${options[@]}" \
   --example "'$installed' '$package/examples/{}_example.py'" --example-source "$package/examples/{}_example.py"

@@ -87,7 +87,7 @@ case ${1-} in
 '' | --moving)
     [ "$(cat built 2>/dev/null)" = "$(fingerprint)" ] || build
     [ "${1-}" = --moving ] || node --test --test-concurrency=1 --test-reporter=spec installed/tests/*.test.js
-    "$root/scripts/scenarios.py" ${1:+"$1"} --driver "node '$home/installed/tests/driver.js'" \
+    "$root/tests/system/scenarios.py" ${1:+"$1"} --driver "node '$home/installed/tests/driver.js'" \
         --example "node '$home/installed/examples/{}.js'" --example-source "$source/examples/{}.ts"
     ;;
 *)

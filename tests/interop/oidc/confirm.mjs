@@ -1,4 +1,4 @@
-// Plays the user for scripts/oidc.sh: opens the device flow's verification page, logs in and gives consent.
+// Plays the user for tests/system/oidc.sh: opens the device flow's verification page, logs in and gives consent.
 // usage: node confirm.mjs URL NAME
 const [start, name] = process.argv.slice(2);
 const cookies = new Map();

@@ -1,4 +1,4 @@
-// A local identity provider for scripts/oidc.sh. It accepts any name and password. Only ann is in the group `platform`.
+// A local identity provider for tests/system/oidc.sh. It accepts any name and password. Only ann is in the group `platform`.
 // usage: node provider.mjs PORT TOKEN-SECONDS
 import Provider from 'oidc-provider';
 

@@ -1,4 +1,4 @@
-//! Signed tokens, as with etcd's `--auth-token=jwt`. `scripts/oidc.sh` tests an identity provider's tokens.
+//! Signed tokens, as with etcd's `--auth-token=jwt`. `tests/system/oidc.sh` tests an identity provider's tokens.
 
 use super::{Credentials, MemberClient, b64, start_node};
 use crate::support::grpc::{self, EtcdClient};

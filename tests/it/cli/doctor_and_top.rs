@@ -172,7 +172,7 @@ async fn doctor_reports_a_full_quota_as_urgent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a planted bug: scripts/mutants.sh runs it"]
+#[ignore = "needs a planted bug: tests/system/mutants.sh runs it"]
 async fn damaged_namespace_is_named_and_the_advised_restore_repairs_it() {
     let data = TempDataDir::new();
     let node = Node::start_in_shell(&data, "exec env TENURE_MUTANT=RevokeDamagesNamespace").await;

@@ -1,5 +1,5 @@
 //! The etcd API through its JSON gateway, which calls the gRPC services in process. Covers the responses and their JSON
-//! encoding. `scripts/etcd-clients.sh` tests gRPC itself with etcd's own client.
+//! encoding. `tests/system/etcd-clients.sh` tests gRPC itself with etcd's own client.
 
 use crate::support::{Node, http_client};
 use serde_json::{Value, json};

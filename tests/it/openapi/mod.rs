@@ -379,7 +379,7 @@ async fn every_documented_response_occurs_and_matches_the_spec() {
         .filter(|(id, status)| {
             !STATUSES_TESTED_ELSEWHERE.contains(status) && !run.seen_statuses.contains(&(id.clone(), *status))
         })
-        // These need an identity provider. `scripts/oidc.sh` runs one.
+        // These need an identity provider. `tests/system/oidc.sh` runs one.
         .filter(|(id, status)| id != "authOidc" || *status >= 300)
         // This needs a group that is down. `groups::moves` has one.
         .filter(|(id, status)| id != "namespaceMove" || *status != 409)

@@ -4,7 +4,7 @@
 //! The exceptions are the rewrites in `apply_accepted_rewrites`. They are applied to the released document before it is
 //! compared, so any other change in the same places is still reported.
 //!
-//! `scripts/smoke.sh` runs the released document's own curl lines, to check that old requests still behave the same.
+//! `tests/system/smoke.sh` runs the released document's own curl lines, to check that old requests still behave the same.
 
 use crate::released::data::Release;
 use serde_json::{Map, Value, json};

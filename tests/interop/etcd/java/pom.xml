@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Tests a running member with jetcd. scripts/etcd-clients.sh builds and runs it. -->
+<!-- Tests a running member with jetcd. tests/system/etcd-clients.sh builds and runs it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>tenure</groupId>

@@ -1,4 +1,4 @@
-// Finds services for scripts/dns-clients.sh, with Go's DNS resolver and with etcd's gRPC resolver.
+// Finds services for tests/system/dns-clients.sh, with Go's DNS resolver and with etcd's gRPC resolver.
 package main
 
 import (

@@ -1,0 +1,722 @@
+#!/usr/bin/env python3
+"""Runs what the Helm chart renders as processes in network namespaces. No Kubernetes cluster is involved.
+
+The script plays the parts of Kubernetes that the chart relies on. It runs hook Jobs, scales and rolls the StatefulSet,
+restarts containers, and answers helm's `lookup`. Each container gets its rendered arguments, variables and mounts, its
+user, a root directory with only the binary, and a hosts file in place of DNS. Network policies are read, not enforced.
+
+Needs root, helm, PyYAML, `ip` and util-linux. All namespaces and mounts are private, and end with the script.
+TENURE_BIN names the binary. After a failure, the logs are kept.
+"""
+
+import argparse
+import base64
+import contextlib
+import http.client
+import http.server
+import itertools
+import json
+import os
+import re
+import shlex
+import shutil
+import signal
+import ssl
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import yaml  # type: ignore[import-untyped,unused-ignore]
+
+ROOT = Path(__file__).resolve().parents[2]
+CHART = ROOT / "deploy/helm/tenure"
+# The last release whose chart had neither autopilot nor a generated secret.
+FORMER_RELEASE = "0.3.0"
+ENTRYPOINT = "/usr/local/bin/tenure"
+NAME = "tenure"
+NAMESPACES = ["default", *(f"team-{letter}" for letter in "abcdef")]
+PASSWORD = "correct horse"
+# How long anything may take before the run counts as stuck.
+PATIENCE = 180.0
+# Five members of a debug build share one machine. With the default timeouts, other load on it causes constant elections.
+SLOW_MACHINE_ARGS = ["--heartbeat=400ms", "--election-timeout=2s..4s"]
+
+Json = dict[str, Any]
+
+
+class RunError(Exception):
+    """A check has failed."""
+
+
+def require(condition: object, problem: str) -> None:
+    if not condition:
+        raise RunError(problem)
+
+
+def run(*command: str | Path, env: dict[str, str] | None = None) -> str:
+    result = subprocess.run(command, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    require(result.returncode == 0, f"{shlex.join(map(str, command))} failed:\n{result.stdout}{result.stderr}")
+    return result.stdout
+
+
+def report(text: str) -> None:
+    print(f"{time.strftime('%H:%M:%S')}   {text}", flush=True)
+
+
+def is_selected(selector: Json, labels: Json) -> bool:
+    return selector.items() <= labels.items()
+
+
+def build_image(binary: Path, image: Path) -> None:
+    """Builds a root directory that has no shell and nothing writable, like the container image."""
+    libraries = subprocess.run(["ldd", binary], capture_output=True, text=True, check=False).stdout
+    for target, source in {ENTRYPOINT: binary, **{path: Path(path) for path in re.findall(r"/\S+", libraries)}}.items():
+        copy = image / target.lstrip("/")
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(source, copy)
+    for folder in ("etc", "proc"):
+        (image / folder).mkdir()
+    (image / "etc/nsswitch.conf").write_text("hosts: files\n")
+
+
+class ApiServer(http.server.HTTPServer):
+    """Holds the objects of the Kubernetes namespace, and serves the requests that helm's `lookup` makes."""
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 0), ApiHandler)
+        self.objects: dict[str, Json] = {}
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def store(self, item: Json) -> None:
+        self.objects[f"{item['kind']}/{item['metadata']['name']}"] = item
+
+    def write_kubeconfig(self, path: Path) -> None:
+        config = {
+            "current-context": "test",
+            "contexts": [{"name": "test", "context": {"cluster": "test"}}],
+            "clusters": [{"name": "test", "cluster": {"server": f"http://127.0.0.1:{self.server_port}"}}],
+        }
+        path.touch(mode=0o600)
+        path.write_text(json.dumps(config))
+
+
+class ApiHandler(http.server.BaseHTTPRequestHandler):
+    server: ApiServer
+
+    def do_GET(self) -> None:
+        path = self.path.partition("?")[0]
+        if kind := {"/api/v1": "Secret", "/apis/apps/v1": "StatefulSet"}.get(path):
+            resources = [{"name": f"{kind.lower()}s", "kind": kind, "namespaced": True}]
+            found: Json | None = {"groupVersion": path.split("/", 2)[2], "resources": resources}
+        else:
+            resource, _, name = path.partition("/namespaces/default/")[2].partition("/")
+            kind = {"secrets": "Secret", "statefulsets": "StatefulSet"}.get(resource)
+            found = self.server.objects.get(f"{kind}/{name}")
+        self.send_response(200 if found else 404)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps(found or {}).encode())
+
+    def log_message(self, format: str, *args: Any) -> None:
+        pass
+
+
+@dataclass
+class Pod:
+    name: str
+    template: Json
+    # The pod's network namespace and its root directory are both named after this.
+    sandbox: str
+    addresses: list[str]
+    env: dict[str, str] = field(default_factory=dict)
+    process: "subprocess.Popen[bytes] | None" = None
+    restarts: int = 0
+
+    @property
+    def container(self) -> Json:
+        container: Json = self.template["spec"]["containers"][0]
+        return container
+
+    def has_exited(self) -> bool:
+        return self.process is None or self.process.poll() is not None
+
+    def fetch(self, path: str, port_name: str, address: str) -> str | None:
+        """Returns the body of a successful response."""
+        port = next(port["containerPort"] for port in self.container["ports"] if port["name"] == port_name)
+        with contextlib.closing(http.client.HTTPConnection(address, port, timeout=3)) as connection:
+            try:
+                connection.request("GET", path)
+                response = connection.getresponse()
+                return response.read().decode() if response.status == 200 else None
+            except (OSError, http.client.HTTPException):
+                return None
+
+    def passes(self, probe: str) -> bool:
+        target = self.container[probe]["httpGet"]
+        return all(self.fetch(target["path"], target["port"], address) is not None for address in self.addresses)
+
+
+class Kubernetes:
+    """One Kubernetes namespace with one release of the chart."""
+
+    # Every pod gets new addresses, also when it replaces one of the same name.
+    host_numbers = itertools.count(2)
+
+    def __init__(self, directory: Path, image: Path, families: list[int]) -> None:
+        self.directory, self.image, self.families = directory, image, families
+        self.api = ApiServer()
+        self.api.write_kubeconfig(directory / "kubeconfig")
+        self.members: dict[str, Pod] = {}
+        self.values: Json = {"extraArgs": SLOW_MACHINE_ARGS}
+
+    def add_secret(self, name: str, files: dict[str, bytes]) -> None:
+        data = {key: base64.b64encode(content).decode() for key, content in files.items()}
+        self.api.store({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": data})
+
+    def read_secret(self, name: str) -> dict[str, bytes]:
+        return {key: base64.b64decode(text) for key, text in self.api.objects[f"Secret/{name}"]["data"].items()}
+
+    def upgrade(self, chart: Path = CHART, **changes: Any) -> None:
+        """Does what `helm upgrade --install --wait` does, with the previous values and these changes."""
+        values = self.values | changes
+        (self.directory / "values.json").write_text(json.dumps(values))
+        before = self.api.objects.get(f"StatefulSet/{NAME}")
+        command = ["helm", "template", NAME, str(chart), "--dry-run=server", "-f", f"{self.directory}/values.json"]
+        command += ["--kubeconfig", f"{self.directory}/kubeconfig", *(["--is-upgrade"] if before else [])]
+        rendered = run(*command, env={"PATH": os.environ["PATH"], "HOME": str(self.directory)})
+        objects = [item for item in yaml.safe_load_all(rendered) if item]
+        jobs = [item for item in objects if item["kind"] == "Job"]
+        self.run_hooks(jobs, "pre-upgrade" if before else "pre-install")
+        self.values = values
+        for item in objects:
+            if item not in jobs:
+                self.api.store(item)
+        spec = self.api.objects[f"StatefulSet/{NAME}"]["spec"]
+        if before:
+            changed = {key for key in {*spec, *before["spec"]} if before["spec"].get(key) != spec.get(key)}
+            require(changed <= {"replicas", "template"}, f"an immutable field has changed among {sorted(changed)}")
+        names = [f"{NAME}-{ordinal}" for ordinal in range(spec["replicas"])]
+        self.delete_pods(*(name for name in self.members if name not in names))
+        self.create_missing_members()
+        self.run_hooks(jobs, "post-upgrade" if before else "post-install")
+        self.wait_until_ready()
+        for name in reversed(names):
+            if self.members[name].template != spec["template"]:
+                self.replace_pod(name)
+
+    def uninstall(self) -> None:
+        self.delete_pods(*self.members)
+        for key, item in list(self.api.objects.items()):
+            metadata = item["metadata"]
+            is_kept = metadata.get("annotations", {}).get("helm.sh/resource-policy") == "keep"
+            if "labels" in metadata and not is_kept:
+                del self.api.objects[key]
+
+    def run_hooks(self, jobs: list[Json], event: str) -> None:
+        for job in jobs:
+            if event in job["metadata"]["annotations"]["helm.sh/hook"].split(","):
+                self.check_job_labels(job["spec"]["template"]["metadata"]["labels"])
+                self.run_job(job)
+
+    def check_job_labels(self, labels: Json) -> None:
+        objects = self.api.objects
+        selectors = [item["spec"]["selector"] for item in objects.values() if item["kind"] == "Service"]
+        selectors.append(objects[f"StatefulSet/{NAME}"]["spec"]["selector"]["matchLabels"])
+        require(not any(is_selected(selector, labels) for selector in selectors), "a Job is selected as a member")
+        rules = objects[f"NetworkPolicy/{NAME}"]["spec"]["ingress"]
+        sources = [source for rule in rules if rule["ports"][0]["port"] == 2379 for source in rule["from"]]
+        allowed = [source["podSelector"].get("matchLabels", {}) for source in sources if "podSelector" in source]
+        require(any(is_selected(selector, labels) for selector in allowed), "the network policy blocks a Job")
+
+    def run_job(self, job: Json) -> None:
+        name = job["metadata"]["name"]
+        for attempt in range(job["spec"]["backoffLimit"] + 1):
+            # Kubernetes waits ten times as long.
+            time.sleep(2 ** (attempt - 1) if attempt else 0)
+            pod = self.create_pod(name, job["spec"]["template"])
+            self.start_container(pod)
+            self.wait_until(f"the Job {name} ends", pod.has_exited)
+            run("ip", "netns", "delete", pod.sandbox)
+            if pod.process and pod.process.returncode == 0:
+                report(f"Job: tenure {shlex.join(pod.container['args'])}")
+                return
+        raise RunError(f"the Job {name} has failed:\n{(self.directory / f'{name}.log').read_text()}")
+
+    def create_pod(self, name: str, template: Json) -> Pod:
+        number = next(self.host_numbers)
+        addresses = {4: f"10.0.{number // 256}.{number % 256}", 6: f"fd00::{number:x}"}
+        pod = Pod(name, template, f"pod{number}", [addresses[family] for family in self.families])
+        run("ip", "netns", "add", pod.sandbox)
+        run(*f"ip link add name {pod.sandbox} up master switch type veth peer name eth0 netns {pod.sandbox}".split())
+        if 4 in self.families:
+            run("ip", "-n", pod.sandbox, "address", "add", f"{addresses[4]}/16", "dev", "eth0")
+        if 6 in self.families:
+            run("ip", "-n", pod.sandbox, "address", "add", f"{addresses[6]}/64", "dev", "eth0", "nodad")
+        else:
+            run("ip", "netns", "exec", pod.sandbox, "sh", "-c", "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6")
+        for link in ("lo", "eth0"):
+            run("ip", "-n", pod.sandbox, "link", "set", link, "up")
+        shutil.copytree(self.image, self.directory / pod.sandbox, copy_function=os.link)
+        self.write_hosts_file(pod)
+        return pod
+
+    def write_hosts_file(self, pod: Pod) -> None:
+        """A Service has one IP family by default. The client Service resolves to a member that is ready now."""
+        lines = ["127.0.0.1 localhost", "::1 localhost"]
+        service = self.api.objects[f"StatefulSet/{NAME}"]["spec"]["serviceName"]
+        lines += [f"{member.addresses[0]} {member.name}.{service}" for member in self.members.values()]
+        if not pod.container.get("ports"):
+            ready = [member for member in self.members.values() if member.passes("readinessProbe")]
+            lines += [f"{member.addresses[0]} {NAME}" for member in ready[-1:]]
+        draft = self.directory / pod.sandbox / "etc/hosts.new"
+        draft.write_text("\n".join(lines) + "\n")
+        draft.replace(draft.with_suffix(""))
+
+    def resolve_env(self, pod: Pod) -> dict[str, str]:
+        env: dict[str, str] = {}
+        for source in pod.container.get("envFrom", []):
+            if "configMapRef" in source:
+                env |= self.api.objects[f"ConfigMap/{source['configMapRef']['name']}"]["data"]
+            else:
+                env |= {key: text.decode() for key, text in self.read_secret(source["secretRef"]["name"]).items()}
+        fields = {f"metadata.labels['{key}']": text for key, text in pod.template["metadata"]["labels"].items()}
+        fields["metadata.name"] = pod.name
+        for variable in pod.container["env"]:
+            if "value" in variable:
+                env[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda match: env[match[1]], variable["value"])
+            else:
+                env[variable["name"]] = fields.get(variable["valueFrom"]["fieldRef"]["fieldPath"], "")
+        return env
+
+    def prepare_volume(self, pod: Pod, name: str) -> Path:
+        """Returns the directory that backs a volume. A name that the pod does not list is the StatefulSet's claim."""
+        volumes = {volume["name"]: volume for volume in pod.template["spec"].get("volumes", [])}
+        volume = volumes.get(name, {"persistentVolumeClaim": {"claimName": f"{name}-{pod.name}"}})
+        claim = volume.get("persistentVolumeClaim", {}).get("claimName")
+        path = self.directory / "volumes" / (claim or f"{pod.sandbox}-{name}")
+        path.mkdir(parents=True, exist_ok=True)
+        if secret := volume.get("secret"):
+            files = self.read_secret(secret["secretName"])
+            for item in secret.get("items", [{"key": key, "path": key} for key in files]):
+                (path / item["path"]).write_bytes(files[item["key"]])
+                (path / item["path"]).chmod(secret["defaultMode"])
+        # Apply fsGroup. Files in a shared volume may vanish meanwhile, so errors are ignored.
+        group = str(pod.template["spec"]["securityContext"]["fsGroup"])
+        subprocess.run(["chgrp", "-Rf", group, path], check=False)
+        subprocess.run(["chmod", "-Rf", "g+rX" if secret else "g+rwX", path], check=False)
+        return path
+
+    def start_container(self, pod: Pod) -> None:
+        root = self.directory / pod.sandbox
+        steps = [["mount", "-t", "proc", "proc", f"{root}/proc"]]
+        for mount in pod.container["volumeMounts"]:
+            target = root / mount["mountPath"].lstrip("/")
+            target.mkdir(parents=True, exist_ok=True)
+            steps.append(["mount", "--bind", str(self.prepare_volume(pod, mount["name"])), str(target)])
+        pod.env = self.resolve_env(pod)
+        user = "--userspec={runAsUser}:{runAsGroup}".format(**pod.template["spec"]["securityContext"])
+        variables = [f"{key}={text}" for key, text in pod.env.items()]
+        chroot = [shutil.which("chroot") or "chroot", user, str(root)]
+        steps.append(["exec", "env", "-i", *variables, *chroot, ENTRYPOINT, *pod.container["args"]])
+        # `ip netns exec` also creates a mount namespace.
+        command = ["ip", "netns", "exec", pod.sandbox, "sh", "-c", " && ".join(map(shlex.join, steps))]
+        with (self.directory / f"{pod.name}.log").open("ab") as log:
+            pod.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def create_missing_members(self) -> None:
+        spec = self.api.objects[f"StatefulSet/{NAME}"]["spec"]
+        names = [f"{NAME}-{ordinal}" for ordinal in range(spec["replicas"])]
+        created = {name: self.create_pod(name, spec["template"]) for name in names if name not in self.members}
+        self.members = self.members | created
+        for pod in self.members.values():
+            self.write_hosts_file(pod)
+        for pod in created.values():
+            self.start_container(pod)
+
+    def delete_pods(self, *names: str) -> None:
+        pods = [self.members[name] for name in names]
+        # The writer's thread reads `members`, so it is replaced and never changed in place.
+        self.members = {name: pod for name, pod in self.members.items() if name not in names}
+        for pod in pods:
+            if pod.process:
+                pod.process.terminate()
+        for pod in pods:
+            if pod.process:
+                pod.process.wait(pod.template["spec"]["terminationGracePeriodSeconds"])
+            run("ip", "netns", "delete", pod.sandbox)
+        for pod in self.members.values():
+            self.write_hosts_file(pod)
+
+    def replace_pod(self, name: str, *, deletes_volume: bool = False) -> None:
+        self.delete_pods(name)
+        if deletes_volume:
+            shutil.rmtree(self.directory / "volumes" / f"data-{name}")
+        self.create_missing_members()
+        self.wait_until_ready()
+
+    def wait_until(self, what: str, condition: Callable[[], object]) -> None:
+        """Restarts the members that exit in the meantime."""
+        deadline = time.monotonic() + PATIENCE
+        while not condition():
+            require(time.monotonic() < deadline, f"timed out waiting until {what}")
+            time.sleep(0.5)
+            for pod in self.members.values():
+                if pod.has_exited():
+                    pod.restarts += 1
+                    require(pod.restarts <= 3, f"{pod.name} keeps exiting")
+                    self.start_container(pod)
+
+    def wait_until_ready(self) -> None:
+        for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
+            self.wait_until_passed(probe)
+
+    def wait_until_passed(self, probe: str) -> None:
+        self.wait_until(f"all members pass the {probe}", lambda: all(p.passes(probe) for p in self.members.values()))
+
+    def exec(self, *arguments: str) -> str:
+        """Does what `kubectl exec tenure-0 -- tenure …` does."""
+        pod = self.members[f"{NAME}-0"]
+        user = pod.template["spec"]["securityContext"]
+        enter = [shutil.which("nsenter") or "nsenter", f"--target={pod.process and pod.process.pid}", "--net"]
+        enter += ["--mount", "--root", "--wd", f"--setuid={user['runAsUser']}", f"--setgid={user['runAsGroup']}"]
+        return run(*enter, ENTRYPOINT, *arguments, env=pod.env)
+
+
+@dataclass
+class User:
+    """Runs commands in a pod, and keeps writing new keys to all namespaces through all members."""
+
+    cluster: Kubernetes
+    options: list[str] = field(default_factory=list)
+    headers: dict[str, str] = field(default_factory=dict)
+    tls: ssl.SSLContext | None = None
+    acknowledged: dict[str, list[str]] = field(default_factory=lambda: {name: [] for name in NAMESPACES})
+    failed: int = 0
+
+    def tenure(self, *arguments: str) -> str:
+        return self.cluster.exec(*arguments, "--timeout=30s", *self.options)
+
+    def query(self, *arguments: str) -> str:
+        """Runs a command that is safe to repeat, and retries it, because a busy machine causes elections."""
+        for _ in range(10):
+            with contextlib.suppress(RunError):
+                return self.tenure(*arguments)
+            time.sleep(1)
+        return self.tenure(*arguments)
+
+    def put(self, address: str, path: str, headers: dict[str, str]) -> int:
+        """Returns the response's status, or 0 if there was none."""
+        connection = http.client.HTTPConnection(address, 2379, timeout=10)
+        if self.tls:
+            connection = http.client.HTTPSConnection(address, 2379, timeout=10, context=self.tls)
+        with contextlib.closing(connection):
+            try:
+                connection.request("PUT", path, "value", headers)
+                return connection.getresponse().status
+            except (OSError, http.client.HTTPException):
+                return 0
+
+    def write_until(self, stop: threading.Event) -> None:
+        for number in itertools.count():
+            if stop.wait(0.05):
+                return
+            pods, namespace = list(self.cluster.members.values()), NAMESPACES[number % len(NAMESPACES)]
+            if not pods:
+                continue
+            key, address = f"load/{number}", pods[number % len(pods)].addresses[-1]
+            if self.put(address, f"/v1/kv/{key}?ns={namespace}", self.headers) in (200, 201):
+                self.acknowledged[namespace].append(key)
+            else:
+                self.failed += 1
+
+    @contextlib.contextmanager
+    def writing(self) -> Iterator[None]:
+        for namespace in NAMESPACES[1:]:
+            self.tenure("namespace", "create", namespace)
+        stop = threading.Event()
+        thread = threading.Thread(target=self.write_until, args=[stop], daemon=True)
+        thread.start()
+        try:
+            self.check_writes()
+            yield
+        finally:
+            stop.set()
+            thread.join()
+        report(f"{sum(map(len, self.acknowledged.values()))} writes acknowledged and none lost, {self.failed} failed")
+
+    def check_writes(self) -> None:
+        """Checks that every namespace takes writes, and has all that it has acknowledged."""
+        counts = {namespace: len(keys) for namespace, keys in self.acknowledged.items()}
+        self.cluster.wait_until(
+            "every namespace takes writes",
+            lambda: all(len(self.acknowledged[namespace]) > count for namespace, count in counts.items()),
+        )
+        for namespace, keys in self.acknowledged.items():
+            expected = set(keys)
+            stored = {json.loads(line).get("key") for line in self.query("export", "--ns", namespace).splitlines()}
+            require(expected <= stored, f"{namespace} has lost {sorted(expected - stored)}")
+
+    def read_autopilot(self) -> Json:
+        status: Json = json.loads(self.query("autopilot", "status", "-o", "json"))
+        return status
+
+    def speed_up_autopilot(self) -> None:
+        self.query("autopilot", "on", "--stable-after", "3s")
+
+    def wait_until_settled(self) -> None:
+        """Waits until the cluster's members are exactly the pods, and each one votes and has its share of replicas."""
+        status: Json = {}
+
+        def is_settled() -> bool:
+            nonlocal status
+            status = self.read_autopilot()
+            members = status["members"]
+            return (
+                sorted(member["name"] for member in members) == sorted(self.cluster.members)
+                and all(member["role"] == "voter" and member["groups"] and not member["drain"] for member in members)
+                and not (status.get("next") or status["waiting"])
+            )
+
+        try:
+            self.cluster.wait_until("autopilot has nothing left to do", is_settled)
+        except RunError as error:
+            raise RunError(f"{error}: {json.dumps(status)}") from None
+
+    def scale(self, replicas: int) -> None:
+        report(f"scale from {len(self.cluster.members)} to {replicas}")
+        before = {name: pod.process for name, pod in self.cluster.members.items()}
+        self.cluster.upgrade(replicas=replicas)
+        self.wait_until_settled()
+        restarted = [name for name, pod in self.cluster.members.items() if before.get(name, pod.process) != pod.process]
+        require(not restarted, f"scaling has restarted {restarted}")
+        self.check_writes()
+
+    def delete_volume(self, name: str) -> None:
+        report(f"delete the volume of {name}")
+        self.cluster.replace_pod(name, deletes_volume=True)
+        self.wait_until_settled()
+        self.check_writes()
+
+
+def install(user: User, **values: Any) -> None:
+    report("install")
+    user.cluster.upgrade(**values)
+    user.cluster.wait_until("autopilot is on", lambda: user.read_autopilot()["state"] == "on")
+    user.speed_up_autopilot()
+    user.wait_until_settled()
+    for pod in user.cluster.members.values():
+        metrics = pod.fetch("/metrics", "metrics", pod.addresses[-1])
+        require(metrics and "tenure_raft_has_leader 1" in metrics, f"{pod.name} serves no metrics")
+
+
+def check_scaling(cluster: Kubernetes) -> None:
+    user = User(cluster)
+    install(user)
+    secret = cluster.read_secret(f"{NAME}-cluster-secret")
+    with user.writing():
+        user.scale(5)
+        used = {item["group"] for item in json.loads(user.query("namespace", "ls", "-o", "json"))["namespaces"]}
+        departing = user.read_autopilot()["members"][3:]
+        require(all(used & set(member["groups"]) for member in departing), "a departing member holds no namespace")
+        user.scale(3)
+        user.scale(5)
+        user.delete_volume(f"{NAME}-0")
+        report("uninstall, and install again on the same volumes")
+        cluster.uninstall()
+        cluster.upgrade()
+        user.wait_until_settled()
+        user.check_writes()
+    require(cluster.read_secret(f"{NAME}-cluster-secret") == secret, "the cluster secret has changed")
+
+
+def check_single_member(cluster: Kubernetes) -> None:
+    user = User(cluster)
+    install(user, replicas=1, podLabels={"topology.kubernetes.io/zone": "west"})
+    require(cluster.members[f"{NAME}-0"].env["TENURE_ZONE"] == "west", "the member is not told its zone")
+    with user.writing():
+        user.scale(3)
+        user.scale(1)
+        report("restart the only member")
+        cluster.replace_pod(f"{NAME}-0")
+        user.check_writes()
+        user.scale(3)
+
+
+def create_secure_user(cluster: Kubernetes) -> User:
+    """Creates the Secrets for TLS and authentication, and returns a user who has root's credentials."""
+    tls, binary = cluster.directory / "tls", cluster.image / ENTRYPOINT.lstrip("/")
+    hosts = ",".join(f"{NAME}-{ordinal}.{NAME}-peer" for ordinal in range(5))
+    run(binary, "cert", "issue", "--init", "--dir", tls, "--server", NAME, "--san", hosts)
+    run(binary, "cert", "issue", "--dir", tls, "--client", "jobs")
+    for name in (NAME, "jobs"):
+        files = {"tls.crt": f"{name}.crt", "tls.key": f"{name}.key", "ca.crt": "ca.crt"}
+        cluster.add_secret(f"{name}-tls", {key: (tls / file).read_bytes() for key, file in files.items()})
+    cluster.add_secret("root", {"password": PASSWORD.encode()})
+    context = ssl.create_default_context(cafile=tls / "ca.crt")
+    context.check_hostname = False
+    context.load_cert_chain(tls / "jobs.crt", tls / "jobs.key")
+    options = ["--endpoints=https://localhost:2379", f"--user=root:{PASSWORD}"]
+    options += ["--cert=/etc/tenure/tls/tls.crt", "--key=/etc/tenure/tls/tls.key"]
+    credentials = base64.b64encode(f"root:{PASSWORD}".encode()).decode()
+    return User(cluster, options, {"Authorization": f"Basic {credentials}"}, context)
+
+
+def check_secure_cluster(cluster: Kubernetes) -> None:
+    user = create_secure_user(cluster)
+    cluster.add_secret("backup-key", {"key": base64.b64encode(os.urandom(24))})
+    cluster.add_secret("bucket", {"AWS_REGION": b"unused"})
+    tls = {"secretName": f"{NAME}-tls", "clientCertificates": True}
+    install(
+        user,
+        tls=tls,
+        auth={"rootPasswordSecretName": "root"},
+        networkPolicy={"clients": [{"podSelector": {"matchLabels": {"app": "web"}}}]},
+        backup={
+            "to": "/backups",
+            "keep": "2d",
+            "every": "6h",
+            "images": 3,
+            "keySecretName": "backup-key",
+            "credentialsSecretName": "bucket",
+        },
+        extraVolumes=[{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
+        extraVolumeMounts=[{"name": "backups", "mountPath": "/backups"}],
+    )
+    status = user.put(cluster.members[f"{NAME}-0"].addresses[0], "/v1/kv/open", {})
+    require(status == 401, f"a write without credentials got the status {status}")
+    with user.writing():
+        user.scale(5)
+        # From here on, the Jobs present their own certificate instead of the members'.
+        cluster.values["tls"] = tls | {"clientSecretName": "jobs-tls"}
+        user.scale(3)
+        user.delete_volume(f"{NAME}-1")
+    report("verify the backups")
+    user.tenure("backup", "verify")
+    require(any((cluster.directory / "volumes/backups").rglob("key.age")), "the backups are not encrypted")
+
+
+def check_upgrade(cluster: Kubernetes) -> None:
+    """Only the chart is older here. The upgrade tests cover older binaries."""
+    commit = (ROOT / "tests/released" / FORMER_RELEASE / "commit").read_text().strip()
+    run("git", "-C", ROOT, "archive", "--output", cluster.directory / "former.tar", commit, "deploy/helm/tenure")
+    run("tar", "-xf", cluster.directory / "former.tar", "-C", cluster.directory)
+    former = cluster.directory / "deploy/helm/tenure"
+    report(f"install the chart of {FORMER_RELEASE}")
+    cluster.upgrade(former, replicas=5)
+    user = User(cluster)
+    with user.writing():
+        expect_refusal(cluster, 7, "cannot also add members")
+        report("upgrade to this chart")
+        cluster.upgrade()
+        user.check_writes()
+        require(user.read_autopilot()["state"] == "off", "the upgrade has turned autopilot on")
+        expect_refusal(cluster, 3, "autopilot")
+        user.speed_up_autopilot()
+        user.wait_until_settled()
+        user.scale(3)
+        user.delete_volume(f"{NAME}-2")
+
+
+def expect_refusal(cluster: Kubernetes, replicas: int, reason: str) -> None:
+    report(f"scaling to {replicas} must be refused")
+    before = cluster.members
+    try:
+        cluster.upgrade(replicas=replicas)
+    except RunError as error:
+        require(reason in str(error) and cluster.members == before, str(error))
+    else:
+        raise RunError("it was not refused")
+
+
+@dataclass(frozen=True)
+class Scenario:
+    check: Callable[[Kubernetes], None]
+    families: list[int]
+
+
+SCENARIOS = {
+    "scaling": Scenario(check_scaling, [4]),
+    "single": Scenario(check_single_member, [4, 6]),
+    "secure": Scenario(check_secure_cluster, [6]),
+    "upgrade": Scenario(check_upgrade, [4]),
+}
+
+
+def run_scenario(name: str, directory: Path, image: Path) -> bool:
+    scenario = SCENARIOS[name]
+    print(f"{name}, with {' and '.join(f'IPv{family}' for family in scenario.families)}", flush=True)
+    directory.mkdir()
+    cluster = Kubernetes(directory, image, scenario.families)
+    try:
+        scenario.check(cluster)
+    except RunError as error:
+        print(f"FAILED {name}: {error}", flush=True)
+        return False
+    finally:
+        cluster.delete_pods(*cluster.members)
+    return True
+
+
+def create_network() -> None:
+    run("mount", "-t", "tmpfs", "tmpfs", "/run")
+    for command in (
+        "link set lo up",
+        # A bridge without a fixed MAC address changes it as pods come and go.
+        "link add name switch address 02:00:00:00:00:01 up type bridge",
+        "address add 10.0.0.1/16 dev switch",
+        "address add fd00::1/64 dev switch nodad",
+    ):
+        run("ip", *command.split())
+
+
+def run_scenarios(names: list[str], directory: Path) -> int:
+    os.umask(0o022)
+    create_network()
+    build_image(Path(os.environ.get("TENURE_BIN", ROOT / "target/debug/tenure")), directory / "image")
+    results = [run_scenario(name, directory / name, directory / "image") for name in names]
+    if all(results):
+        return 0
+    kept = Path(tempfile.mkdtemp(prefix="tenure-chart-logs."))
+    for log in directory.glob("*/*.log"):
+        shutil.move(log, kept / f"{log.parent.name}-{log.name}")
+    print(f"The logs are in {kept}")
+    return 1
+
+
+def run_isolated() -> int:
+    """Runs the script again in new namespaces. When that process ends, the kernel ends all that it has started."""
+    unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
+    probe = [*unshare, "sh", "-c", "ip link add name switch type bridge && ip address add fd00::1/64 dev switch"]
+    if subprocess.run(probe, capture_output=True, check=False).returncode:
+        print("SKIPPED the chart's command lines: they need root, and network namespaces with bridges and IPv6")
+        return 77
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with tempfile.TemporaryDirectory(prefix="tenure-chart.") as directory:
+        try:
+            return subprocess.call([*unshare, sys.executable, *sys.argv, "--isolated-in", directory])
+        except KeyboardInterrupt:
+            # `call` has killed the process. Give the members time to end before their files are deleted.
+            time.sleep(1)
+            return 130
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=f"{', '.join(SCENARIOS)} [default: all]")
+    parser.add_argument("--isolated-in", type=Path, help=argparse.SUPPRESS)
+    arguments = parser.parse_args()
+    if unknown := set(arguments.scenarios) - set(SCENARIOS):
+        parser.error(f"there is no scenario {min(unknown)}")
+    if arguments.isolated_in:
+        return run_scenarios(arguments.scenarios or list(SCENARIOS), arguments.isolated_in)
+    return run_isolated()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,1 @@
+"""The cluster, the proxies and the steps that `scenarios.py` and `bad-days.py` use."""
