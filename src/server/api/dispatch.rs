@@ -2,8 +2,7 @@
 //! carries.
 
 use super::access::check::{AccessCheck, IdentifiedCaller, IdentifyError, Protocol, Scope};
-use super::access::credentials::Credentials;
-use super::access::credentials::client_ip;
+use super::access::credentials::{Credentials, client_ip, find_certified_name};
 use super::access::recheck::AccessRecheck;
 use super::access::token_expiry::TokenLimits;
 use super::access::{browser, resolve_namespace};
@@ -681,7 +680,7 @@ async fn run_operation(
         }
         Err(problem) => {
             let problem = allow_retry_after_account_change(problem, &call.parts.headers);
-            let problem = if mutates { problem } else { allow_retry_after_auth_enabled(problem, &call.parts.headers) };
+            let problem = if mutates { problem } else { allow_retry_after_auth_enabled(problem, &call) };
             let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, problem)).await;
             let mut problem = limits::add_limit_details(problem, operation, &service);
             if let Some(name) = service.namespace() {
@@ -703,13 +702,15 @@ fn allow_retry_after_account_change(problem: Problem, headers: &HeaderMap) -> Pr
     problem
 }
 
-/// Credentials are ignored while authentication is off. A read that outlasts that time has not been refused for them, and
-/// a 401 would end a client that has the right.
-fn allow_retry_after_auth_enabled(problem: Problem, headers: &HeaderMap) -> Problem {
+/// A request that began while authentication was off runs as anonymous, whatever credentials it has. If it is refused
+/// for that, a 401 would end a client that may have the right.
+fn allow_retry_after_auth_enabled(problem: Problem, call: &Call) -> Problem {
     let is_anonymous = matches!(problem.cause(), Some(Failure::Rejected(Rejection::Auth(AuthRefusal::NobodyGiven))));
-    if !is_anonymous
-        || !matches!(Credentials::from_rest(headers), Ok(Credentials::Password { .. } | Credentials::Token(_)))
-    {
+    let has_credentials = || {
+        !matches!(Credentials::from_rest(&call.parts.headers), Ok(Credentials::Nothing))
+            || find_certified_name(&call.parts.extensions, call.state.options.client_naming).is_some()
+    };
+    if !is_anonymous || !has_credentials() {
         return problem;
     }
     Problem::new(Code::NotReady, "authentication was turned on while this request ran")

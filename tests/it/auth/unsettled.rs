@@ -243,6 +243,8 @@ async fn read_with_credentials_may_be_retried_if_authentication_is_turned_on_mea
         tokio::time::sleep(WAIT).await;
         door.enable_auth().await
     };
-    let (with_password, anonymous, _) = tokio::join!(read(&root), read(&Credentials::Anonymous), enable);
-    assert_eq!((with_password, anonymous), (503, 401));
+    let browser = door.http.get(format!("{}/v1/top?for=20s", door.url)).header("cookie", "tenure_session=any").send();
+    let (with_password, with_cookie, anonymous, _) =
+        tokio::join!(read(&root), browser, read(&Credentials::Anonymous), enable);
+    assert_eq!((with_password, with_cookie.unwrap().status().as_u16(), anonymous), (503, 503, 401));
 }
