@@ -372,10 +372,10 @@ async fn serve_connection<H, F, B>(
     B: Body<Data = hyper::body::Bytes> + Unpin + Send + 'static,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
-    if let Err(error) = set_socket_options(&stream, shared.limits.stall_timeout) {
-        tracing::debug!(%error, "connection lost before its first request");
-        return;
-    }
+    let stream = match set_socket_options(&stream, shared.limits.stall_timeout).and_then(|()| reset_readiness(stream)) {
+        Ok(stream) => stream,
+        Err(error) => return tracing::debug!(%error, "connection lost before its first request"),
+    };
     let peer = stream.peer_addr().ok();
     let leaves = async {
         place.close.cancelled().await;
@@ -538,6 +538,14 @@ fn set_socket_options(stream: &TcpStream, stall_timeout: Duration) -> io::Result
     #[cfg(target_os = "linux")]
     socket.set_tcp_user_timeout(Some(stall_timeout))?;
     Ok(())
+}
+
+/// Makes the first read wait until epoll reports the socket, which also says whether the client has already closed it.
+///
+/// Tokio takes an accepted socket for readable before that. A member that has stalled would then run the requests in
+/// its backlog, whose clients have long gone to another member. One of them could bring back a claim that was released.
+fn reset_readiness(stream: TcpStream) -> io::Result<TcpStream> {
+    TcpStream::from_std(stream.into_std()?)
 }
 
 fn duration_to_ticks(within: Duration) -> u32 {

@@ -6,6 +6,21 @@ use std::time::Duration;
 const PUT_HEAD: &str = "PUT /v1/kv/hostile HTTP/1.1\r\nHost: localhost\r\n";
 
 #[test]
+fn stalled_member_drops_requests_whose_clients_have_gone() {
+    let node = start_server();
+    for round in 0..40 {
+        node.pause();
+        for number in 0..3 {
+            let request = format!("PUT /v1/kv/late/{round}/{number} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+            assert!(node.connect().send(request.as_bytes()));
+        }
+        node.resume();
+        assert!(node.put_raw("/v1/kv/marker", b"").status < 300);
+    }
+    assert_eq!(node.get_raw("/v1/kv?prefix=late/").json()["items"], serde_json::json!([]));
+}
+
+#[test]
 fn keys_are_decoded_from_the_url_path_without_normalization() {
     let node = start_server();
     for (target, same) in [
