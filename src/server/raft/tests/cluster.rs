@@ -18,7 +18,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::AppendEntriesRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use tenure_test_support::wait::check_duration;
+use std::task::Poll;
 use tokio::sync::{oneshot, watch};
 
 /// More than any test writes, so snapshots only happen when a test asks for them.
@@ -158,49 +158,10 @@ impl Transport for MemoryTransport {
     }
 }
 
-/// Drives a log's writer, and can pause it to simulate a hung disk.
-struct WalDriver {
-    /// Locked while the writer runs, so that a write in progress cannot take an entry from after the hang began.
-    hung: Arc<parking_lot::Mutex<bool>>,
-    ended: Arc<AtomicBool>,
-    thread: Option<std::thread::JoinHandle<()>>,
-}
-
-impl WalDriver {
-    fn start(wal: Wal) -> Self {
-        let (hung, ended) = (Arc::new(parking_lot::Mutex::new(false)), Arc::new(AtomicBool::new(false)));
-        let (hangs, ends) = (hung.clone(), ended.clone());
-        let thread = std::thread::spawn(move || {
-            while !ends.load(Ordering::SeqCst) {
-                let is_hung = hangs.lock();
-                if !*is_hung {
-                    wal.run_writer_inline();
-                }
-                drop(is_hung);
-                std::thread::sleep(Duration::from_millis(1));
-            }
-        });
-        Self { hung, ended, thread: Some(thread) }
-    }
-
-    fn set_hung(&self, hung: bool) {
-        *self.hung.lock() = hung;
-    }
-}
-
-impl Drop for WalDriver {
-    fn drop(&mut self) {
-        self.ended.store(true, Ordering::SeqCst);
-        self.thread.take().unwrap().join().unwrap();
-    }
-}
-
 pub(crate) struct Cluster {
     pub(crate) net: Arc<Net>,
     pub(crate) nodes: BTreeMap<MemberId, Node>,
     pub(crate) disks: BTreeMap<MemberId, SimDisk>,
-    /// Drives member 1's log.
-    wal_driver: WalDriver,
     /// The stall detector for member 1's disk.
     stall: DiskStall,
 }
@@ -219,23 +180,15 @@ impl Cluster {
         publisher: impl Fn(MemberId) -> Arc<dyn Publisher>,
     ) -> Self {
         let net = Arc::new(Net::default());
-        let stall = DiskStall::new(Arc::new(SystemClock::new()), Duration::from_millis(1200), None);
-        let (mut nodes, mut disks, mut pump) = (BTreeMap::new(), BTreeMap::new(), None);
+        let stall = DiskStall::new(Arc::new(RuntimeClock::new()), Duration::from_millis(1200), None);
+        let (mut nodes, mut disks) = (BTreeMap::new(), BTreeMap::new());
         for id in 1..=3 {
             let disk = SimDisk::new();
             let wire = Arc::new(MemoryTransport { net: net.clone(), from: id });
             let watched = (id == 1).then(|| stall.clone());
             let options =
                 Options { mutant: mutant(id), snapshot_log_bytes: LOG_BYTES, disk: watched, ..Options::new(id) };
-            let open = |disk: &SimDisk, faults: &_| {
-                let threading = if id == 1 { Threading::Pumped } else { Threading::Own };
-                let (wal, recovered) = open_wal(disk, faults, threading);
-                if id == 1 {
-                    pump = Some(WalDriver::start(wal.clone()));
-                }
-                (wal, recovered)
-            };
-            let node = Node::start_with(&disk, options, (wire, publisher(id)), open).await.unwrap();
+            let node = Node::start_with(&disk, options, wire, publisher(id)).await.unwrap();
             net.members.lock().insert(id, node.consensus.clone());
             nodes.insert(id, node);
             disks.insert(id, disk);
@@ -248,7 +201,7 @@ impl Cluster {
         }
         let voters = ChangeMembers::AddVoterIds([2, 3].into());
         first.raft().change_membership(voters, false).await.unwrap();
-        Self { net, nodes, disks, wal_driver: pump.unwrap(), stall }
+        Self { net, nodes, disks, stall }
     }
 
     pub(super) async fn stop_member(&mut self, id: MemberId) {
@@ -259,8 +212,7 @@ impl Cluster {
     pub(super) async fn start_member(&mut self, id: MemberId) {
         let wire = Arc::new(MemoryTransport { net: self.net.clone(), from: id });
         let options = Options { mutant: None, snapshot_log_bytes: LOG_BYTES, ..Options::new(id) };
-        let open = |disk: &SimDisk, faults: &_| open_wal(disk, faults, Threading::Own);
-        let node = Node::start_with(&self.disks[&id], options, (wire, Arc::new(NoopPublisher)), open).await.unwrap();
+        let node = Node::start_with(&self.disks[&id], options, wire, Arc::new(NoopPublisher)).await.unwrap();
         self.net.members.lock().insert(id, node.consensus.clone());
         self.nodes.insert(id, node);
     }
@@ -286,7 +238,7 @@ impl Cluster {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn writes_reach_every_member_and_survive_leader_loss() {
     let cluster = Cluster::start(None).await;
     for i in 0..30 {
@@ -316,7 +268,7 @@ async fn writes_reach_every_member_and_survive_leader_loss() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_that_the_others_cannot_call_hands_over() {
     let cluster = Cluster::start(None).await;
     cluster.nodes[&1].run(Command::RaiseFeatureLevel { level: machine::FEATURE_LEVEL_0_5 }).await.unwrap();
@@ -328,7 +280,7 @@ async fn leader_that_the_others_cannot_call_hands_over() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn voter_that_all_can_call_takes_over() {
     let cluster = Cluster::start(None).await;
     cluster.nodes[&1].run(Command::RaiseFeatureLevel { level: machine::FEATURE_LEVEL_0_5 }).await.unwrap();
@@ -341,7 +293,7 @@ async fn voter_that_all_can_call_takes_over() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn interrupted_change_ends_as_it_was_meant_to_while_autopilot_is_on() {
     let interrupt = async |former_voters| {
         let cluster = Cluster::start(None).await;
@@ -351,11 +303,9 @@ async fn interrupted_change_ends_as_it_was_meant_to_while_autopilot_is_on() {
         first.run(Command::Group(GroupCommand::Autopilot(turn_on))).await.unwrap();
         let (membership, roster) = (first.consensus.membership(), first.consensus.roster());
         let change = membership.change_voters([1].into(), former_voters);
-        let become_joint = async {
-            while roster.list_voter_sets().len() == 1 {
-                tokio::task::yield_now().await;
-            }
-        };
+        // It needs no waker, because `change` wakes this task before its second step.
+        let become_joint =
+            std::future::poll_fn(|_| if roster.list_voter_sets().len() == 1 { Poll::Pending } else { Poll::Ready(()) });
         // The second step is taken only if `change` is polled again.
         tokio::select! {
             biased;
@@ -369,7 +319,7 @@ async fn interrupted_change_ends_as_it_was_meant_to_while_autopilot_is_on() {
     tokio::join!(interrupt(FormerVoters::Leave), interrupt(FormerVoters::BecomeLearners));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lagging_member_catches_up_from_a_snapshot() {
     let cluster = Cluster::start(None).await;
     cluster.nodes[&1].put("k0", "v").await.unwrap();
@@ -400,7 +350,7 @@ async fn lagging_member_catches_up_from_a_snapshot() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn member_catches_up_if_its_stream_hangs_across_a_purge() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
@@ -417,12 +367,12 @@ async fn member_catches_up_if_its_stream_hangs_across_a_purge() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn unreachable_member_is_retried_with_pauses_at_its_newest_address() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     cluster.net.partitioned.lock().insert(3);
-    let (clock, url) = (SystemClock::new(), "http://moved:2380");
+    let (clock, url) = (RuntimeClock::new(), "http://moved:2380");
     let begun = clock.monotonic();
     let change = Change::Update { id: 3, name: None, peer_url: Some(url.into()), client_url: None };
     first.consensus.membership().change(change, LONG).await.unwrap();
@@ -433,7 +383,7 @@ async fn unreachable_member_is_retried_with_pauses_at_its_newest_address() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn membership_change_waits_for_one_that_was_abandoned() {
     let cluster = Cluster::start(None).await;
     let consensus = &cluster.nodes[&1].consensus;
@@ -451,7 +401,7 @@ async fn membership_change_waits_for_one_that_was_abandoned() {
 }
 
 /// Otherwise the member would have to apply the whole log since the last snapshot.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lagging_member_gets_a_fresh_snapshot_if_the_log_has_grown() {
     let cluster = Cluster::start(None).await;
     cluster.net.partitioned.lock().insert(3);
@@ -490,7 +440,7 @@ async fn leader_applies_while_disk_hangs(mutant: Option<Mutant>) -> bool {
     let cluster = Cluster::start(mutant).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
-    cluster.wal_driver.set_hung(true);
+    cluster.nodes[&1].disk_driver.set_hung(true);
     let answered = first.consensus.submit(&build_put_proposal("hung", "v"), Duration::from_millis(1500)).await;
     // Wait for the commit, so that only the hung disk can keep the leader from applying the entry.
     eventually("both followers have applied the entry", LONG, async || {
@@ -499,13 +449,13 @@ async fn leader_applies_while_disk_hangs(mutant: Option<Mutant>) -> bool {
     .await;
     let applied = first.get("hung").is_some();
     assert_eq!(answered.is_ok(), applied);
-    cluster.wal_driver.set_hung(false);
+    cluster.nodes[&1].disk_driver.set_hung(false);
     eventually("it is applied in the end", LONG, async || first.get("hung").is_some()).await;
     cluster.stop().await;
     applied
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_applies_only_entries_flushed_to_its_own_disk() {
     assert!(!leader_applies_while_disk_hangs(None).await);
     assert!(
@@ -514,12 +464,12 @@ async fn leader_applies_only_entries_flushed_to_its_own_disk() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_with_hung_disk_transfers_leadership_and_rejects_requests() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
-    cluster.wal_driver.set_hung(true);
+    cluster.nodes[&1].disk_driver.set_hung(true);
     cluster.stall.write_began();
     // The leader keeps sending heartbeats, so no follower would start an election by itself.
     let leader = cluster.wait_for_leader_among(&[2, 3]).await;
@@ -529,7 +479,7 @@ async fn leader_with_hung_disk_transfers_leadership_and_rejects_requests() {
     assert!(stalled(first.put("refused", "v").await.map(drop)));
     assert!(stalled(first.consensus.read_barrier(LONG).await));
     assert!(first.get("meanwhile").is_none(), "nothing is applied that this disk does not hold");
-    cluster.wal_driver.set_hung(false);
+    cluster.nodes[&1].disk_driver.set_hung(false);
     cluster.stall.write_ended();
     eventually("it follows", LONG, async || first.get("meanwhile").is_some()).await;
     assert!(first.get("refused").is_none());
@@ -543,12 +493,12 @@ async fn start_with_unflushed_follower() -> Cluster {
     follower.membership().change(Change::Lead { to: Some(2) }, LONG).await.unwrap();
     leader.put("before", "v").await.unwrap();
     eventually("it follows", LONG, async || cluster.nodes[&1].get("before").is_some()).await;
-    cluster.wal_driver.set_hung(true);
+    cluster.nodes[&1].disk_driver.set_hung(true);
     leader.put("unflushed", "v").await.unwrap();
     cluster
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn follower_answers_heartbeats_during_a_flush_until_its_disk_counts_as_stalled() {
     let cluster = start_with_unflushed_follower().await;
     let (follower, leader) = (&cluster.nodes[&1].consensus, &cluster.nodes[&2]);
@@ -565,13 +515,13 @@ async fn follower_answers_heartbeats_during_a_flush_until_its_disk_counts_as_sta
     .await;
     cluster.stall.write_began();
     eventually("the leader stops counting on it", LONG, async || !find_state().in_reach).await;
-    cluster.wal_driver.set_hung(false);
+    cluster.nodes[&1].disk_driver.set_hung(false);
     cluster.stall.write_ended();
     eventually("it counts again", LONG, async || find_state().in_reach).await;
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn snapshot_of_committed_entries_is_acknowledged_only_once_they_are_flushed() {
     let cluster = start_with_unflushed_follower().await;
     let (follower, leader) = (&cluster.nodes[&1].consensus, &cluster.nodes[&2]);
@@ -587,7 +537,7 @@ async fn snapshot_of_committed_entries_is_acknowledged_only_once_they_are_flushe
     let requests = futures_util::stream::iter([head]).chain(snapshot.snapshot.into_chunks(0)).boxed();
     let mut responses = follower.responder().answer_stream(Lane::Snapshot, requests).skip(1);
     let early = tokio::time::timeout(Duration::from_millis(500), responses.next()).await;
-    cluster.wal_driver.set_hung(false);
+    cluster.nodes[&1].disk_driver.set_hung(false);
     assert!(early.is_err(), "{early:?}");
     responses.next().await.unwrap().unwrap();
     cluster.stop().await;
@@ -595,7 +545,7 @@ async fn snapshot_of_committed_entries_is_acknowledged_only_once_they_are_flushe
 
 /// A deposed leader receives old responses late. The first lets it commit, and it announces that to the followers. It
 /// must not mistake the second for a response to that announcement.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn late_responses_do_not_confirm_a_deposed_leader() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
@@ -637,7 +587,7 @@ async fn late_responses_do_not_confirm_a_deposed_leader() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn read_on_a_deposed_leader_goes_on_with_the_next_leader() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
@@ -655,12 +605,12 @@ async fn read_on_a_deposed_leader_goes_on_with_the_next_leader() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn hung_follower_does_not_delay_leader_reads() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("k", "v").await.unwrap();
-    let clock = SystemClock::new();
+    let clock = RuntimeClock::new();
     let begun = clock.monotonic();
     // Always block the member that responded last time. A call never times out on this transport, so a read succeeds
     // only if the leader asks the other member while the first call is pending.
@@ -670,11 +620,11 @@ async fn hung_follower_does_not_delay_leader_reads() {
         cluster.net.release_messages(Direction::Response { from: hung, to: 1 });
     }
     let took = clock.monotonic().saturating_sub(begun);
-    check_duration("reading twenty times", took, Duration::from_secs(5));
+    assert!(took < Duration::from_secs(5), "twenty reads took {took:?}");
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn follower_read_confirms_leader_unless_its_term_is_later() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
@@ -690,7 +640,7 @@ async fn follower_read_confirms_leader_unless_its_term_is_later() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_follower_reads_through_a_leader_of_an_older_release() {
     let cluster = Cluster::start(None).await;
     cluster.net.is_old_release.store(true, Ordering::Relaxed);
@@ -701,7 +651,7 @@ async fn a_follower_reads_through_a_leader_of_an_older_release() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_resumes_writes_after_a_failed_transfer() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
@@ -719,7 +669,7 @@ async fn leader_resumes_writes_after_a_failed_transfer() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lost_transfer_request_is_retried() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
@@ -733,7 +683,7 @@ async fn lost_transfer_request_is_retried() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn transfer_skips_unreachable_and_resigned_voters() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
@@ -758,7 +708,7 @@ async fn transfer_skips_unreachable_and_resigned_voters() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn isolated_leader_reports_that_it_is_leaderless() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
@@ -773,7 +723,7 @@ async fn isolated_leader_reports_that_it_is_leaderless() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leadership_is_transferred_to_a_reachable_voter() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];

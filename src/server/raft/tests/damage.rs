@@ -60,7 +60,7 @@ fn compare_equal(key: &'static str, target: CompareTarget) -> Compare {
 }
 
 fn recover(disk: SimDisk) -> RecoveredState {
-    let (wal, _) = open_wal(&disk, &Arc::default(), Threading::Own);
+    let (wal, _) = open_wal(&disk, &Arc::default());
     let snapshots = SnapshotStore::open(Arc::new(disk), DIR).unwrap();
     OwnFiles::new(wal, snapshots, memory_store_factory(Arc::default()), Default::default()).recover_state().unwrap()
 }
@@ -145,7 +145,7 @@ async fn prepare_cluster() -> Cluster {
     cluster
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lone_member_loses_only_the_damaged_versions_until_the_key_is_written_again() {
     let disk = prepare_disk(async |node| drop(node.put("k003", "newer").await.unwrap())).await;
     damage_value(&disk, 3);
@@ -176,7 +176,7 @@ async fn lone_member_loses_only_the_damaged_versions_until_the_key_is_written_ag
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lone_member_gets_values_back_from_its_log_and_from_a_file_that_was_removed_while_open() {
     let disk = prepare_disk(async |node| _ = node.put_values_and_snapshot(20..25).await).await;
     damage_value(&disk, 22);
@@ -193,7 +193,7 @@ async fn lone_member_gets_values_back_from_its_log_and_from_a_file_that_was_remo
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lone_member_gets_an_old_version_back_from_its_log_although_its_snapshots_are_damaged_too() {
     let mut revision = 0;
     let disk = prepare_disk(async |node| {
@@ -214,7 +214,7 @@ async fn lone_member_gets_an_old_version_back_from_its_log_although_its_snapshot
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn scrub_replaces_a_snapshot_that_needs_a_damaged_block_which_the_store_has_dropped() {
     let disk = prepare_disk(async |_| {}).await;
     let node = try_start(&disk).await.unwrap();
@@ -230,7 +230,7 @@ async fn scrub_replaces_a_snapshot_that_needs_a_damaged_block_which_the_store_ha
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn log_is_not_purged_behind_a_value_that_is_already_damaged() {
     let disk = prepare_disk(async |node| _ = node.put_values_and_snapshot(20..25).await).await;
     let node = try_start(&disk).await.unwrap();
@@ -242,7 +242,7 @@ async fn log_is_not_purged_behind_a_value_that_is_already_damaged() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn write_that_is_the_first_to_need_a_lost_value_is_refused_now_and_after_a_restart() {
     let disk = prepare_disk(async |node| {
         create_namespace(node, "other").await;
@@ -284,7 +284,7 @@ async fn write_that_is_the_first_to_need_a_lost_value_is_refused_now_and_after_a
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn acknowledged_write_is_applied_again_without_a_lost_value_or_else_stops_the_member() {
     let disk = prepare_disk(async |node| {
         node.run(delete_with_prev(3)).await.unwrap();
@@ -309,7 +309,7 @@ async fn acknowledged_write_is_applied_again_without_a_lost_value_or_else_stops_
     assert!(recovered.machines.reader().view().get(&Caller::System, &"last".into(), 0).unwrap().is_some());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn recovery_keeps_later_conditional_writes_and_names_all_that_may_differ() {
     let mut last_revision = 0;
     let disk = prepare_disk(async |node| {
@@ -348,6 +348,7 @@ async fn recovery_keeps_later_conditional_writes_and_names_all_that_may_differ()
     assert_eq!(named, expected.map(|(key, outcome)| (vec![KeyRange::key(key)], outcome)));
 }
 
+/// It uses the real clock, because the paused one stands still while the block writer waits for disk space.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_disk_delays_a_value_file_and_ends_nothing() {
     let disk = prepare_disk(async |_| {}).await;
@@ -365,7 +366,7 @@ async fn full_disk_delays_a_value_file_and_ends_nothing() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn members_repair_each_other_and_wait_for_the_one_that_may_have_the_last_copy() {
     let mut cluster = prepare_cluster().await;
     for (id, numbers) in [(1, [1, 2]), (2, [2, 3]), (3, [3, 1])] {
@@ -396,7 +397,7 @@ async fn members_repair_each_other_and_wait_for_the_one_that_may_have_the_last_c
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn write_that_needs_a_value_which_all_members_have_lost_is_refused_by_all() {
     let cluster = prepare_cluster().await;
     cluster.disks.values().for_each(|disk| damage_value(disk, 7));
@@ -415,7 +416,7 @@ async fn write_that_needs_a_value_which_all_members_have_lost_is_refused_by_all(
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn member_is_rebuilt_if_the_others_have_let_go_of_the_value_that_it_needs() {
     let mut cluster = prepare_cluster().await;
     cluster.stop_member(3).await;
@@ -436,7 +437,7 @@ async fn member_is_rebuilt_if_the_others_have_let_go_of_the_value_that_it_needs(
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn member_without_a_good_snapshot_fetches_one_at_its_start_even_from_members_that_wait_for_it() {
     let mut cluster = prepare_cluster().await;
     cluster.stop_member(3).await;
@@ -459,7 +460,7 @@ async fn member_without_a_good_snapshot_fetches_one_at_its_start_even_from_membe
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn member_whose_snapshots_are_gone_still_knows_whom_to_ask() {
     let mut cluster = prepare_cluster().await;
     cluster.stop_member(3).await;

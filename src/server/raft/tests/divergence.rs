@@ -51,7 +51,7 @@ fn have_same_state_hash(cluster: &Cluster) -> bool {
     hashes.iter().all(|hash| *hash == hashes[0])
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn diverged_follower_is_rebuilt_from_the_majority() {
     let cluster = start_with_corrupting_member(3).await;
     let third = &cluster.nodes[&3];
@@ -72,7 +72,7 @@ async fn diverged_follower_is_rebuilt_from_the_majority() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn diverged_leader_transfers_leadership_and_is_rebuilt() {
     let cluster = start_with_corrupting_member(1).await;
     let first = &cluster.nodes[&1];
@@ -85,7 +85,7 @@ async fn diverged_leader_transfers_leadership_and_is_rebuilt() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn writes_are_rejected_until_a_majority_agrees_on_the_state() {
     let cluster = start_with_corrupting_member(2).await;
     let first = &cluster.nodes[&1];
@@ -114,7 +114,7 @@ async fn writes_are_rejected_until_a_majority_agrees_on_the_state() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn members_with_equal_state_are_not_flagged_as_diverged() {
     let cluster = start_with_corrupting_member(0).await;
     for i in 0..50 {
@@ -155,20 +155,20 @@ async fn assert_third_member_catches_up(cluster: Cluster) {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn member_applies_again_if_it_is_confirmed_before_it_is_rebuilt() {
     let cluster = start_with_outvoted_member(&[1, 2]).await;
     cluster.nodes[&3].consensus.link().agreement.apply_verdict(&Verdict::Agreed { at: 0 });
     assert_third_member_catches_up(cluster).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn member_is_rebuilt_if_those_that_outvoted_it_have_left() {
     let cluster = start_with_outvoted_member(&[8, 9]).await;
     assert_third_member_catches_up(cluster).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn suspected_divergence_persists_across_a_restart() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -191,7 +191,7 @@ async fn suspected_divergence_persists_across_a_restart() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn interrupted_snapshot_transfer_resumes_at_its_offset() {
     let cluster = Cluster::start_with(None, |_| Arc::new(NoopPublisher)).await;
     let first = &cluster.nodes[&1];

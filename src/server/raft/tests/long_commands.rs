@@ -1,5 +1,7 @@
 //! A long command in one namespace does not delay other namespaces. Requests in its own namespace wait until it is
 //! applied.
+//!
+//! These tests use the real clock, because the paused one stands still while they hold up a blocking task.
 
 use super::*;
 use crate::machine::Changes;
@@ -56,8 +58,7 @@ async fn long_command_in_default_namespace_does_not_block_others() {
 
 async fn assert_long_command_does_not_block_others(busy: NamespaceId, other: NamespaceId) {
     let (disk, gate) = (SimDisk::new(), Arc::new(BlockingPublisher(watch::Sender::new(false))));
-    let open = |disk: &SimDisk, faults: &_| open_wal(disk, faults, Threading::Own);
-    let node = Node::start_with(&disk, default_options(), (Arc::new(NoPeers), gate.clone()), open).await.unwrap();
+    let node = Node::start_with(&disk, default_options(), Arc::new(NoPeers), gate.clone()).await.unwrap();
     node.consensus.membership().bootstrap([(1, build_member(1))].into()).await.unwrap();
     assert!(node.consensus.wait_recovered(LONG).await);
     let level = build_system_proposal(Command::RaiseFeatureLevel { level: crate::machine::OWNERS_FEATURE_LEVEL });

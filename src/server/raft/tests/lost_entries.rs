@@ -49,9 +49,10 @@ async fn is_unreachable(mut client: Client) -> bool {
     matches!(responses.next().await.unwrap(), Err(RPCError::Unreachable(_)))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn conflict_with_an_acknowledged_entry_is_an_error_for_the_rest_of_the_term() {
-    let (wal, recovered) = open_wal(&SimDisk::new(), &Arc::default(), Threading::Own);
+    let (wal, recovered) = open_wal(&SimDisk::new(), &Arc::default());
+    let _driver = DiskDriver::start(wal.clone(), BlockStores::default());
     let mut log = LogStore::new(wal, &recovered).unwrap();
     let response = Arc::new(FixedResponse(Mutex::new(Ok(Some(log_id_at(5))))));
     let (mut network, member) =

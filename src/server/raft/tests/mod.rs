@@ -1,4 +1,5 @@
-//! Whole members in one process, over simulated disks and an in-memory transport.
+//! Whole members in one process, over simulated disks and an in-memory transport. Nearly all tests use the paused
+//! clock.
 
 pub(crate) mod cluster;
 mod damage;
@@ -6,13 +7,14 @@ mod divergence;
 mod long_commands;
 mod lost_entries;
 mod order;
+mod paused_time;
 mod purged;
 mod salvage;
 mod single;
 mod value_files;
 
 use super::*;
-use crate::env::{SystemClock, TaskSet};
+use crate::env::TaskSet;
 use crate::machine::{self};
 use crate::model::log::{Command, Op, OpReply, Outcome, Proposal, Reply, Txn};
 use crate::model::{Caller, Failure, Fault, LeaseChoice, PutOp};
@@ -24,6 +26,7 @@ use crate::storage::wal::{Recovered, Threading, Wal, WalOptions};
 use crate::telemetry::metrics::Metrics;
 use bytes::Bytes;
 use parking_lot::Mutex;
+use paused_time::{BlockStores, DiskDriver, RuntimeClock};
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,14 +54,15 @@ pub(crate) struct Node {
     pub(crate) consensus: Consensus,
     pub(crate) tasks: TaskSet,
     faults: Arc<Mutex<Vec<String>>>,
+    disk_driver: DiskDriver,
 }
 
 fn build_member(id: MemberId) -> Member {
     Member { name: format!("m{id}"), ..Member::default() }
 }
 
-fn open_wal(disk: &SimDisk, faults: &Arc<Mutex<Vec<String>>>, threading: Threading) -> (Wal, Recovered) {
-    let faults = faults.clone();
+fn open_wal(disk: &SimDisk, faults: &Arc<Mutex<Vec<String>>>) -> (Wal, Recovered) {
+    let (faults, threading) = (faults.clone(), Threading::Pumped);
     let fatal = Arc::new(move |fault: &Fault| faults.lock().push(fault.to_string()));
     let options =
         WalOptions { segment_bytes: 64 << 10, threading, mutant: None, ..WalOptions::new("/data/wal", fatal) };
@@ -69,21 +73,23 @@ impl Node {
     async fn start_with(
         disk: &SimDisk,
         options: Options,
-        (transport, publisher): (Arc<dyn Transport>, Arc<dyn Publisher>),
-        open: impl FnOnce(&SimDisk, &Arc<Mutex<Vec<String>>>) -> (Wal, Recovered),
+        transport: Arc<dyn Transport>,
+        publisher: Arc<dyn Publisher>,
     ) -> Result<Self, StartError> {
         let faults = Arc::new(Mutex::new(Vec::new()));
-        let (wal, recovered) = open(disk, &faults);
+        let (wal, recovered) = open_wal(disk, &faults);
+        let (stores, new_store) = (BlockStores::default(), memory_store_factory(faults.clone()));
+        let disk_driver = DiskDriver::start(wal.clone(), stores.clone());
         let tasks = TaskSet::new();
         let parts = Parts {
             wal,
             recovered,
             snapshots: SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot")?,
-            new_store: memory_store_factory(faults.clone()),
+            new_store: Arc::new(move || new_store().inspect(|store| stores.lock().push(Arc::downgrade(store)))),
             machine: machine::Options::default(),
             transport,
             publisher,
-            clock: Arc::new(SystemClock::new()),
+            clock: Arc::new(RuntimeClock::new()),
             metrics: Metrics::new(&mut Registry::default()),
             tasks: tasks.clone(),
             fatal: {
@@ -91,12 +97,11 @@ impl Node {
                 Arc::new(move |fault| faults.lock().push(fault.to_string()))
             },
         };
-        Ok(Self { consensus: Consensus::start(options, parts).await?, tasks, faults })
+        Ok(Self { consensus: Consensus::start(options, parts).await?, tasks, faults, disk_driver })
     }
 
     async fn start(disk: &SimDisk, options: Options) -> Result<Self, StartError> {
-        let open = |disk: &SimDisk, faults: &_| open_wal(disk, faults, Threading::Own);
-        Self::start_with(disk, options, (Arc::new(NoPeers), Arc::new(NoopPublisher)), open).await
+        Self::start_with(disk, options, Arc::new(NoPeers), Arc::new(NoopPublisher)).await
     }
 
     /// Starts a new single-member cluster and waits until it is ready.

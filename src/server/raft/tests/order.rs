@@ -26,7 +26,7 @@ struct Fixture {
 impl Fixture {
     async fn new(mutant: Option<Mutant>) -> Self {
         let store = SnapshotStore::open(Arc::new(SimDisk::new()), "/data/snapshot").unwrap();
-        let (tasks, clock) = (TaskSet::new(), Arc::new(SystemClock::new()));
+        let (tasks, clock) = (TaskSet::new(), Arc::new(RuntimeClock::new()));
         let metrics = Metrics::new(&mut Registry::default());
         let restorer =
             MachineFactory { new_store: memory_store_factory(Arc::default()), machine: machine::Options::default() };
@@ -99,7 +99,7 @@ impl Fixture {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn apply_waits_for_the_log_on_this_disk() {
     let mut bench = Fixture::new(None).await;
     assert!(!bench.applies_before_flush().await);
@@ -107,7 +107,7 @@ async fn apply_waits_for_the_log_on_this_disk() {
     assert!(planted.applies_before_flush().await, "the check does not find the bug it is there for");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publication_waits_for_the_log_on_this_disk() {
     let mut bench = Fixture::new(None).await;
     assert!(!bench.publishes_snapshot_before_flush().await);

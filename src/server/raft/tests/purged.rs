@@ -19,21 +19,22 @@ fn build_entry(index: u64) -> EntryOf<Types> {
 
 /// Returns a log of entries 0 to 30 that is purged up to entry 20.
 async fn build_purged_log() -> LogStore {
-    let (wal, recovered) = open_wal(&SimDisk::new(), &Arc::default(), Threading::Own);
+    let (wal, recovered) = open_wal(&SimDisk::new(), &Arc::default());
+    let _driver = DiskDriver::start(wal.clone(), BlockStores::default());
     let mut log = LogStore::new(wal, &recovered).unwrap();
     log.append((0..=30).map(build_entry).collect::<Vec<_>>(), IOFlushed::noop()).await.unwrap();
     log.purge(log_id_at(20)).await.unwrap();
+    wait_until_purged(&mut log).await;
     log
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn range_that_starts_in_the_purged_part_returns_no_entries() {
     let mut log = build_purged_log().await;
     let read = async |log: &mut LogStore, from, to| {
         let entries = log.limited_get_log_entries(from, to).await.unwrap();
         entries.iter().map(|entry| entry.log_id.index).collect::<Vec<_>>()
     };
-    wait_until_purged(&mut log).await;
     assert_eq!(read(&mut log, 10, 31).await, [] as [u64; 0], "entries from 21 on are not those from 10 on");
     assert_eq!(read(&mut log, 20, 31).await, [] as [u64; 0]);
     assert_eq!(read(&mut log, 21, 31).await, (21..31).collect::<Vec<_>>());

@@ -117,6 +117,7 @@ fn assert_nothing_is_forgotten(log: &LogStore, case: &str) {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn member_with_peers_always_starts_and_knows_what_it_lacks() {
     for (disk, is_closed) in write_stopped_logs(true).iter().zip([false, true]) {
         for_each_damage(disk, |disk, case| {
@@ -128,6 +129,7 @@ fn member_with_peers_always_starts_and_knows_what_it_lacks() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn only_member_starts_with_every_entry_or_leaves_its_log_alone() {
     for disk in write_stopped_logs(false) {
         for_each_damage(&disk, |disk, case| {
@@ -170,6 +172,7 @@ fn member_does_not_start_if_both_copies_of_the_vote_may_be_lost() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn loss_is_remembered_after_a_power_cut_at_any_step_and_after_more_damage() {
     let [_, damaged] = write_stopped_logs(true);
     damage_entry(&damaged, 23);
@@ -229,6 +232,7 @@ fn read_errors_that_pass_cost_nothing_however_many_starts_they_hit() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn entries_come_back_after_a_power_cut_at_any_step_of_either_start() {
     let [intact, _] = write_stopped_logs(true);
     let (unreadable, salvaged) = (intact.fork(), start_with_read_errors(&intact, &list_segments(&intact)));
@@ -319,6 +323,7 @@ fn vote_survives_a_power_cut_that_also_destroys_its_record() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn short_file_does_not_pass_for_a_torn_write_when_a_power_cut_leaves_the_anchor_behind() {
     let (disk, wal) = write_log(true);
     let anchor = Path::new(DIR).join("ANCHOR.spare");

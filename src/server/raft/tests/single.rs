@@ -7,7 +7,7 @@ use crate::storage::simdisk::Survivors;
 use openraft::RaftSnapshotBuilder;
 use std::path::Path;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn writes_survive_a_restart() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -33,7 +33,7 @@ async fn writes_survive_a_restart() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn concurrent_proposals_get_their_own_outcomes() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -50,7 +50,7 @@ async fn concurrent_proposals_get_their_own_outcomes() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn nothing_is_served_before_recovery() {
     let disk = SimDisk::new();
     let node = Node::start(&disk, default_options()).await.unwrap();
@@ -62,7 +62,7 @@ async fn nothing_is_served_before_recovery() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn second_bootstrap_is_rejected() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -73,7 +73,7 @@ async fn second_bootstrap_is_rejected() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn proposal_after_shutdown_fails_as_shutting_down() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -83,7 +83,7 @@ async fn proposal_after_shutdown_fails_as_shutting_down() {
     assert!(matches!(answer, Err(Failure::Unavailable { why: Why::ShuttingDown, .. })), "{answer:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn acknowledged_writes_survive_a_power_cut() {
     for seed in 0..6u64 {
         let disk = SimDisk::new();
@@ -122,7 +122,7 @@ async fn write_snapshot(node: &Node) -> u64 {
     node.consensus.storage().write_snapshot(LONG).await.unwrap().index
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_log_is_purged_up_to_the_older_of_two_snapshots() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -147,7 +147,7 @@ async fn the_log_is_purged_up_to_the_older_of_two_snapshots() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn log_growth_triggers_snapshots() {
     let disk = SimDisk::new();
     let options = Options { snapshot_log_bytes: 20_000, ..default_options() };
@@ -172,7 +172,7 @@ fn corrupt_newest_snapshot(disk: &SimDisk) {
     file.sync_data().unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_newest_snapshot_falls_back_to_the_older_and_the_log() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -202,7 +202,7 @@ async fn a_damaged_newest_snapshot_falls_back_to_the_older_and_the_log() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn start_fails_when_both_snapshots_are_unusable() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -220,7 +220,7 @@ async fn start_fails_when_both_snapshots_are_unusable() {
     assert!(matches!(refused, StartError::LogBeginsTooLate { snapshot: None, .. }), "{refused}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn start_fails_when_the_log_lost_applied_entries() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -235,7 +235,7 @@ async fn start_fails_when_the_log_lost_applied_entries() {
     assert!(matches!(refused, StartError::AppliedBeyondLog { .. }), "{refused}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_of_another_cluster_is_refused() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -246,7 +246,7 @@ async fn a_snapshot_of_another_cluster_is_refused() {
     assert!(matches!(refused, StartError::Fault(Fault::Corrupt { .. })), "{refused}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn failed_snapshot_write_does_not_stop_the_member() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -261,7 +261,7 @@ async fn failed_snapshot_write_does_not_stop_the_member() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn shutdown_does_not_wait_for_a_snapshot() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
@@ -280,7 +280,7 @@ async fn shutdown_does_not_wait_for_a_snapshot() {
     assert_eq!(disk.list(Path::new(SNAPSHOT_DIR)).unwrap(), before, "nothing more, and nothing half-written");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn log_failure_is_fatal() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;

@@ -85,7 +85,7 @@ fn count_bytes(disk: &SimDisk, suffix: &str) -> usize {
     list_files(disk, suffix).iter().filter_map(|path| disk.contents(path)).map(|bytes| bytes.len()).sum()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn value_files_begin_at_level_5_and_take_over_the_earlier_values() {
     let disk = SimDisk::new();
     let node = try_start(&disk).await.unwrap();
@@ -111,7 +111,7 @@ async fn value_files_begin_at_level_5_and_take_over_the_earlier_values() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn small_store_keeps_its_large_values_in_both_snapshots() {
     let disk = SimDisk::new();
     let node = start_with_values(&disk, 0).await;
@@ -157,7 +157,8 @@ fn assert_snapshots_are_whole(disk: &SimDisk, what: &str) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn power_cut_after_any_operation_leaves_whole_snapshots_and_every_write() {
     let prepared = SimDisk::new();
     let node = start_with_values(&prepared, 20).await;
@@ -194,7 +195,7 @@ async fn power_cut_after_any_operation_leaves_whole_snapshots_and_every_write() 
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn snapshot_never_refers_to_a_file_whose_sync_has_failed() {
     let mut missed = Vec::new();
     while let Err(hit) = check_snapshot_with_failing_sync().await {
@@ -232,7 +233,7 @@ async fn check_snapshot_with_failing_sync() -> Result<(), Option<(Operation, Pat
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn below_level_6_damage_to_any_value_file_is_found_at_the_start() {
     let prepared = SimDisk::new();
     let node = start_with_values(&prepared, 20).await;
@@ -277,7 +278,7 @@ async fn below_level_6_damage_to_any_value_file_is_found_at_the_start() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn file_from_elsewhere_cannot_refer_to_this_members_values() {
     let disk = SimDisk::new();
     let node = start_with_values(&disk, 20).await;
@@ -287,7 +288,7 @@ async fn file_from_elsewhere_cannot_refer_to_this_members_values() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn download_outlasts_its_snapshot_and_an_idle_member_then_frees_the_files() {
     let disk = SimDisk::new();
     let node = start_with_values(&disk, 30).await;
@@ -305,7 +306,8 @@ async fn download_outlasts_its_snapshot_and_an_idle_member_then_frees_the_files(
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn log_is_kept_for_a_follower_until_a_snapshot_is_cheaper() {
     let cluster = Cluster::start_with(None, |_| Arc::new(NoopPublisher)).await;
     let (leader, follower) = (&cluster.nodes[&1], &cluster.nodes[&3]);
