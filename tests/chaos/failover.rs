@@ -188,13 +188,13 @@ fn delay_flushes(fleet: &Fleet, slot: usize, by: &str) -> Result<Injection, Stri
 }
 
 #[test]
-#[ignore = "slow: scripts/test-long.sh runs it"]
+#[ignore = "timed: `.ci/run timed` runs it"]
 fn writes_resume_soon_after_the_leader_is_killed() {
     assert_writes_resume("the leader is killed", FAILOVER_STALL_MAX, Fleet::kill);
 }
 
 #[test]
-#[ignore = "slow: scripts/test-long.sh runs it"]
+#[ignore = "timed: `.ci/run timed` runs it"]
 fn writes_resume_soon_after_the_leader_falls_silent() {
     let stall_max = Duration::from_millis(1_500);
     assert_writes_resume("the leader is paused", stall_max, |fleet, leader| fleet.pause(leader));
@@ -205,7 +205,7 @@ fn writes_resume_soon_after_the_leader_falls_silent() {
 }
 
 #[test]
-#[ignore = "slow: scripts/test-long.sh runs it"]
+#[ignore = "timed: `.ci/run timed` runs it"]
 fn writes_resume_soon_after_all_members_restart() {
     assert_writes_resume("all members restart", Duration::from_secs(1), |fleet, _| {
         (0..3).for_each(|slot| assert!(fleet.kill(slot)));
@@ -214,7 +214,7 @@ fn writes_resume_soon_after_all_members_restart() {
 }
 
 #[test]
-#[ignore = "slow: scripts/test-long.sh runs it"]
+#[ignore = "timed: `.ci/run timed` runs it"]
 fn writes_resume_soon_with_slow_and_hanging_disks() {
     let machine = lock_test_machine();
     if let Err(why) = delay_flushes(&Fleet::start(1, &[], false), 0, "1ms").map(drop) {
@@ -303,7 +303,7 @@ fn leadership_transfer_fails_no_read_or_readiness_probe() {
 }
 
 #[test]
-#[ignore = "slow: scripts/test-long.sh runs it"]
+#[ignore = "timed: `.ci/run timed` runs it"]
 fn leadership_transfer_is_fast_and_fails_no_request() {
     let _machine = lock_test_machine();
     let rounds = env_number("TENURE_HAND_OVERS").unwrap_or(9);

@@ -4,6 +4,7 @@
 use super::eventually_blocking;
 use rustix::process::Signal;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
@@ -12,9 +13,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tenure_test_support::http::{Client, Response};
+use tenure_test_support::member::{Member, set_initial_cluster};
 use tenure_test_support::mount::Mount;
-use tenure_test_support::ports::free_port;
-use tenure_test_support::process::{ServerProcess, binary_path, print_log_tail, read_log, read_log_tail};
+use tenure_test_support::process::{ServerProcess, binary_path, read_log, read_log_tail};
 use tenure_test_support::proxy::{MemberProxy, Net};
 use tenure_test_support::skip::find_faketime;
 use tenure_test_support::wait::poll_for;
@@ -43,25 +44,11 @@ impl View {
 }
 
 #[derive(Debug)]
-struct Member {
-    /// The member's number. Its name is `n` followed by this number.
-    number: usize,
-    /// It comes before `mount`, so that it has ended before its disk is unmounted.
-    process: Option<ServerProcess>,
-    client: SocketAddr,
-    peer: SocketAddr,
-    bootstrap_flags: Vec<String>,
-    /// The file that holds its wall-clock offset, if libfaketime is available.
-    clock: Option<PathBuf>,
-    output: PathBuf,
-    data: PathBuf,
-    mount: Option<Mount>,
-    proxy: MemberProxy,
-}
-
-#[derive(Debug)]
 pub(crate) struct Fleet {
+    /// They come before `mounts`, so that they have ended before their disks are unmounted.
     members: Vec<Member>,
+    /// The members' own disks, by their numbers.
+    mounts: BTreeMap<usize, Mount>,
     pub(crate) view: Arc<View>,
     pub(crate) net: Net,
     flags: Vec<String>,
@@ -128,6 +115,7 @@ impl Fleet {
         let view = View { slots: (0..count).map(|_| (Mutex::new(nowhere), AtomicU64::new(0))).collect() };
         let mut fleet = Self {
             members: Vec::new(),
+            mounts: BTreeMap::new(),
             view: Arc::new(view),
             net: Net::default(),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
@@ -141,49 +129,41 @@ impl Fleet {
             scratch: tempfile::tempdir().unwrap(),
         };
         for _ in 0..count {
-            let member = fleet.allocate_member(Vec::new());
+            let member = fleet.allocate_member();
             fleet.members.push(member);
         }
-        let named = |member: &Member| format!("n{}={}", member.number, member.proxy.url);
-        let all: Vec<String> = fleet.members.iter().map(named).collect();
-        for member in &mut fleet.members {
-            member.bootstrap_flags = vec!["--initial-cluster".to_owned(), all.join(",")];
-        }
+        set_initial_cluster(&mut fleet.members);
         (0..count).for_each(|slot| fleet.launch(slot));
         fleet.wait_until_ready(READY_WITHIN).unwrap_or_else(|why| panic!("the members do not get ready: {why}"));
         fleet
     }
 
-    fn allocate_member(&mut self, forming: Vec<String>) -> Member {
+    fn allocate_member(&mut self) -> Member {
         self.last_member_number += 1;
-        let number = self.last_member_number;
-        let at = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let (client, peer) = (at(free_port()), at(free_port()));
-        let mount = if self.with_disks {
-            match Mount::new(DISK_BYTES) {
-                Ok(mount) => Some(mount),
-                Err(why) => {
-                    super::report_skipped("disks of their own, power cuts, stuck and full disks", &why);
-                    self.with_disks = false;
-                    None
-                }
+        let mut member = Member::new(self.scratch.path(), self.last_member_number);
+        member.add_proxy(&self.net, member.number);
+        match self.with_disks.then(|| Mount::new(DISK_BYTES)) {
+            Some(Ok(mount)) => member.data_dir = self.mounts.entry(member.number).or_insert(mount).path().join("data"),
+            Some(Err(why)) => {
+                super::report_skipped("disks of their own, power cuts, stuck and full disks", &why);
+                self.with_disks = false;
             }
-        } else {
-            None
-        };
-        let output = self.scratch.path().join(format!("n{number}.log"));
-        let data = match &mount {
-            Some(mount) => mount.path().join("data"),
-            None => self.scratch.path().join(format!("n{number}")),
-        };
-        self.outputs.push(output.clone());
-        let clock = self.scratch.path().join(format!("n{number}.clock"));
-        let clock = find_faketime().filter(|_| self.with_clocks).map(|_| clock);
-        if let Some(clock) = &clock {
-            std::fs::write(clock, "+0").expect("the clock's file");
+            None => {}
         }
-        let proxy = self.net.start_proxy(number, peer);
-        Member { number, process: None, client, peer, bootstrap_flags: forming, clock, output, data, mount, proxy }
+        std::fs::write(clock_file(&member), "+0").expect("the clock's file");
+        self.outputs.push(member.log_path());
+        member
+    }
+
+    fn build_command(&self, member: &Member, binary: &Path) -> Command {
+        let mut command = member.build_command(binary);
+        command.args(["--auto-compact=off", "--log-format=text"]).args(&self.flags);
+        if let Some(library) = find_faketime().filter(|_| self.with_clocks) {
+            // Fake only the wall clock, not monotonic time.
+            command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", clock_file(member));
+            command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+        }
+        command
     }
 
     pub(crate) fn member_count(&self) -> usize {
@@ -200,13 +180,13 @@ impl Fleet {
 
     /// Sets a member's wall-clock offset, such as `+3600`. Takes effect within a second.
     pub(crate) fn set_wall_clock_offset(&self, slot: usize, by: &str) {
-        let clock = self.members[slot].clock.as_ref().expect("asked only where there are clocks");
-        std::fs::write(clock, by).expect("the clock's file");
+        assert!(self.with_clocks, "asked only where there are clocks");
+        std::fs::write(clock_file(&self.members[slot]), by).expect("the clock's file");
     }
 
     /// Returns the day and hour on a member's wall clock. Reads them from the line that it logs on SIGHUP.
     pub(crate) fn read_wall_clock_hour(&self, slot: usize) -> Option<String> {
-        let output = &self.members[slot].output;
+        let output = &self.members[slot].log_path();
         let before = read_log(output).len();
         self.process(slot).signal(Signal::HUP);
         let deadline = Instant::now() + Duration::from_secs(2);
@@ -226,11 +206,11 @@ impl Fleet {
     }
 
     pub(crate) fn name(&self, slot: usize) -> String {
-        format!("n{}", self.members[slot].number)
+        self.members[slot].name()
     }
 
     pub(crate) fn mount(&self, slot: usize) -> &Mount {
-        self.members[slot].mount.as_ref().expect("asked only where there are disks")
+        self.mounts.get(&self.members[slot].number).expect("asked only where there are disks")
     }
 
     pub(crate) fn is_running(&mut self, slot: usize) -> bool {
@@ -239,11 +219,12 @@ impl Fleet {
 
     /// Starts a member's process without waiting for it.
     pub(crate) fn launch(&mut self, slot: usize) {
-        let (flags, member) = (self.flags.clone(), &mut self.members[slot]);
-        assert!(member.process.is_none(), "n{} runs already", member.number);
-        let released = self.released.as_ref().filter(|_| slot.is_multiple_of(2));
-        spawn_member(released.unwrap_or(&self.binary), member, &flags);
-        self.net.set_member_pid(member.number, member.process.as_ref().map(ServerProcess::pid));
+        assert!(self.members[slot].process.is_none(), "{} runs already", self.name(slot));
+        let binary = self.released.as_ref().filter(|_| slot.is_multiple_of(2)).unwrap_or(&self.binary);
+        let (command, is_released) = (self.build_command(&self.members[slot], binary), *binary != binary_path());
+        self.proxy(slot).open_port();
+        let member = &mut self.members[slot];
+        self.net.set_member_pid(member.number, Some(member.spawn(command, is_released)));
         self.last_generation += 1;
         *self.view.slots[slot].0.lock().unwrap() = member.client;
         self.view.slots[slot].1.store(self.last_generation, Ordering::SeqCst);
@@ -302,12 +283,12 @@ impl Fleet {
     /// Sends SIGKILL. Returns whether the member was still running.
     pub(crate) fn kill(&mut self, slot: usize) -> bool {
         self.net.set_member_pid(self.members[slot].number, None);
-        self.members[slot].proxy.close_port();
+        self.proxy(slot).close_port();
         self.members[slot].process.take().is_some_and(|mut process| process.kill())
     }
 
     pub(crate) fn proxy(&mut self, slot: usize) -> &mut MemberProxy {
-        &mut self.members[slot].proxy
+        self.members[slot].proxy.as_mut().expect("every member has a proxy")
     }
 
     /// Sends SIGSTOP and waits until every thread has stopped.
@@ -347,17 +328,18 @@ impl Fleet {
             self.kill(*slot);
         }
         for slot in slots {
-            self.members[*slot].mount.as_mut().expect("there are disks").power_on()?;
+            self.mounts.get_mut(&self.members[*slot].number).expect("there are disks").power_on()?;
         }
         Ok(())
     }
 
     /// Replaces a member: a new one joins and is promoted, then the old one is removed and exits.
     pub(crate) fn replace_member(&mut self, slot: usize) -> Result<(), String> {
-        let seeds: Vec<String> = self.members.iter().map(|member| member.proxy.url.clone()).collect();
-        let mut newcomer = self.allocate_member(vec!["--join".to_owned(), seeds.join(",")]);
-        spawn_member(&self.binary, &mut newcomer, &self.flags);
-        self.net.set_member_pid(newcomer.number, newcomer.process.as_ref().map(ServerProcess::pid));
+        let seeds: Vec<String> = self.members.iter().map(Member::advertised_url).collect();
+        let mut newcomer = self.allocate_member();
+        newcomer.arguments = vec!["--join".to_owned(), seeds.join(",")];
+        let command = self.build_command(&newcomer, &self.binary);
+        self.net.set_member_pid(newcomer.number, Some(newcomer.spawn(command, self.binary != binary_path())));
         self.promote_new_and_remove_old(slot, &newcomer)?;
         let mut old = std::mem::replace(&mut self.members[slot], newcomer);
         self.last_generation += 1;
@@ -367,6 +349,7 @@ impl Fleet {
             |mut process: ServerProcess| poll_for(Duration::from_secs(10), || process.exit_status()).is_some();
         let (gone, number) = (old.process.take().is_none_or(has_ended), old.number);
         self.net.set_member_pid(number, None);
+        self.mounts.remove(&number);
         if gone { Ok(()) } else { Err(format!("n{number} was removed and does not end")) }
     }
 
@@ -432,22 +415,22 @@ impl Fleet {
     }
 
     pub(crate) fn data_dir(&self, slot: usize) -> &Path {
-        &self.members[slot].data
+        &self.members[slot].data_dir
     }
 
     /// Starts a member that must refuse to start, and returns its output.
     pub(crate) fn launch_expecting_failure(&mut self, slot: usize) -> String {
-        let before = read_log(&self.members[slot].output).len();
+        let before = read_log(&self.members[slot].log_path()).len();
         self.launch(slot);
         let status = self.wait_for_exit(slot);
-        let said = read_log(&self.members[slot].output).split_off(before);
+        let said = read_log(&self.members[slot].log_path()).split_off(before);
         assert!(!status.success() && !said.contains("panicked"), "it ended with {status}:\n{said}");
         said
     }
 
     /// Returns the last lines of a member's output.
     pub(crate) fn log_tail(&self, slot: usize) -> String {
-        read_log_tail(&self.members[slot].output)
+        read_log_tail(&self.members[slot].log_path())
     }
 
     /// Counts the snapshots installed by all members, past and present.
@@ -465,42 +448,22 @@ impl Fleet {
     pub(crate) fn find_panic_lines(&self) -> Vec<String> {
         let bad = |line: &&str| line.contains("panicked at") || line.contains("stack backtrace");
         let lines = |path: &PathBuf| {
-            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            let name = path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned();
             read_log(path).lines().filter(bad).map(|line| format!("{name}: {line}")).collect::<Vec<_>>()
         };
         self.outputs.iter().flat_map(lines).collect()
     }
 }
 
-fn spawn_member(binary: &Path, member: &mut Member, flags: &[String]) {
-    member.proxy.open_port();
-    let mut command = Command::new(binary);
-    if let (Some(clock), Some(library)) = (&member.clock, find_faketime()) {
-        // Fake only the wall clock, not monotonic time.
-        command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", clock);
-        command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
-    }
-    command
-        .args(["serve", "--name", &format!("n{}", member.number), "--auto-compact=off", "--log-format=text"])
-        .arg(format!("--listen-client={}", member.client))
-        .arg(format!("--listen-peer={}", member.peer))
-        .arg(format!("--advertise-peer={}", member.proxy.url))
-        .arg(format!("--data-dir={}", member.data.display()))
-        .args(&member.bootstrap_flags)
-        .args(flags);
-    let spawn = if binary == binary_path() { ServerProcess::spawn } else { ServerProcess::spawn_released };
-    member.process = Some(spawn(command, &member.output, Some(member.client)));
+/// The file that holds a member's wall-clock offset for libfaketime.
+fn clock_file(member: &Member) -> PathBuf {
+    member.dir.join("clock")
 }
 
 impl Drop for Fleet {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            for member in &mut self.members {
-                match &mut member.process {
-                    Some(process) => process.print_report(),
-                    None => print_log_tail(&member.output),
-                }
-            }
+            self.members.iter_mut().for_each(Member::print_report);
             self.members.iter_mut().for_each(|member| member.process = None);
             if let Some(kept) = std::env::var_os("TENURE_CHAOS_KEEP") {
                 let _best_effort = Command::new("cp").arg("-r").arg(self.scratch.path()).arg(kept).status();

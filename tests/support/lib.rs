@@ -11,6 +11,7 @@ pub mod act;
 pub mod check;
 pub mod http;
 pub mod linear;
+pub mod member;
 pub mod members;
 pub mod mount;
 pub mod node;

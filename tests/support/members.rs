@@ -1,43 +1,18 @@
 //! Runs several real processes as one cluster.
 
-use crate::ports::free_port;
-use crate::process::{PROCESS_TIMEOUT, ServerProcess, binary_path, print_log_tail, read_log};
-use crate::proxy::{MemberProxy, Net};
+use crate::member::{Member, free_address, set_initial_cluster};
+use crate::process::{PROCESS_TIMEOUT, ServerProcess, binary_path, read_log};
+use crate::proxy::Net;
 use crate::rest_client::{Api, http_client};
 use crate::wait::eventually;
 use reqwest::StatusCode;
 use rustix::process::Signal;
 use serde_json::Value;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-#[derive(Debug)]
-struct Member {
-    process: Option<ServerProcess>,
-    dir: PathBuf,
-    client_port: u16,
-    peer_port: u16,
-    arguments: Vec<String>,
-    extra_arguments: Vec<String>,
-}
-
-impl Member {
-    fn client_address(&self) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, self.client_port).into()
-    }
-
-    fn log_path(&self) -> PathBuf {
-        self.dir.join("log")
-    }
-
-    fn spawn(&mut self, command: Command) -> u32 {
-        let process = ServerProcess::spawn(command, &self.log_path(), Some(self.client_address()));
-        self.process.insert(process).pid()
-    }
-}
 
 /// Members named `n1`, `n2`… by position. They are killed when this is dropped.
 #[derive(Debug)]
@@ -45,8 +20,8 @@ pub struct Cluster {
     members: Vec<Member>,
     http: reqwest::Client,
     settings: Vec<String>,
+    extra_arguments: BTreeMap<usize, Vec<String>>,
     net: Net,
-    proxies: Vec<MemberProxy>,
     scheme: &'static str,
     /// It comes last, so that the members have ended before it is deleted.
     root: TempDir,
@@ -62,7 +37,7 @@ impl Cluster {
             http: http_client(),
             settings,
             net: Net::default(),
-            proxies: Vec::new(),
+            extra_arguments: BTreeMap::new(),
             scheme: "http",
         }
     }
@@ -70,37 +45,23 @@ impl Cluster {
     /// Starts `count` members with `--initial-cluster`, and waits until they are ready. A single member founds a
     /// cluster alone.
     pub async fn start(count: usize, settings: &[&str]) -> Self {
-        let mut cluster = Self::empty(settings);
-        for _ in 0..count {
-            cluster.allocate_member();
-        }
-        let named = |at: usize| format!("n{}={}", at + 1, cluster.peer_url(at));
-        let all: Vec<String> = (0..count).map(named).collect();
-        for member in &mut cluster.members {
-            member.arguments = vec!["--initial-cluster".to_owned(), all.join(",")];
-        }
-        (0..count).for_each(|member| cluster.launch(member));
-        cluster.wait_until_ready(&(0..count).collect::<Vec<_>>()).await;
-        cluster
+        Self::start_initial_cluster(count, settings, false).await
     }
 
     /// Starts `count` members that reach each other only through links that can be cut.
     pub async fn start_with_proxies(count: usize, settings: &[&str]) -> Self {
+        Self::start_initial_cluster(count, settings, true).await
+    }
+
+    async fn start_initial_cluster(count: usize, settings: &[&str], has_proxies: bool) -> Self {
         let mut cluster = Self::empty(settings);
         for _ in 0..count {
-            cluster.allocate_member();
+            let at = cluster.allocate_member();
+            if has_proxies {
+                cluster.members[at].add_proxy(&cluster.net, at);
+            }
         }
-        let start_proxy = |(at, member): (usize, &Member)| {
-            cluster.net.start_proxy(at, (Ipv4Addr::LOCALHOST, member.peer_port).into())
-        };
-        cluster.proxies = cluster.members.iter().enumerate().map(start_proxy).collect();
-        let doors: Vec<String> = cluster.proxies.iter().map(|proxy| proxy.url.clone()).collect();
-        let named = |(at, url): (usize, &String)| format!("n{}={url}", at + 1);
-        let all: Vec<String> = doors.iter().enumerate().map(named).collect();
-        for (member, door) in cluster.members.iter_mut().zip(doors) {
-            member.arguments =
-                ["--initial-cluster".to_owned(), all.join(","), "--advertise-peer".to_owned(), door].into();
-        }
+        set_initial_cluster(&mut cluster.members);
         (0..count).for_each(|member| cluster.launch(member));
         cluster.wait_until_ready(&(0..count).collect::<Vec<_>>()).await;
         cluster
@@ -111,7 +72,7 @@ impl Cluster {
     }
 
     pub fn client_address(&self, member: usize) -> String {
-        self.members[member].client_address().to_string()
+        self.members[member].client.to_string()
     }
 
     /// Starts `count` members with `--bootstrap-expect`. They find each other through the first.
@@ -132,17 +93,7 @@ impl Cluster {
 
     /// Allocates a directory and ports for one more member, without starting it.
     pub fn allocate_member(&mut self) -> usize {
-        let dir = self.root.path().join(format!("n{}", self.members.len() + 1));
-        std::fs::create_dir(&dir).unwrap();
-        let (client_port, peer_port) = (free_port(), free_port());
-        self.members.push(Member {
-            process: None,
-            dir,
-            client_port,
-            peer_port,
-            arguments: Vec::new(),
-            extra_arguments: Vec::new(),
-        });
+        self.members.push(Member::new(self.root.path(), self.members.len() + 1));
         self.members.len() - 1
     }
 
@@ -180,27 +131,17 @@ impl Cluster {
     }
 
     pub fn launch(&mut self, at: usize) {
-        let settings = self.settings.clone();
-        let member = &mut self.members[at];
-        let mut command = Command::new(binary_path());
-        command
-            .args(["serve", "--name", &format!("n{}", at + 1)])
-            .args(["--listen-client", &format!("127.0.0.1:{}", member.client_port)])
-            .args(["--listen-peer", &format!("127.0.0.1:{}", member.peer_port)])
-            .arg("--data-dir")
-            .arg(member.dir.join("data"))
-            .args(&member.arguments)
-            .args(&member.extra_arguments)
-            .args(settings);
-        self.net.set_member_pid(at, Some(member.spawn(command)));
+        let mut command = self.members[at].build_command(&binary_path());
+        command.args(self.extra_arguments.get(&at).into_iter().flatten()).args(&self.settings);
+        self.net.set_member_pid(at, Some(self.members[at].spawn(command, false)));
     }
 
     /// Starts a member with a shell command line. Its settings file holds its name, ports, data directory and `more`.
     pub fn launch_in_shell(&mut self, at: usize, line: &str, more: &str) {
         let member = &mut self.members[at];
-        let (client, peer) = (member.client_port, member.peer_port);
+        let (client, peer) = (member.client, member.peer);
         let settings = format!(
-            "name = 'n{}'\ndata-dir = 'data'\nlisten-client = '127.0.0.1:{client}'\nlisten-peer = '127.0.0.1:{peer}'\n{more}",
+            "name = 'n{}'\ndata-dir = 'data'\nlisten-client = '{client}'\nlisten-peer = '{peer}'\n{more}",
             at + 1
         );
         std::fs::write(member.dir.join("tenure.toml"), settings).unwrap();
@@ -208,7 +149,7 @@ impl Cluster {
         command.args(["-c", &format!("exec {line}")]).current_dir(&member.dir).env("TENURE_CONFIG", "tenure.toml");
         command.env("PATH", binary_path().parent().unwrap());
         std::fs::write(member.log_path(), "").unwrap();
-        member.spawn(command);
+        member.spawn(command, false);
     }
 
     /// Waits until these members answer linearizable reads.
@@ -224,7 +165,7 @@ impl Cluster {
     }
 
     pub fn client(&self, member: usize) -> Api {
-        let url = format!("{}://127.0.0.1:{}", self.scheme, self.members[member].client_port);
+        let url = format!("{}://{}", self.scheme, self.members[member].client);
         Api::from_http_client(self.http.clone(), url)
     }
 
@@ -245,11 +186,11 @@ impl Cluster {
 
     /// Replaces the extra arguments of one member. Takes effect at its next start.
     pub fn set_member_arguments(&mut self, member: usize, settings: &[String]) {
-        self.members[member].extra_arguments = settings.to_vec();
+        self.extra_arguments.insert(member, settings.to_vec());
     }
 
     pub fn peer_url(&self, member: usize) -> String {
-        format!("http://127.0.0.1:{}", self.members[member].peer_port)
+        format!("http://{}", self.members[member].peer)
     }
 
     pub async fn status(&self, member: usize) -> Value {
@@ -340,9 +281,9 @@ impl Cluster {
     /// Gives a stopped member new ports and URLs for its next start.
     pub fn assign_new_ports(&mut self, member: usize) {
         let member = &mut self.members[member];
-        (member.client_port, member.peer_port) = (free_port(), free_port());
-        for (flag, port) in [("--advertise-peer", member.peer_port), ("--advertise-client", member.client_port)] {
-            member.arguments.extend([flag.to_owned(), format!("http://127.0.0.1:{port}")]);
+        (member.client, member.peer) = (free_address(), free_address());
+        for (flag, address) in [("--advertise-peer", member.peer), ("--advertise-client", member.client)] {
+            member.arguments.extend([flag.to_owned(), format!("http://{address}")]);
         }
     }
 
@@ -352,11 +293,11 @@ impl Cluster {
     }
 
     pub fn delete_data_dir(&self, member: usize) {
-        std::fs::remove_dir_all(self.members[member].dir.join("data")).unwrap();
+        std::fs::remove_dir_all(self.data_dir(member)).unwrap();
     }
 
     pub fn data_dir(&self, member: usize) -> PathBuf {
-        self.members[member].dir.join("data")
+        self.members[member].data_dir.clone()
     }
 
     pub fn log(&self, member: usize) -> String {
@@ -365,7 +306,7 @@ impl Cluster {
 
     /// Writes bytes to a peer port, and reads until the connection closes.
     pub async fn send_raw_to_peer_port(&self, member: usize, bytes: &[u8]) {
-        let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", self.members[member].peer_port)).await.unwrap();
+        let mut stream = tokio::net::TcpStream::connect(self.members[member].peer).await.unwrap();
         stream.write_all(bytes).await.unwrap();
         let mut answer = Vec::new();
         let closed = tokio::time::timeout(PROCESS_TIMEOUT, stream.read_to_end(&mut answer)).await;
@@ -383,11 +324,8 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        for member in self.members.iter_mut().filter(|_| std::thread::panicking()) {
-            match &mut member.process {
-                Some(process) => process.print_report(),
-                None => print_log_tail(&member.log_path()),
-            }
+        if std::thread::panicking() {
+            self.members.iter_mut().for_each(Member::print_report);
         }
     }
 }

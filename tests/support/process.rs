@@ -17,6 +17,8 @@ use std::time::Duration;
 /// The longest wait for a server to start, pause or exit.
 pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(60);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The variable that sets a server's number of worker threads.
+pub const WORKERS_VARIABLE: &str = "TOKIO_WORKER_THREADS";
 const LOG_TAIL_LINES: usize = 40;
 /// The pages that say what a member is waiting for.
 const REPORTED_PAGES: [&str; 3] = ["/readyz?verbose&timeout=1s", "/v1/status", "/v1/autopilot?timeout=1s"];
@@ -41,6 +43,12 @@ pub fn binary_path() -> PathBuf {
     named.map_or_else(|| std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("tenure"), PathBuf::from)
 }
 
+/// Like [`binary_path`], as a word for a command line.
+pub fn binary() -> &'static str {
+    static BINARY: LazyLock<String> = LazyLock::new(|| binary_path().display().to_string());
+    &BINARY
+}
+
 /// A server, which is killed when this is dropped.
 #[derive(Debug)]
 pub struct ServerProcess {
@@ -62,6 +70,10 @@ impl ServerProcess {
 
     /// Like `spawn`, for a release that may lack `--end-with`. It stays in the tests' process group.
     pub fn spawn_released(mut command: Command, log_path: &Path, address: Option<SocketAddr>) -> Self {
+        // On two cores, the default is a single worker, which hides the races that most users' machines have.
+        if command.get_envs().all(|(name, _)| name != WORKERS_VARIABLE) {
+            command.env(WORKERS_VARIABLE, std::env::var_os(WORKERS_VARIABLE).unwrap_or("4".into()));
+        }
         let log = File::options().create(true).append(true).open(log_path).expect("the log file");
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("a second handle")).stderr(log);
         let (started, child) = mpsc::channel();

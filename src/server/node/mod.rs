@@ -72,11 +72,8 @@ pub(crate) fn run_with_settings(config: Settings, reread: ReadSettings) -> Resul
     }
     data_dir::permissions::make_new_files_private();
     start::open_files::raise_limit();
-    // Leave one core to the log writer and the kernel. On two cores, one worker uses 20 to 25 percent less CPU time per
-    // put than two workers, which keep waking each other.
-    let workers = std::thread::available_parallelism().map_or(1, |cores| cores.get() - 1).max(1);
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(workers)
+        .worker_threads(choose_worker_count(std::env::var_os("TOKIO_WORKER_THREADS").as_deref()))
         .enable_all()
         .thread_name("tenure")
         .build()
@@ -84,6 +81,22 @@ pub(crate) fn run_with_settings(config: Settings, reread: ReadSettings) -> Resul
     let result = runtime.block_on(serve(config.fit_into_memory(), reread, logs));
     runtime.shutdown_timeout(Duration::from_secs(1));
     result
+}
+
+/// Returns the number in `TOKIO_WORKER_THREADS`, or the default. Tokio itself would panic on a bad value.
+fn choose_worker_count(variable: Option<&std::ffi::OsStr>) -> usize {
+    const WORKERS_MAX: usize = 512;
+    if let Some(text) = variable.filter(|text| !text.is_empty()) {
+        match text.to_str().and_then(|text| text.parse().ok()) {
+            Some(count @ 1..=WORKERS_MAX) => return count,
+            _ => tracing::warn!(
+                "TOKIO_WORKER_THREADS={text:?} is ignored: set it to a number from 1 to {WORKERS_MAX}, or unset it"
+            ),
+        }
+    }
+    // Leave one core to the log writer and the kernel. On two cores, one worker uses 20 to 25 percent less CPU time per
+    // put than two workers, which keep waking each other.
+    std::thread::available_parallelism().map_or(1, |cores| cores.get() - 1).max(1)
 }
 
 /// The results of the stages are dropped in reverse order, so `node` releases the data directory's lock last.

@@ -5,3 +5,5 @@ mod etcd_flags;
 mod private_files;
 mod reload;
 mod systemd;
+#[cfg(target_os = "linux")]
+mod workers;

@@ -2,13 +2,16 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 
-export const binary = process.env.TENURE_BIN ?? "tenure";
+const ROOT = fileURLToPath(new URL("../../../..", import.meta.url));
+const LAUNCHER = join(ROOT, "tests/system/launcher.py");
+export const binary = process.env.TENURE_BIN ?? join(ROOT, "target/debug/tenure");
 
 /** Retries a check until it returns something truthy, and returns that. */
 export async function eventually(check, ms = 30_000) {
@@ -23,47 +26,19 @@ export async function eventually(check, ms = 30_000) {
   }
 }
 
-/**
- * Ports below the range that the system gives to outgoing connections, and above 10080, the highest that browsers and
- * `fetch` refuse. Each process has its own 20, as a rule.
- */
-let nextPort = 10_100 + (process.pid % 500) * 20;
-
-export async function freePort() {
-  for (;;) {
-    const server = createServer().listen(nextPort++, "127.0.0.1");
-    if (!(await once(server, "listening").catch(() => null))) continue;
-    const { port } = server.address();
-    await once(server.close(), "close");
-    return port;
-  }
-}
-
 /** Starts the members n1, n2 and so on. `flags(name, directory)` adds options of `tenure serve`. */
 export async function startCluster({ size = 1, flags = () => [] } = {}) {
   const directory = mkdtempSync(join(tmpdir(), "tenure-console-"));
-  const members = [];
-  for (let number = 1; number <= size; number++) members.push({ name: `n${number}`, port: await freePort(), peerPort: await freePort() });
-  const initial = members.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join(",");
-  const logOf = (member) => join(directory, `${member.name}.log`);
+  // With the default timeout, a busy machine causes elections that no test expects.
+  const timers = size > 1 ? ["--election-timeout", "1500ms..2500ms"] : [];
+  const words = [LAUNCHER, directory, String(size), ...timers, ...flags("{name}", directory)];
+  const launcher = spawn("python3", words, { stdio: ["pipe", "pipe", "inherit"] });
+  const exited = once(launcher, "exit");
+  const answers = createInterface({ input: launcher.stdout })[Symbol.asyncIterator]();
+  const readAnswer = async () => JSON.parse((await answers.next()).value ?? assert.fail("the members did not start"));
+  const order = (verb) => (member) => (launcher.stdin.write(`${verb} ${member.name}\n`), readAnswer());
+  const { members, unusedPort } = await readAnswer();
   let credentials = {};
-
-  const launch = (member) => {
-    const log = openSync(logOf(member), "a");
-    const addresses = ["--listen-client", `127.0.0.1:${member.port}`, "--listen-peer", `127.0.0.1:${member.peerPort}`];
-    const words = ["serve", "--name", member.name, "--data-dir", join(directory, member.name), ...addresses];
-    // With the default timeout, a busy machine causes elections that no test expects.
-    if (size > 1) words.push("--initial-cluster", initial, "--election-timeout", "1500ms..2500ms");
-    member.process = spawn(binary, [...words, ...flags(member.name, directory)], { stdio: ["ignore", log, log] });
-    member.exited = once(member.process, "exit");
-  };
-  const waitUntilReady = (member) =>
-    eventually(async () => (await fetch(`http://127.0.0.1:${member.port}/readyz`)).ok, 60_000).catch(() => {
-      throw new Error(`${member.name} did not start:\n${readFileSync(logOf(member), "utf8").slice(-2000)}`);
-    });
-  const kill = (member) => (member.process.kill("SIGKILL"), member.exited);
-  const killAll = () => members.forEach(kill);
-  process.once("exit", killAll);
 
   /** Sends a request as root, and fails unless it succeeds. An object is sent as JSON. */
   async function api(method, path, body, { headers, member = members[0] } = {}) {
@@ -78,18 +53,13 @@ export async function startCluster({ size = 1, flags = () => [] } = {}) {
     return /^application\/json/.test(response.headers.get("content-type")) && text ? JSON.parse(text) : text;
   }
 
-  members.forEach(launch);
-  await Promise.all(members.map(waitUntilReady)).catch((error) => {
-    // Node does not exit while its child processes run, so a failed start would hang the tests.
-    killAll();
-    throw error;
-  });
   return {
     members,
     directory,
     api,
-    kill,
-    restart: (member) => (launch(member), waitUntilReady(member)),
+    unusedPort,
+    kill: order("kill"),
+    restart: order("start"),
     /** Turns authentication on, with the user `root` and the password `rootpw`. */
     async enableAuth() {
       await api("POST", "/v1/users", { name: "root", password: "rootpw", roles: ["root"] });
@@ -98,8 +68,8 @@ export async function startCluster({ size = 1, flags = () => [] } = {}) {
       credentials = { authorization: `Bearer ${token}` };
     },
     async stop() {
-      process.off("exit", killAll);
-      await Promise.all(members.map(kill));
+      launcher.stdin.end();
+      await exited;
       rmSync(directory, { recursive: true, force: true });
     },
   };
