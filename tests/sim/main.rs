@@ -1,9 +1,9 @@
 //! The seeded simulation. It runs the real consensus adapter, service and state machine for three or more members, under
 //! faults, with simulated disks, an in-memory transport and simulated clocks.
 //!
-//! Each seed is one run. `TENURE_SIM_SEEDS` selects one seed or an inclusive range `first..last`, and
-//! `TENURE_SIM_FAULTS=Late,Pause` selects the kinds of fault for all of them. A seed replays exactly:
-//! `docs/internals/testing.md` says how, and what the exceptions are.
+//! `cargo sim` runs it. Each seed is one run. `seeds` says how they are chosen, and `TENURE_SIM_FAULTS=Late,Pause`
+//! selects the kinds of fault for all of them. A seed replays exactly: `docs/internals/testing.md` says how, and what
+//! the exceptions are.
 #![allow(
     clippy::print_stderr,
     clippy::unwrap_used,
@@ -28,21 +28,17 @@ mod past;
 mod replay;
 mod replicas;
 mod rng;
+mod seeds;
 mod swarm;
 mod teardown;
 mod tenant;
 mod workload;
 mod world;
 
-use parking_lot::Mutex;
+use seeds::run_seeds;
 use std::cell::RefCell;
-use std::collections::VecDeque;
 use std::sync::Once;
-use std::sync::atomic::{AtomicBool, Ordering};
 use world::Report;
-
-/// How many seeds run in parallel, sized for a two-core machine.
-const THREADS: usize = 2;
 
 thread_local! {
     static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
@@ -64,61 +60,9 @@ fn install_panic_recorder() {
     });
 }
 
-fn select_seed_range(count: u64) -> (u64, u64) {
-    let Ok(text) = std::env::var("TENURE_SIM_SEEDS") else { return (1, count) };
-    let parsed = match text.split_once("..") {
-        Some((first, last)) => first.parse().ok().zip(last.parse().ok()),
-        None => text.parse().ok().map(|seed| (seed, seed)),
-    };
-    parsed.unwrap_or_else(|| panic!("TENURE_SIM_SEEDS={text}: expected a seed or first..last"))
-}
-
-/// Runs the seeds, and panics as soon as one fails.
-fn run_seeds(test: &str, seeds: (u64, u64), run_seed: fn(u64) -> Report) -> Vec<Report> {
-    install_panic_recorder();
-    let waiting: Mutex<VecDeque<u64>> = Mutex::new((seeds.0..=seeds.1).collect());
-    let reports = Mutex::new(Vec::new());
-    let failed = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        for _ in 0..THREADS {
-            scope.spawn(|| {
-                while !failed.load(Ordering::Relaxed) {
-                    let Some(seed) = waiting.lock().pop_front() else { return };
-                    let begun = std::time::Instant::now();
-                    let report = run_seed(seed);
-                    eprintln!("{report}, {:.1} s", begun.elapsed().as_secs_f32());
-                    if !report.violations.is_empty() {
-                        failed.store(true, Ordering::Relaxed);
-                        print_failure(test, &report);
-                    }
-                    reports.lock().push(report);
-                }
-            });
-        }
-    });
-    let reports = reports.into_inner();
-    let failed: Vec<u64> =
-        reports.iter().filter(|report| !report.violations.is_empty()).map(|report| report.seed).collect();
-    assert!(failed.is_empty(), "VIOLATION in seeds {failed:?}");
-    reports
-}
-
-fn print_failure(test: &str, report: &Report) {
-    for violation in report.violations.iter().take(5) {
-        eprintln!("VIOLATION {violation}");
-    }
-    for line in &report.trace {
-        eprintln!("    {line}");
-    }
-    let quote = |name| std::env::var(name).map(|value| format!("{name}={value} ")).unwrap_or_default();
-    let settings = ["TENURE_LONG", "TENURE_SIM_FAULTS"].map(quote).concat();
-    eprintln!("repeat it with: {settings}TENURE_SIM_SEEDS={} cargo test --test sim {test}", report.seed);
-}
-
 #[test]
 fn seeds_keep_every_invariant() {
-    let reports =
-        run_seeds("seeds", select_seed_range(tenure_test_support::settings::short_or_long(4, 50)), world::run_seed);
+    let reports = run_seeds("seeds", 4, world::run_seed);
     let sum = |count: fn(&Report) -> u64| reports.iter().map(count).sum::<u64>();
     // A run in which nothing happened proves nothing.
     let runs = reports.len() as u64;
@@ -136,13 +80,12 @@ fn seeds_keep_every_invariant() {
 
 #[test]
 fn failover_is_quick_and_only_when_needed() {
-    run_seeds("failover", select_seed_range(tenure_test_support::settings::short_or_long(8, 100)), failover::run_seed);
+    run_seeds("failover", 8, failover::run_seed);
 }
 
 #[test]
 fn damage_is_repaired_and_never_served() {
-    let seeds = select_seed_range(tenure_test_support::settings::short_or_long(1, 40));
-    let reports = run_seeds("damage", seeds, damage::run_seed);
+    let reports = run_seeds("damage", 1, damage::run_seed);
     let damages: u64 = reports.iter().map(|report| report.faults).sum();
     assert!(damages > 0, "nothing was damaged");
     assert!(reports.len() < 10 || damages >= 5 * reports.len() as u64, "too little was damaged");
@@ -150,15 +93,13 @@ fn damage_is_repaired_and_never_served() {
 
 #[test]
 fn log_heals_and_loses_no_write() {
-    let seeds = select_seed_range(tenure_test_support::settings::short_or_long(2, 40));
-    let reports = run_seeds("log_heals", seeds, log_damage::run_seed);
+    let reports = run_seeds("log_heals", 2, log_damage::run_seed);
     assert!(reports.iter().all(|report| report.faults > 0), "nothing was damaged");
 }
 
 #[test]
 fn groups_keep_every_invariant() {
-    let reports =
-        run_seeds("groups", select_seed_range(tenure_test_support::settings::short_or_long(2, 12)), groups::run_seed);
+    let reports = run_seeds("groups", 2, groups::run_seed);
     let sum = |count: fn(&Report) -> u64| reports.iter().map(count).sum::<u64>();
     assert!(sum(|report| report.namespace_writes) > 0, "nothing happened");
     if reports.len() >= 10 {
@@ -168,17 +109,12 @@ fn groups_keep_every_invariant() {
 
 #[test]
 fn group_that_is_lost_during_a_change_is_reported() {
-    let seeds = select_seed_range(tenure_test_support::settings::short_or_long(1, 12));
-    run_seeds("lost_during", seeds, groups::lost::run_seed);
+    run_seeds("lost_during", 1, groups::lost::run_seed);
 }
 
 #[test]
 fn moves_keep_every_invariant() {
-    let reports = run_seeds(
-        "moves",
-        select_seed_range(tenure_test_support::settings::short_or_long(2, 8)),
-        groups::moves::run_seed,
-    );
+    let reports = run_seeds("moves", 2, groups::moves::run_seed);
     let count = |event: &str| reports.iter().filter_map(|report| report.move_events.get(event)).sum::<u64>();
     let events = ["finished", "undone"].into_iter().chain(groups::moves::STEPS);
     let counts: Vec<_> = events.map(|event| (event, count(event))).collect();
@@ -189,8 +125,7 @@ fn moves_keep_every_invariant() {
 
 #[test]
 fn autopilot_keeps_every_invariant() {
-    let seeds = select_seed_range(tenure_test_support::settings::short_or_long(1, 2));
-    let reports = run_seeds("autopilot", seeds, autopilot::run_seed);
+    let reports = run_seeds("autopilot", 1, autopilot::run_seed);
     assert!(reports.iter().all(|report| report.namespace_writes > 0 && report.faults > 0), "nothing happened");
 }
 
@@ -202,8 +137,7 @@ fn idle_groups_cost_the_bucket_little() {
 
 #[test]
 fn backups_restore_what_their_status_says() {
-    let seeds = select_seed_range(tenure_test_support::settings::short_or_long(4, 60));
-    let reports = run_seeds("backups", seeds, backups::run_seed);
+    let reports = run_seeds("backups", 4, backups::run_seed);
     let restores: u64 = reports.iter().map(|report| report.states).sum();
     eprintln!("{restores} moments were restored");
     assert!(restores >= reports.len() as u64, "too few moments were restored");

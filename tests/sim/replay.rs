@@ -1,14 +1,17 @@
 //! Checks that a seed replays: a run has the same events again, while another thread competes for the cores.
 
+use crate::seeds::{choose_seeds, format_replay_command};
 use crate::world::Report;
-use crate::{autopilot, damage, failover, groups, log_damage, select_seed_range, world};
+use crate::{autopilot, damage, failover, groups, log_damage, world};
 
 fn assert_replays(seed_count: u64, run_seed: fn(u64) -> Report) {
     if cfg!(not(tokio_unstable)) {
-        return eprintln!("SKIPPED the replay of seeds: add `--cfg tokio_unstable` to RUSTFLAGS");
+        return eprintln!(
+            "SKIPPED the replay of seeds: use `cargo sim`. If you set RUSTFLAGS, add `--cfg tokio_unstable`"
+        );
     }
-    let (first, last) = select_seed_range(seed_count);
-    for seed in first..=last {
+    for seed in choose_seeds(seed_count) {
+        eprintln!("to repeat this: {} -- --include-ignored", format_replay_command("replay::", seed));
         let alone = run_seed(seed);
         let disturbed = std::thread::scope(|scope| {
             let run = scope.spawn(|| run_seed(seed));

@@ -1,7 +1,7 @@
 //! Known bugs that a test run can switch on, as positive controls that prove the checks find them.
 //!
-//! Only `tests/system/mutants.sh` builds with the feature `planted-bugs`. Without it, nothing reads `TENURE_MUTANT` and no
-//! bug can be switched on. It must not know what the code that plants a bug does.
+//! Only the builds for checks have the feature `planted-bugs`. Without it, nothing reads `TENURE_MUTANT` and no bug can
+//! be switched on. It must not know what the code that plants a bug does.
 
 pub use crate::compat::mutant::{Mutant, active, is_active};
 
