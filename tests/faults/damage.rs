@@ -25,6 +25,7 @@ fn written_len(path: &Path) -> usize {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn damage_in_the_middle_of_the_log_fails_the_start_with_a_hint() {
     let scratch = tempfile::tempdir().unwrap();
     let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=1GiB"]);
@@ -243,6 +244,7 @@ fn only_member_names_the_key_of_a_damaged_value_and_serves_all_others() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn command_that_doctor_prints_restores_a_lost_value_and_changes_no_other_key() {
     let scratch = tempfile::tempdir().unwrap();
     let (mut setup, mut acknowledged) = prepare_purged_log(scratch.path());

@@ -368,6 +368,7 @@ const ANOMALIES: &[(&str, &[Kind], Anomaly)] = &[
 ];
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn every_anomaly_is_detected_as_the_right_kind() {
     for (name, kinds, lie) in ANOMALIES {
         let mut told = 0;

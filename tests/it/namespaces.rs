@@ -288,6 +288,7 @@ async fn unknown_namespace_never_falls_back_to_another() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespace_token_grants_access_only_to_its_namespace() {
     let node = Node::start().await;
     let mut store = RestClient::new(node.url());

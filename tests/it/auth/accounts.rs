@@ -70,6 +70,7 @@ async fn check_named_token_lifecycle(shell: &Shell) {
 
 /// The `operator` role cannot read values, and the `backup` role cannot change anything.
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn built_in_roles_allow_only_their_own_operations() {
     let (node, _door) = start_node(&[]).await;
     let shell = Shell::new(&node.url());

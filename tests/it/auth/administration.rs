@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 const ROOT: Credentials = Credentials::Basic("root", "rootpw");
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn on_call_role_cannot_escalate_and_granting_operator_warns() {
     let (_node, _door, shell) = start_node_with_auth(&[]).await;
     shell
@@ -90,6 +91,7 @@ async fn password_file_matches_both_trimmed_and_untrimmed_passwords() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn users_can_change_their_own_password_and_list_their_permissions() {
     let (_node, door, shell) =
         start_node_with_auth(&["--password-min-length", "3", "--password-retry-delay", "1s"]).await;
@@ -128,6 +130,7 @@ async fn users_can_change_their_own_password_and_list_their_permissions() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn printed_undo_command_restores_removed_permissions() {
     let (_node, door, shell) = start_node_with_auth(&[]).await;
     shell
@@ -214,6 +217,7 @@ async fn auth_who_lists_every_role_that_can_read_a_prefix() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn cli_works_with_namespace_local_users() {
     let (_node, _door, shell) = start_node_with_auth(&[]).await;
     shell

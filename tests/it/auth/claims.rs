@@ -18,6 +18,7 @@ async fn acquire_claim(door: &MemberClient, who: &Credentials, target: &str) -> 
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn take_permission_allows_releasing_only_own_claims() {
     let (_node, door, shell) = start_node_with_auth(&[]).await;
     shell
@@ -79,6 +80,7 @@ async fn take_permission_allows_releasing_only_own_claims() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn a_waiter_that_loses_its_right_does_not_get_the_lock() {
     let (_node, door, shell) = start_node_with_auth(&[]).await;
     shell.assert_commands(&[("role set ci --read _tenure/", 0, ""), ("user add ann:a --role ci", 0, "")]).await;
@@ -130,6 +132,7 @@ async fn guests_leases_belong_to_the_account_and_not_to_its_name() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn recreated_user_does_not_inherit_the_deleted_users_leases() {
     let (_node, door, shell) = start_node_with_auth(&[]).await;
     shell

@@ -7,6 +7,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::time::Duration;
+use tenure_test_support::process::binary;
 use tenure_test_support::skip::{is_skipped_unless_linux, is_skipped_without};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
@@ -77,7 +78,7 @@ impl Shell {
             &["perl", "-MPOSIX", "-e", "setsid; exec @ARGV"]
         };
         let mut command = Command::new(setsid[0]);
-        command.args(&setsid[1..]).arg(env!("CARGO_BIN_EXE_tenure")).args(args);
+        command.args(&setsid[1..]).arg(binary()).args(args);
         command.env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.dir.path()).env("EDITOR", "true");
         command.env("TENURE_ENDPOINTS", &self.url).envs(env.iter().copied()).current_dir(self.dir.path());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -156,6 +157,7 @@ async fn every_command_sends_credentials() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn credentials_work_from_flags_env_and_context_and_conflicts_fail() {
     let (node, door) = start_node(&[]).await;
     let super::Credentials::Token(token) = door.enable_auth().await else { panic!("a token") };
@@ -246,7 +248,7 @@ async fn password_prompt_does_not_echo_and_restores_the_terminal() {
     door.enable_auth().await;
     let shell = Shell::new(&node.url());
     // The prompt must not end up in the command's standard output.
-    let line = |args: &str| format!("{} {args} >out; echo \"ended $?\"; stty -a", env!("CARGO_BIN_EXE_tenure"));
+    let line = |args: &str| format!("{} {args} >out; echo \"ended $?\"; stty -a", binary());
     for (args, typed, code) in [
         ("ls --count --user root", "rootpw\n", 0),
         ("ls --count --user root", "nonsense\x15rootpwx\x7f\n", 0),

@@ -27,6 +27,7 @@ fn run_as_root(node: &Node, line: &str, code: i32) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restore_respects_the_limits_but_may_bring_back_as_much_as_is_there() {
     let (node, door, _) = start_with_team().await;
     let dir = tempfile::tempdir().unwrap();

@@ -268,6 +268,7 @@ async fn rolling_switch_to_tls_fails_no_client_request() {
 
 /// Replaces the files of the server certificate, the CA and the revocation list in turn.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn certificate_ca_and_crl_rotation_fails_no_client_request() {
     let (office, next) = (TestCa::new(), TestCa::new());
     let (ca, list) = (office.file_path("trusted.crt"), office.file_path("ca.crl"));

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
+use tenure_test_support::process::binary;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const DRY_RUN: &str = "/v1/backups/dry-run";
@@ -52,8 +53,7 @@ fn counts(result: &Value) -> [u64; 4] {
 fn run_suggested_command(node: &Node, result: &Value) -> Value {
     let arguments = result["command"].as_str().unwrap().strip_prefix("tenure ").unwrap();
     let line = format!("\"$0\" --endpoints {} -o json {arguments}", node.url());
-    let output =
-        Command::new("/bin/sh").env_clear().args(["-c", &line, env!("CARGO_BIN_EXE_tenure")]).output().unwrap();
+    let output = Command::new("/bin/sh").env_clear().args(["-c", &line, binary()]).output().unwrap();
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
 }
@@ -119,6 +119,7 @@ async fn dry_run_predicts_what_its_command_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn all_changes_are_counted_but_only_the_first_are_listed() {
     let backups = TempDir::new().unwrap();
     let node = Node::start_with(&TempDataDir::new(), &["--backup-to", backups.path().to_str().unwrap()]).await;
@@ -180,6 +181,7 @@ async fn dry_run_says_what_is_wrong_with_its_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn dry_runs_take_turns_and_an_abandoned_one_makes_way() {
     let EncryptedBackups { client, scratch, .. } = &EncryptedBackups::start().await;
     // Deriving the key from the passphrase takes long enough for requests to overlap.
@@ -201,6 +203,7 @@ async fn dry_runs_take_turns_and_an_abandoned_one_makes_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn refusals_say_what_to_do_and_leave_no_files() {
     let EncryptedBackups { client, location, key, scratch, .. } = &EncryptedBackups::start().await;
     let assert_refused = async |why: &str| {
@@ -220,6 +223,7 @@ async fn refusals_say_what_to_do_and_leave_no_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn callers_need_the_backup_right_and_see_only_their_namespace() {
     let backups = TempDir::new().unwrap();
     let node = Node::start_with(&TempDataDir::new(), &["--backup-to", backups.path().to_str().unwrap()]).await;

@@ -47,6 +47,7 @@ async fn lose_values(mut node: Node, data: &TempDataDir, backups: &str) -> Node 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn lost_values_under_one_schema_are_replaced_one_by_one() {
     let (data, scratch) = (TempDataDir::new(), TempDir::new().unwrap());
     let [backups, schema, wanted] =

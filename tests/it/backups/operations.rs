@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
+use tenure_test_support::process::binary;
 
 fn try_run(node: &Node, line: &str) -> CommandOutput {
     run_tenure(&node.url(), &line.split(' ').collect::<Vec<_>>())
@@ -26,6 +27,7 @@ fn create_dir() -> (TempDir, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restored_namespace_stays_protected_if_an_account_can_manage_it() {
     let (node, (_guard, dir)) = (Node::start().await, create_dir());
     run(&node, "ns add prod");
@@ -77,6 +79,7 @@ async fn restore_of_default_leaves_other_namespaces_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn restores_name_what_they_affect_and_dry_runs_change_nothing() {
     let (_guard, dir) = create_dir();
     let mut old = Node::start_with(&TempDataDir::new(), &["--backup-to", &format!("{dir}/b")]).await;
@@ -195,6 +198,6 @@ async fn prefix_is_restored_from_the_namespace_of_the_token() {
     let token = run(&node, "--ns prod token add ci --role root").stdout.trim().to_owned();
     let restore = format!("--token {token} restore --from {dir} --at {time} --confirm prod --prefix k");
     assert!(try_run(&node, &restore).stderr.contains("hold it while you restore"));
-    run(&node, &format!("--token {token} lock jobs -- {} {restore}", env!("CARGO_BIN_EXE_tenure")));
+    run(&node, &format!("--token {token} lock jobs -- {} {restore}", binary()));
     assert_eq!(run(&node, "--ns prod get k").stdout.trim(), "own");
 }

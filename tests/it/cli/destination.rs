@@ -109,6 +109,7 @@ fn credentials_in_the_environment_do_not_go_to_a_typed_context() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn every_child_reaches_the_cluster_and_namespace_of_its_parent() {
     let clusters = TwoClusters::start();
     let shell = &clusters.shell;
@@ -149,6 +150,7 @@ fn child_gets_the_credentials_of_its_parent_with_absolute_paths() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn suggested_commands_work_later_in_another_environment() {
     let clusters = TwoClusters::start();
     let (shell, url) = (&clusters.shell, clusters.staging.url());

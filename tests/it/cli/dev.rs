@@ -7,6 +7,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use tenure_test_support::process::binary;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -30,7 +31,7 @@ impl DevCluster {
     fn start() -> Self {
         let base = reserve_base_port();
         let (client, peer) = (base.to_string(), (base + 1).to_string());
-        let child = Command::new(env!("CARGO_BIN_EXE_tenure"))
+        let child = Command::new(binary())
             .args(["dev", "-n", "3", "--client-port", &client, "--peer-port", &peer])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -124,7 +125,7 @@ fn port_in_use_is_reported_and_no_data_dir_is_left() {
     let taken = TcpListener::bind(("127.0.0.1", base + 1)).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
-    let output = Command::new(env!("CARGO_BIN_EXE_tenure"))
+    let output = Command::new(binary())
         .args(["dev", "-n", "1", "--client-port", &base.to_string(), "--peer-port", &(base + 1).to_string()])
         .arg("--data-dir")
         .arg(&data)

@@ -97,6 +97,7 @@ async fn doctor_reports_a_foreign_store_at_a_members_address_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn doctor_explains_which_certificate_caused_a_tls_handshake_failure() {
     let scratch = tempfile::tempdir().unwrap();
     let path = |name: &str| scratch.path().join(name).display().to_string();
@@ -342,6 +343,7 @@ async fn top_aggregates_hot_keys_across_all_members() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn top_reports_a_watch_with_a_slow_reader() {
     let node = Node::start().await;
     let client = Api::new(&node.url());

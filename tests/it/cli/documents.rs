@@ -43,6 +43,7 @@ fn set_exact_schema(shell: &Shell, prefix: &str, expected: &Value, code: i32) {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn every_reader_passes_the_shared_cases() {
     let ((node, shell), mut all) = (start(), Map::new());
     let cases: Vec<Value> = serde_json::from_str(include_str!("../../document.json")).unwrap();
@@ -124,6 +125,7 @@ fn apply_generated_layers(shell: &Shell, runner: &mut TestRunner, cases: usize) 
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn generated_layers_come_back_through_every_reader() {
     let ((node, shell), mut runner) = (start(), TestRunner::deterministic());
     // The second round changes the types of keys that exist.

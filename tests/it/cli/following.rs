@@ -5,6 +5,7 @@ use super::watch::start_proxy;
 use crate::support::{Node, eventually};
 use std::time::Duration;
 use tempfile::TempDir;
+use tenure_test_support::process::binary;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
@@ -22,7 +23,7 @@ impl Running {
         let dir = TempDir::new().unwrap();
         let output = std::fs::File::create(dir.path().join("output")).unwrap();
         let file = || output.try_clone().unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+        let mut command = Command::new(binary());
         command.env_clear().current_dir(&dir).env("TENURE_ENDPOINTS", endpoints).args(arguments.split(' '));
         let child = command.stdout(file()).stderr(file()).kill_on_drop(true).spawn().unwrap();
         Self { child, dir }

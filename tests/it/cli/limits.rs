@@ -11,6 +11,7 @@ fn assert_rejected(shell: &Shell, script: &str, parts: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn command_suggested_by_a_namespace_limit_error_raises_the_limit() {
     let node = start_server();
     let shell = Shell::new(&node.url());
@@ -35,6 +36,7 @@ fn command_suggested_by_a_namespace_limit_error_raises_the_limit() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn size_limit_errors_report_the_actual_size_and_limit() {
     let node = start_server();
     let shell = Shell::new(&node.url());

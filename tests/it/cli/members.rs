@@ -4,6 +4,7 @@ use crate::support::members::Cluster;
 use crate::support::rest_client::Outcome;
 use serde_json::Value;
 use std::process::Command;
+use tenure_test_support::process::binary;
 
 struct CommandOutput {
     code: i32,
@@ -14,7 +15,7 @@ struct CommandOutput {
 /// Runs the binary against these members.
 fn run_cli(cluster: &Cluster, members: &[usize], arguments: &[&str]) -> CommandOutput {
     let endpoints: Vec<String> = members.iter().map(|&member| cluster.client_address(member)).collect();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+    let mut command = Command::new(binary());
     command.env_clear().args(["--endpoints", &endpoints.join(",")]).args(arguments);
     let output = command.output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

@@ -33,10 +33,9 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 use tenure_test_support::ports::free_port;
+use tenure_test_support::process::binary;
 use tenure_test_support::process::{PROCESS_TIMEOUT, ServerProcess};
 use tenure_test_support::skip::is_skipped_without;
-
-const BINARY: &str = env!("CARGO_BIN_EXE_tenure");
 
 struct CommandOutput {
     code: i32,
@@ -84,7 +83,7 @@ impl Shell {
     }
 
     fn build_command(&self) -> Command {
-        let mut command = Command::new(BINARY);
+        let mut command = Command::new(binary());
         command
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
@@ -112,7 +111,7 @@ impl Shell {
         let mut command = Command::new("sh");
         let envs: Vec<_> =
             self.build_command().get_envs().filter_map(|(k, v)| Some((k.to_owned(), v?.to_owned()))).collect();
-        command.env_clear().envs(envs).env("TENURE", BINARY).current_dir(self.dir.path()).args(["-c", line]);
+        command.env_clear().envs(envs).env("TENURE", binary()).current_dir(self.dir.path()).args(["-c", line]);
         run_to_completion(&mut command, b"")
     }
 
@@ -533,7 +532,7 @@ fn edit_saves_unless_the_key_changed_concurrently() {
     shell.run(&["get", "brand/new.json"]).assert_success().assert_stdout("made\n");
     assert_eq!(list_editor_temp_files(&shell), Vec::<PathBuf>::new());
 
-    let race = format!("{BINARY} put k theirs >&2; echo mine >");
+    let race = format!("{} put k theirs >&2; echo mine >", binary());
     let refused = edit(&race, "k").assert_exit_code(4);
     assert!(refused.stdout_text().contains("-theirs\n+mine\n"), "{}", refused.stdout_text());
     shell.run(&["get", "k"]).assert_success().assert_stdout("theirs");
@@ -596,6 +595,7 @@ fn reading_a_compacted_revision_exits_with_9() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn export_and_import_preserve_values_and_content_types() {
     let (from, to) = (support::start_server(), support::start_server());
     let (source, target) = (Shell::new(&from.url()), Shell::new(&to.url()));
@@ -684,6 +684,7 @@ fn error_messages_name_the_typed_keys_and_flags() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn every_write_command_honors_fences() {
     let server = support::start_server();
     let shell = Shell::new(&server.url());
@@ -725,7 +726,7 @@ fn every_write_command_honors_fences() {
 /// Starts a server without variables, and returns it with its address. Its log is kept beside `data_dir`.
 fn start_on_data_dir(data_dir: &Path) -> (ServerProcess, String) {
     let address = format!("127.0.0.1:{}", free_port());
-    let mut command = Command::new(BINARY);
+    let mut command = Command::new(binary());
     command.env_clear().args(["serve", "--listen-client", &address, "--data-dir"]).arg(data_dir);
     let mut process = ServerProcess::spawn(command, &data_dir.with_extension("log"), address.parse().ok());
     process.wait_until_ready(PROCESS_TIMEOUT).unwrap();

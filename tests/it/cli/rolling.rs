@@ -86,6 +86,7 @@ fn count_of_turns_can_change() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn failure_outlasts_the_fleet_and_reaches_whoever_waits() {
     let (_node, shell) = start_shop();
     write_file(&shell, "app", "echo $DB_POOL >>started; [ $DB_POOL -gt 0 ] 2>/dev/null && exec sleep 1000");

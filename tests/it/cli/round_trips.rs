@@ -83,6 +83,7 @@ fn dry_run_of_an_import_shows_the_changes_and_writes_nothing() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn printed_curl_lines_store_special_bytes_unchanged() {
     if is_skipped_without("curl", "printed curl lines") || is_skipped_without("bash", "printed curl lines") {
         return;
@@ -104,6 +105,7 @@ fn printed_curl_lines_store_special_bytes_unchanged() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn no_command_shows_control_characters_on_a_terminal() {
     if is_skipped_unless_linux("output on a terminal", "util-linux's script") {
         return;

@@ -3,6 +3,7 @@
 use super::configuration::{run, start_shop, write_file};
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn schema_changes_with_its_data_and_undo_reverses_both() {
     let (_node, shell) = start_shop();
     write_file(&shell, "old.json", r#"{"required":["legacy"],"properties":{"ports":{"type":"array"}}}"#);
@@ -37,6 +38,7 @@ fn schema_changes_with_its_data_and_undo_reverses_both() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn commands_that_only_display_a_secret_mask_it() {
     let (_node, shell) = start_shop();
     write_file(&shell, "new.yaml", "db:\n  password: canary3\n");
@@ -107,6 +109,7 @@ fn version_that_was_secret_stays_masked() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn secret_beside_configuration_is_named_and_can_be_excluded() {
     let (_node, shell) = start_shop();
     run(&shell, "secret add 'shop/*password'", 0);

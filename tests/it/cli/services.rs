@@ -13,6 +13,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
+use tenure_test_support::process::binary;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
@@ -68,7 +69,7 @@ struct RunningCommand {
 impl RunningCommand {
     fn start(endpoints: &str, arguments: &[&str], said: &Path) -> Self {
         super::wrappers::enable_signals_for_children();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+        let mut command = Command::new(binary());
         command.args(["--endpoints", endpoints]).args(arguments);
         let log = std::fs::File::options().create(true).append(true).open(said).unwrap();
         let out = log.try_clone().unwrap();
@@ -275,7 +276,7 @@ async fn instance_is_registered_only_while_its_health_check_passes() {
 async fn instance_is_deregistered_before_its_server_gets_sigterm() {
     let bench = Fixture::start().await;
     let (file, found) = (bench.file_path("pid"), bench.file_path("found"));
-    let look = format!("{} --endpoints {} get services/web/1", env!("CARGO_BIN_EXE_tenure"), bench.node.address());
+    let look = format!("{} --endpoints {} get services/web/1", binary(), bench.node.address());
     let script = format!(
         "trap '{look} 2>{1}; exit 9' TERM; echo $$ >{0}.new; mv {0}.new {0}; while :; do sleep 0.02; done",
         file.display(),

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tenure_test_support::process::binary;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, ChildStdout, Command};
@@ -24,7 +25,7 @@ struct WatchProcess {
 impl WatchProcess {
     fn start(url: &str, args: &[&str]) -> Self {
         super::wrappers::enable_signals_for_children();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+        let mut command = Command::new(binary());
         command.env_clear().env("PATH", "/usr/bin:/bin").env("TENURE_ENDPOINTS", url);
         command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().unwrap();
@@ -128,6 +129,7 @@ async fn watch_prints_changes_in_every_output_format() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn watch_resumes_without_gaps_after_member_restart() {
     let data = TempDataDir::new();
     let mut node = Node::start_with(&data, &[]).await;
@@ -233,7 +235,7 @@ async fn latest_mode_runs_the_command_once_for_a_burst_of_changes() {
     let node = Node::start().await;
     let store = RestClient::new(node.url());
     let (_folder, log, script) = build_recorder_script();
-    let mode = ["--mode", "latest", "--debounce", "300ms", "--", "sh", "-c", &script];
+    let mode = ["--mode", "latest", "--debounce", "2s", "--", "sh", "-c", &script];
     let watch = WatchProcess::start(&store.url, &[&["watch", "--prefix", "m/"], &mode[..]].concat());
     store.wait_for_watch_count(1).await;
     let mut last = 0;

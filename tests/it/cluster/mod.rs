@@ -90,6 +90,7 @@ fn count_outcomes(writes: &[(String, Outcome, Duration)]) -> (usize, usize, usiz
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn every_member_serves_reads_and_writes_and_state_hashes_match() {
     let mut cluster = Cluster::start(3, &[]).await;
     for writer in 0..3 {
@@ -144,6 +145,7 @@ async fn writes_continue_and_none_are_lost_when_the_leader_is_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn graceful_leader_stop_fails_no_write_sent_to_followers() {
     // No election timeout passes before a write's deadline, so writes succeed only if the leader hands over.
     let mut cluster = Cluster::start(3, &["--election-timeout=15s..30s"]).await;

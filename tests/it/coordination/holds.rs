@@ -236,6 +236,7 @@ impl Drop for RunningCommand {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn stopped_command_loses_its_lease_with_the_ttl_and_a_killed_one_at_once() {
     let (node, api) = start_node().await;
     let mut commands = Vec::new();

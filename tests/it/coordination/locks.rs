@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
+use tenure_test_support::process::binary;
 use tenure_test_support::settings::size_for_run;
 use tenure_test_support::skip::is_skipped_without;
 
@@ -144,7 +145,7 @@ async fn lease_expiry_passes_the_lock_on_and_fences_the_former_holder() {
 
 /// Builds a wrapper command as a script would start it. A non-empty `script` is run with `sh -c`.
 fn build_wrapper_command(node: &Node, arguments: &[&str], script: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+    let mut command = Command::new(binary());
     command.args(["--endpoints", node.address()]).args(arguments);
     if !script.is_empty() {
         command.args(["--", "sh", "-c", script]);
@@ -188,7 +189,7 @@ async fn wrapper_forwards_exit_codes_and_exports_the_claim_in_env_vars() {
     let (code, out, _) = run_to_completion(build_wrapper_command(&node, &["lock", "ls"], "")).await;
     assert!(code == 0 && out.contains("other"), "{out}");
     assert_eq!(run_to_completion(build_wrapper_command(&node, &["lock", "break", "a"], "")).await.0, 0);
-    let mut dead = Command::new(env!("CARGO_BIN_EXE_tenure"));
+    let mut dead = Command::new(binary());
     dead.args(["--endpoints", "127.0.0.1:1", "lock", "a", "--", "true"]).stderr(Stdio::null());
     assert_eq!(run_to_completion(dead).await.0, 125);
 }
@@ -310,6 +311,7 @@ async fn paused_holder_cannot_overwrite_the_next_holders_writes() {
 
 /// Long queues are answered from a cache of their order.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn a_long_queue_is_served_in_order_while_waiters_leave() {
     let node = Node::start().await;
     let client = http_client();

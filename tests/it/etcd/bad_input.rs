@@ -259,6 +259,7 @@ async fn one_stream_supports_ten_thousand_watches() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn rapid_resets_and_header_floods_do_not_affect_other_clients() {
     let (node, etcd) = start_node().await;
     etcd.put("/a", "1").await;

@@ -26,6 +26,7 @@ async fn put_succeeds_on_a_connection_with_thousands_of_watch_streams() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn size_limit_applies_to_the_decompressed_message() {
     let node = Node::start().await;
     let client = EtcdClient::connect(node.address()).await;

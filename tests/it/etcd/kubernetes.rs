@@ -352,12 +352,10 @@ async fn assert_refused_after_a_wait<T: Debug>(what: &str, call: impl Future<Out
 async fn shared_lease_expiry_sends_delete_events_with_prev_kv() {
     let (_node, etcd) = start_node().await;
     let lease = etcd.grant_lease(2).await;
-    for n in 0..50 {
-        let name = format!("/registry/events/{n}");
-        assert!(etcd.txn(txn_if_mod_revision(&name, 0, put_op(&name, "event", lease), None)).await.unwrap().succeeded);
-    }
+    let success = (0..50).map(|n| put_op(&format!("/registry/events/{n}"), "event", lease)).collect();
+    let written = etcd.txn(etcd::TxnRequest { success, ..Default::default() }).await.unwrap();
     let mut watch = etcd.open_watch().await;
-    watch.create(prefix_watch_request("/registry/events/", 0)).await;
+    watch.create(prefix_watch_request("/registry/events/", written.header.unwrap().revision + 1)).await;
     assert!(watch.next().await.unwrap().created);
     let mut deleted = Vec::new();
     while deleted.len() < 50 {

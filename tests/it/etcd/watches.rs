@@ -291,6 +291,7 @@ fn dispatch_response(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn every_watch_on_a_shared_stream_gets_exactly_its_events() {
     let seed = tenure_test_support::settings::env_number("TENURE_WATCHES_SEED");
     let seed = seed.unwrap_or_else(|| u64::from(std::process::id()));

@@ -173,7 +173,6 @@ async fn flag_applies_only_to_a_new_cluster_whose_operator_has_not_chosen_a_stat
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn member_with_an_empty_disk_takes_its_old_place_under_a_new_id() {
     let mut pilot = Pilot::start(3, &[], json!({"state": "on", "groups": 2, "stable_after": "1s"})).await;
     create_namespace(&pilot.api, "team", None).await;

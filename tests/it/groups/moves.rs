@@ -26,7 +26,6 @@ pub(super) async fn move_team(api: &Api, group: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn namespace_keeps_its_history_leases_locks_users_and_idempotency_keys() {
     let mut pair = start_with_three_groups().await;
     let root_user = r#"{"name":"root","password":"rootpw","roles":["root"]}"#;

@@ -152,7 +152,6 @@ async fn check_snapshot_and_restore(pair: &RelayPair) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn relay_carries_namespaces_bodies_and_streams() {
     let namespace_address = format!("127.0.0.1:{}", free_port());
     // Only the relay has a port for the namespace.

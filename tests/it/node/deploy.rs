@@ -3,6 +3,7 @@
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::process::Command;
+use tenure_test_support::process::binary;
 
 const COMPOSE_FILE: &str = include_str!("../../../deploy/compose.yaml");
 /// The manifest generated from the Helm chart. CI checks that.
@@ -22,7 +23,7 @@ fn find_kubernetes_object(kind: &str) -> Value {
 }
 
 fn run_tenure(arguments: &[&str], environment: &[(String, String)]) -> (bool, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+    let mut command = Command::new(binary());
     command.args(arguments).env_clear().envs(environment.iter().cloned());
     let output = command.output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);

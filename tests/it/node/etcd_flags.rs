@@ -14,6 +14,7 @@ async fn start_with_history(flags: &[&str]) -> (Node, TempDataDir, Api) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn compaction_by_revisions_spares_only_the_recent_ones() {
     let (_node, _data, sparing) =
         start_with_history(&["--auto-compaction-mode=revision", "--auto-compaction-retention=1"]).await;

@@ -4,7 +4,8 @@
 //! The exceptions are the rewrites in `apply_accepted_rewrites`. They are applied to the released document before it is
 //! compared, so any other change in the same places is still reported.
 //!
-//! `tests/system/smoke.sh` runs the released document's own curl lines, to check that old requests still behave the same.
+//! `tests/system/smoke.sh` runs the released document's own curl lines, to check that old requests still behave the
+//! same.
 
 use crate::released::data::Release;
 use serde_json::{Map, Value, json};
@@ -173,6 +174,7 @@ fn compare_with_release(mut released: Value, current: &Value) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn openapi_spec_is_backward_compatible_with_every_release() {
     let read = |text: &str| serde_saphyr::from_str::<Value>(text).unwrap();
     let current = read(include_str!("../../../openapi.yaml"));

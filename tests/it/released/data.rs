@@ -277,6 +277,7 @@ async fn data_dirs_of_released_versions_open_with_their_recorded_contents() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn backups_of_released_versions_restore_with_their_recorded_contents() {
     for release in Release::list_all() {
         let mut contents = release.load_recorded_responses("restored");

@@ -28,6 +28,7 @@ async fn read_keys(api: &Api) -> Keys {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn prefix_equals_its_sources_and_a_second_apply_writes_nothing() {
     let (_node, api) = start_node().await;
     let (mut runner, sources) =

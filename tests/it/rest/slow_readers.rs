@@ -71,6 +71,7 @@ async fn gateway_write_is_charged_to_the_budget_only_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn memory_buffered_for_slow_readers_is_bounded_in_every_api() {
     let node = Node::start_with(&TempDataDir::new(), &["--admission-bytes", ADMISSION_BUDGET]).await;
     for number in 0..VALUES {

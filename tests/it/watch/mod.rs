@@ -216,6 +216,7 @@ async fn sse_resume_redelivers_a_partly_received_revision() {
 
 /// Streams start while writes continue. Each stream's initial state plus its changes must equal the store's contents.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn initial_state_plus_changes_equals_the_store_contents() {
     let rig = Fixture::start().await;
     for at in 0..40 {

@@ -333,6 +333,7 @@ fn run_seed(seed: u64) -> usize {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn fleet_keeps_serving_stops_bad_changes_and_heals() {
     let seeds: u64 = std::env::var("TENURE_ROLLOUT_SEEDS").map_or(150, |count| count.parse().unwrap());
     assert!((0..seeds).map(run_seed).sum::<usize>() as u64 > seeds / 2, "too few changes have failed");

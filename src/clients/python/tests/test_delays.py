@@ -12,7 +12,10 @@ from tenure import Tenure
 
 
 class SlowProxy(ThreadingTCPServer):
-    """Passes everything on, but holds back the first `PUT` for a second, even if its sender hangs up."""
+    """Holds back the first `PUT` for a second, even if its sender hangs up. It passes on all else but further `PUT`s.
+
+    The client repeats the request after a second too, and that repetition must not overtake it.
+    """
 
     daemon_threads = True
 
@@ -31,7 +34,9 @@ class Forwarder(BaseRequestHandler):
         with socket.create_connection(self.server.target) as member, contextlib.suppress(OSError):
             threading.Thread(target=self.return_answers, args=[member], daemon=True).start()
             while data := self.request.recv(65536):
-                if data.startswith(b"PUT ") and not self.server.is_holding.is_set():
+                if data.startswith(b"PUT "):
+                    if self.server.is_holding.is_set():
+                        continue
                     self.is_delayed = True
                     self.server.is_holding.set()
                     time.sleep(1)

@@ -58,6 +58,7 @@ fn the_machine_agrees_with_the_model() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn the_machine_agrees_with_the_model_on_new_seeds() {
     compare_with_model(choose_seeds(0, short_or_long(10, 100)));
 }
@@ -342,6 +343,7 @@ fn assert_recomputed_hash_matches(rig: &Rig) {
 /// One log gives the same outcomes and state whether it is applied one proposal at a time or in batches, and wherever
 /// it is restored from an image or trimmed.
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn batching_restores_and_trims_do_not_change_the_result() {
     for seed in choose_seeds(short_or_long(1, 12), short_or_long(1, 4)) {
         let _announce = PrintSeedOnPanic(seed);

@@ -129,6 +129,7 @@ fn create_named_token(n: u8, user: &str, ttl_ms: Option<u64>) -> AuthCommand {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn fleet_with_one_password_keeps_its_logins_from_level_7_on() {
     let hash = |number: usize| TokenHash::new(std::array::from_fn(|at| number.to_be_bytes()[at % 8]));
     for (level, kept) in [(6, 10_000), (7, 50_000)] {

@@ -294,6 +294,7 @@ fn an_unknown_feature_level_is_a_fault() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn damaged_image_is_rejected() {
     let mut rig = Rig::new();
     rig.apply_command(Command::LeaseGrant { id: 1, ttl_ms: 1000 }).unwrap();

@@ -237,6 +237,7 @@ fn message_is_stored_once_survives_an_image_and_goes_with_its_history() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn time_lookups_diffs_and_reverts_match_the_recorded_writes() {
     let mut rig = Rig::new();
     rig.apply_command(Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();

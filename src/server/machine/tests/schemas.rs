@@ -65,6 +65,7 @@ fn any_command() -> impl Strategy<Value = Command> {
 
 proptest! {
     #[test]
+    #[ignore = "heavy: `.ci/run test-heavy` runs it"]
     fn accepted_write_leaves_only_documents_that_were_validated(
         rounds in prop::collection::vec((any_command(), any_command(), prop::bool::weighted(0.2)), 1..8),
     ) {

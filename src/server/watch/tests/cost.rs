@@ -55,6 +55,7 @@ async fn publishing_touches_no_watcher_until_matching_runs() {
 
 /// Thousands of mostly idle streams each hold only their position, and get all their events when they finally read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn thousands_of_idle_streams_catch_up_on_all_their_events() {
     const STREAMS: usize = 4_000;
     const KEYS: usize = 100;

@@ -212,6 +212,7 @@ async fn nudge_reaches_a_grouped_watcher() {
 
 /// Uses real threads: a writer whose bursts outgrow the ring, and groups whose readers sometimes have no room.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn nothing_is_lost_between_a_group_and_its_watchers() {
     const WRITES: i64 = 6_000;
     const READERS: usize = 4;

@@ -27,6 +27,7 @@ async fn new_backup_target_rejects_unsupported_key_files_and_names_the_type() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn ssh_key_of_existing_backups_keeps_working_with_a_warning() {
     let mut rig = Fixture::new().await;
     rig.write_and_verify_backup(&rig.start_node().await, BACKUP_DEADLINE).await;

@@ -16,6 +16,7 @@ use server::MockS3Server;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tempfile::TempDir;
+use tenure_test_support::process::binary;
 
 /// Every refusal must lead to a complete backup or an alarm within this time.
 const BACKUP_DEADLINE: Duration = Duration::from_secs(30);
@@ -72,7 +73,7 @@ impl Fixture {
     }
 
     async fn run_cli(&self, arguments: &[&str]) -> CommandOutput {
-        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_tenure"));
+        let mut command = tokio::process::Command::new(binary());
         command.env_clear().envs(&self.env_vars).args(arguments).current_dir(self.temp_dir.path()).kill_on_drop(true);
         let output = tokio::time::timeout(LONG_TIMEOUT, command.output()).await.expect("the command ends").unwrap();
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

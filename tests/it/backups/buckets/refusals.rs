@@ -24,6 +24,7 @@ fn add_empty_log_parts(rig: &Fixture, count: u64, index: impl Fn(u64, u64) -> u6
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn upload_conflict_counts_as_success_only_if_stored_entries_match() {
     let mut rig = Fixture::new().await;
     rig.set_backup_key("a passphrase");
@@ -60,6 +61,7 @@ async fn upload_conflict_counts_as_success_only_if_stored_entries_match() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn required_checksums_and_missing_conditional_puts_are_detected_once() {
     let rig = Fixture::new().await;
     rig.server.set_rule(|call, _| match call.has_header_or_param("if-none-match") {
@@ -75,6 +77,7 @@ async fn required_checksums_and_missing_conditional_puts_are_detected_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn backup_omits_checksums_if_the_store_rejects_them() {
     for only_on_parts in [false, true] {
         let rig = Fixture::new().await;
@@ -106,6 +109,7 @@ async fn interrupted_multipart_upload_is_aborted_after_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn retention_locked_objects_raise_no_alarm_and_are_deleted_later() {
     let rig = Fixture::new().await;
     rig.server.set_rule(|call, _| {
@@ -128,6 +132,7 @@ async fn retention_locked_objects_raise_no_alarm_and_are_deleted_later() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn missing_log_part_is_reported_and_repaired_by_a_new_image() {
     let rig = Fixture::new().await;
     let mut node = rig.start_node().await;
@@ -250,6 +255,7 @@ async fn one_refused_write_does_not_turn_conditional_writes_off() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn path_is_stored_as_written_unless_an_earlier_release_encoded_it() {
     let mut rig = Fixture::new().await;
     rig.set_env(&[("TENURE_BACKUP_TO", "s3://bucket/büro/~a")]);
@@ -281,6 +287,7 @@ async fn store_that_ignores_ranges_is_read_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn unreadable_images_do_not_pile_up() {
     let rig = Fixture::new().await;
     let reads_image = |call: &S3Request| call.method == "GET" && call.key.ends_with(".snap");

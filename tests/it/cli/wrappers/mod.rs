@@ -14,6 +14,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tenure_test_support::process::binary;
 use tenure_test_support::skip::{is_skipped_unless_linux, is_skipped_without};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -89,7 +90,7 @@ pub(crate) fn enable_signals_for_children() {
 }
 
 fn spawn_cli_at(address: &str, arguments: &[&str]) -> Child {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+    let mut command = Command::new(binary());
     command.args(["--endpoints", address]).args(arguments);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
@@ -287,7 +288,7 @@ async fn wrapped_command_gets_terminal_input_and_job_control() {
     let (log, said) = (bench.file_path("log"), bench.file_path("said"));
     // `script` provides the terminal, and types its standard input into it.
     let mut shell = Command::new("script");
-    shell.args(["-qec", "sh -i", "/dev/null"]).env("TENURE", env!("CARGO_BIN_EXE_tenure"));
+    shell.args(["-qec", "sh -i", "/dev/null"]).env("TENURE", binary());
     shell.env("TENURE_ENDPOINTS", bench.node.address()).env("LOG", &log).env("SAID", &said).env_remove("ENV");
     let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     let mut keys = shell.stdin.take().unwrap();
@@ -322,7 +323,7 @@ async fn ctrl_z_is_discarded_on_a_terminal_without_a_shell() {
     let bench = Fixture::start().await;
     let (log, mut terminal) = (bench.file_path("log"), Command::new("script"));
     let line = r#"exec "$TENURE" lock l -- sh -c 'sleep 0.5; echo >>$LOG; read line; echo >>$LOG'"#;
-    terminal.args(["-qec", line, "/dev/null"]).env("TENURE", env!("CARGO_BIN_EXE_tenure"));
+    terminal.args(["-qec", line, "/dev/null"]).env("TENURE", binary());
     terminal.env("TENURE_ENDPOINTS", bench.node.address()).env("LOG", &log);
     let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     wait_for_line_count(&log, 1).await;

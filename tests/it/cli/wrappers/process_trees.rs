@@ -7,6 +7,7 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_p
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use tenure_test_support::process::binary;
 use tenure_test_support::skip::is_skipped_unless_linux;
 
 /// A step that records its process id, and that only SIGKILL or the end of the test stops.
@@ -42,7 +43,7 @@ const INTERRUPTIONS: [Interruption; 12] = [
 ];
 
 fn spawn_wrapper(bench: &Fixture, folder: &Path, wrapper: &str, job: &str) -> Child {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+    let mut command = Command::new(binary());
     command.args(["--endpoints", bench.node.address()]).args(wrapper.split(' '));
     command.args(["--grace", "500ms", "--", "sh", "-c", job]).env("STEP", STEP_SCRIPT).current_dir(folder);
     command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()

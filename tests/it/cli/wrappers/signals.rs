@@ -6,6 +6,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use tenure_test_support::process::binary;
 
 /// Logs the signals that it gets. `wait` lets the shell handle each one at once.
 const SERVER_SCRIPT: &str = r#"for s in HUP QUIT USR1 USR2; do trap "echo $s >>log" $s; done
@@ -14,7 +15,7 @@ const SERVER_SCRIPT: &str = r#"for s in HUP QUIT USR1 USR2; do trap "echo $s >>l
 async fn assert_signals_arrive_once(bench: &Fixture, wrapper: &str, prefix: &str) {
     let folder = tempfile::tempdir().unwrap();
     let (log, mut command) = (folder.path().join("log"), Command::new("nohup"));
-    command.args([env!("CARGO_BIN_EXE_tenure"), "--endpoints", bench.node.address()]).args(wrapper.split(' '));
+    command.args([binary(), "--endpoints", bench.node.address()]).args(wrapper.split(' '));
     command.args(["--", "sh", "-c", SERVER_SCRIPT]).current_dir(folder.path()).process_group(0);
     let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let signal_group = |signal| kill_process_group(Pid::from_child(&child), signal).unwrap();

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::time::Duration;
 use tenure_test_support::ports::free_port;
+use tenure_test_support::process::binary;
 use tenure_test_support::skip::is_skipped_without;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, Command};
@@ -27,7 +28,7 @@ struct ImportProcess {
 }
 
 fn build_import_command(source: &str, target: &str, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+    let mut command = Command::new(binary());
     command.env_clear().env("PATH", "/usr/bin:/bin").env("TENURE_ENDPOINTS", target);
     command.args(["import", "--from-etcd", source]).args(args);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);

@@ -128,6 +128,7 @@ fn apply_random_command(dice: &mut TestRng, rigs: [&mut Rig; 2]) {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn value_files_change_no_reply_and_no_image() {
     for seed in choose_seeds(short_or_long(3, 50), short_or_long(2, 50)) {
         let (_announce, mut dice) = (PrintSeedOnPanic(seed), TestRng(seed));

@@ -291,6 +291,7 @@ fn replicas_and_votes_leave_a_crowded_zone() {
 
 proptest! {
     #[test]
+    #[ignore = "heavy: `.ci/run test-heavy` runs it"]
     fn growth_moves_only_what_the_new_members_get(before in 3..10_usize, added in 1..8_usize, groups in 1..=8_u64) {
         let mut facts = build_settled_cluster(before, groups);
         (0..added).for_each(|_| _ = add_member(&mut facts, ""));
@@ -300,6 +301,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "heavy: `.ci/run test-heavy` runs it"]
     fn any_cluster_settles_without_shrinking_a_group(
         members in prop::collection::vec((0..4_usize, 0..8_u8), 3..12),
         groups in 0..12_u64,

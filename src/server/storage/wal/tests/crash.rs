@@ -86,6 +86,7 @@ fn log_recovers_from_a_crash_after_every_disk_operation() {
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn log_recovers_from_crashes_during_one_large_write_group() {
     let calls: Vec<Call> = mixed_calls().into_iter().filter(|call| *call != Call::WriteGroup).collect();
     check_crash_at_every_operation(&calls, short_or_long(2, 40), None).unwrap();

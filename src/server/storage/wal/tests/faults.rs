@@ -78,6 +78,7 @@ pub(super) fn check_fault_at_every_operation(mutant: Option<Mutant>) -> Result<(
 }
 
 #[test]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 fn failure_of_any_disk_operation_loses_no_acknowledged_write() {
     check_fault_at_every_operation(None).unwrap();
 }

@@ -90,6 +90,7 @@ async fn expiry_with_stale_term_or_generation_expires_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn lease_stays_alive_while_its_renewal_waits_for_a_long_command() {
     let members = ServiceCluster::start().await;
     let consensus = &members.cluster.nodes[&1].consensus;
