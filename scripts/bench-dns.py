@@ -18,9 +18,11 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from statistics import median
 
+sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/system"))
 
-from bench_server import Server, find_free_port, read_cpu_seconds, read_proc_field, run_server
+from bench_server import Server, read_cpu_seconds, read_proc_field, run_server
+from launcher import Port
 
 INSTANCES, SERVICES = 10_000, 1000
 ROUNDS, CHANGES = 3, 200
@@ -54,8 +56,8 @@ def write_files(home: Path) -> None:
 class Resolver:
     def __init__(self, stack: ExitStack, command: list[str]) -> None:
         """The port is appended to the command's last word."""
-        self.port = find_free_port()
-        self.process = subprocess.Popen([*command[:-1], f"{command[-1]}{self.port}"], stderr=subprocess.DEVNULL)
+        self.port = Port()
+        self.process = subprocess.Popen([*command[:-1], f"{command[-1]}{self.port.number}"], stderr=subprocess.DEVNULL)
         stack.callback(stack.enter_context(self.process).kill)
         self.wait_for(FIRST_ADDRESS)
 
@@ -64,14 +66,16 @@ class Resolver:
         while time.monotonic() < deadline:
             with socket.socket(type=socket.SOCK_DGRAM) as udp, suppress(OSError):
                 udp.settimeout(1)
-                udp.sendto(QUERY_FOR_S0, ("127.0.0.1", self.port))
+                udp.sendto(QUERY_FOR_S0, ("127.0.0.1", self.port.number))
                 if address.packed in udp.recv(512):
                     return
         sys.exit(f"bench: {self.process.args!r} does not answer with {address}")
 
     def measure_query_us(self, queries: Path) -> float:
         before = read_cpu_seconds(self.process.pid)
-        report = subprocess.check_output(["dnsperf", "-p", str(self.port), "-d", queries, *LOAD.split()], text=True)
+        report = subprocess.check_output(
+            ["dnsperf", "-p", str(self.port.number), "-d", queries, *LOAD.split()], text=True
+        )
         if not (answered := re.search(r"NOERROR (\d+) \(100", report)):
             sys.exit(report)
         return (read_cpu_seconds(self.process.pid) - before) / int(answered[1]) * 1e6
@@ -89,7 +93,7 @@ def main(tenure: str) -> None:
         home = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         write_files(home)
         store = stack.enter_context(run_server(Server(tenure, home / "store")))
-        store.start()
+        store.start_and_wait()
         client = [tenure, f"--endpoints={store.client}"]
         subprocess.run([*client, "import", home / "keys.ndjson"], check=True, capture_output=True)
         dns = Resolver(stack, [*client, "dns", "--listen=127.0.0.1:"])

@@ -4,7 +4,8 @@
 Each instance has its own client. It registers with a TTL of 15 s, and follows its configuration and a service of 20.
 Over REST the client is our Rust library, and over gRPC etcd's Go client. "-tls" adds TLS and a login with a password.
 The script measures the idle fleet, changes the configuration, and then kills the leader and changes it again.
-It fails if Tenure loses a lease, or if a change does not reach all instances.
+It fails if Tenure loses a lease, or if a change does not reach all instances. With --former, it also fails if the
+recovery from the kill takes more than 1.25 times as long as with that binary, plus 1 s.
 
 Needs Linux, Go, an optimised binary, and a limit of 2.6 open files for each instance (`ulimit -Hn`).
 """
@@ -25,15 +26,17 @@ import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 from typing import Any
 
+sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/system"))
 
-from bench_server import HTTP, Server, find_free_port, run_server
+from bench_server import Server, run_server
+from launcher import HTTP, ROOT, TARGET, Port, form_cluster
 
-ROOT = Path(__file__).resolve().parent.parent
 KINDS = ["rest", "rest-tls", "grpc", "grpc-tls", "etcd"]
 COLUMNS = ["Instances", "Memory", "Idle cores", "Change reaches all", "After a kill", "Memory then", "Leases lost"]
 # Each driver gets its own port on every member. Otherwise it would run out of open files and local ports.
@@ -42,6 +45,9 @@ TTL_S = 15
 IDLE_S = 15
 CHANGES = 3
 CHANGE_TIMEOUT_S = 90
+RECOVERY_RATIO_MAX = 1.25
+# Election timeouts and the clients' retries are random.
+RECOVERY_NOISE_S = 1.0
 PASSWORD = "only-for-this-benchmark"
 
 
@@ -50,32 +56,32 @@ def encode(text: str) -> str:
 
 
 class Cluster:
-    def __init__(self, stack: ExitStack, asked: argparse.Namespace, kind: str) -> None:
+    def __init__(self, stack: ExitStack, asked: argparse.Namespace, tenure: str, kind: str) -> None:
         home, is_etcd = Path(stack.enter_context(tempfile.TemporaryDirectory())), kind == "etcd"
-        binary, ca = asked.etcd if is_etcd else asked.tenure, home / "tls/ca.crt"
+        binary, ca = asked.etcd if is_etcd else tenure, home / "tls/ca.crt"
         self.members = [stack.enter_context(run_server(Server(binary, home / name, is_etcd))) for name in "abc"]
-        self.ports = [[f"127.0.0.1:{find_free_port()}" for _ in self.members] for _ in range(DRIVERS)]
+        self.ports = [[Port() for _ in self.members] for _ in range(DRIVERS)]
         self.ca = str(ca) if kind.endswith("-tls") else ""
         self.headers: dict[str, str] = {}
 
         def run_tenure(arguments: str) -> None:
-            command = [asked.tenure, f"--endpoints={self.members[0].client}", *arguments.split()]
+            command = [tenure, f"--endpoints={self.members[0].client}", *arguments.split()]
             subprocess.run(command, cwd=home, check=True, capture_output=True)
 
         if self.ca:
             run_tenure("cert init")
             run_tenure("cert issue --server n --san 127.0.0.1")
+        form_cluster(self.members)
         for member, ports in zip(self.members, zip(*self.ports)):
-            member.set_flag("initial-cluster", ",".join(f"{m.folder.name}=http://{m.peer}" for m in self.members))
             if is_etcd:
-                member.set_flag("listen-client-urls", ",".join(f"http://{port}" for port in (member.client, *ports)))
+                member.options["listen-client-urls"] = ",".join(f"http://{port}" for port in (member.client, *ports))
             else:
-                member.set_flag("listen-client", ",".join((member.client, *ports)))
-                member.set_flag("memory-limit", asked.memory_limit)
+                member.options["listen-client"] = ",".join(map(str, (member.client, *ports)))
+                member.options["memory-limit"] = asked.memory_limit
             if self.ca:
-                member.command += [f"--tls-cert={home}/tls/n.crt", f"--tls-key={home}/tls/n.key", "--tls-mode=allow"]
+                member.flags = [f"--tls-cert={home}/tls/n.crt", f"--tls-key={home}/tls/n.key", "--tls-mode=allow"]
         with ThreadPoolExecutor(len(self.members)) as threads:
-            list(threads.map(Server.start, self.members))
+            list(threads.map(Server.start_and_wait, self.members))
         if self.ca:
             run_tenure("role add app --read app/ --read services/ --write services/")
             run_tenure(f"user add app:{PASSWORD} --role app")
@@ -151,26 +157,32 @@ class Fleet:
 
 
 def build_driver(kind: str) -> Path:
-    target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
     if kind.startswith("rest"):
         options = "--quiet --locked --release --package tenure-fleet"
         subprocess.run(["cargo", "build", *options.split()], cwd=ROOT, check=True)
-        return target / "release/fleet-driver"
-    command = ["go", "build", "-buildvcs=false", "-o", str(target / "go-fleet-driver"), "./fleet"]
+        return TARGET / "release/fleet-driver"
+    command = ["go", "build", "-buildvcs=false", "-o", str(TARGET / "go-fleet-driver"), "./fleet"]
     subprocess.run(command, cwd=ROOT / "tests/interop/programs/go", check=True)
-    return target / "go-fleet-driver"
+    return TARGET / "go-fleet-driver"
 
 
-def print_row(asked: argparse.Namespace, kind: str, size: int) -> bool:
-    """Prints each cell as soon as it is known. Returns whether the fleet came through unharmed."""
+@dataclass
+class Row:
+    is_unharmed: bool
+    # The time from the kill of the leader until all instances have the next change.
+    recovery_s: float
+
+
+def print_row(asked: argparse.Namespace, tenure: str, kind: str, size: int) -> Row:
+    """Prints each cell as soon as it is known."""
 
     def print_cell(text: str) -> None:
         print(f"| {text} ", end="", flush=True)
 
     program = build_driver(kind)
     with ExitStack() as stack:
-        print_cell(f"{size:,} {kind}")
-        cluster = Cluster(stack, asked, kind)
+        print_cell(f"{size:,} {kind}{'' if tenure == asked.tenure else ', former'}")
+        cluster = Cluster(stack, asked, tenure, kind)
         cluster.set_version(0)
         fleet, leases = Fleet(stack, cluster, program, size), cluster.list_leases()
         time.sleep(TTL_S / 3)
@@ -190,12 +202,38 @@ def print_row(asked: argparse.Namespace, kind: str, size: int) -> bool:
         print_cell(cluster.format_largest_memory("VmHWM"))
         lost = size - len(leases & cluster.list_leases())
         print(f"| {lost} |", flush=True)
-    return lost == 0 and max(delays) < math.inf
+    return Row(lost == 0 and max(delays) < math.inf, delays[-1])
+
+
+def check_fleet(asked: argparse.Namespace, kind: str, size: int) -> list[str]:
+    """Prints its rows, and returns what is wrong."""
+    rows = [print_row(asked, asked.tenure, kind, size)]
+    if kind == "etcd":
+        return []
+    problems = []
+    if asked.former:
+        former = [print_row(asked, asked.former, kind, size)]
+        # One kill can be unlucky, so a slow recovery is measured three times.
+        if is_slower(rows, former):
+            for _ in range(2):
+                rows.append(print_row(asked, asked.tenure, kind, size))
+                former.append(print_row(asked, asked.former, kind, size))
+        if is_slower(rows, former):
+            problems.append(f"{size:,} {kind}: the fleet recovers more slowly than with the former binary")
+    if not all(row.is_unharmed for row in rows):
+        problems.append(f"{size:,} {kind}: a lease was lost, or a change did not reach all instances")
+    return problems
+
+
+def is_slower(rows: list[Row], former: list[Row]) -> bool:
+    now, before = (median(row.recovery_s for row in side) for side in (rows, former))
+    return now > before * RECOVERY_RATIO_MAX + RECOVERY_NOISE_S
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("tenure", type=os.path.abspath, help="the program `tenure`")
+    parser.add_argument("--former", type=os.path.abspath, help="an earlier binary, to compare the recovery with")
     parser.add_argument("--etcd", default="etcd", help="the program for the kind `etcd`, which runs `grpc` against it")
     parser.add_argument("--kinds", nargs="+", choices=KINDS, default=KINDS[:-1])
     parser.add_argument("--instances", nargs="+", type=int, default=[1000, 10_000], metavar="COUNT")
@@ -204,8 +242,10 @@ def main() -> int:
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     print(f"| {' | '.join(COLUMNS)} |\n|---|{'---:|' * (len(COLUMNS) - 1)}")
-    passed = [print_row(asked, kind, size) or kind == "etcd" for kind in asked.kinds for size in asked.instances]
-    return 0 if all(passed) else 1
+    problems = [one for kind in asked.kinds for size in asked.instances for one in check_fleet(asked, kind, size)]
+    for problem in problems:
+        print(f"FAILED {problem}", file=sys.stderr)
+    return 1 if problems else 0
 
 
 if __name__ == "__main__":

@@ -11,7 +11,6 @@ import base64
 import http.client
 import json
 import os
-import re
 import resource
 import socket
 import subprocess
@@ -22,6 +21,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, BinaryIO
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/system"))
+
+from launcher import Member
 
 RATIO_MAX = 15
 RUNS = 3
@@ -84,17 +88,15 @@ class Node:
 
 @contextmanager
 def start_node(binary: Path) -> Iterator[Node]:
-    with tempfile.TemporaryDirectory() as name, open(f"{name}/log", "w") as log:
-        folder, ports = Path(name), ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]
-        with subprocess.Popen([str(binary), "serve", *ports], cwd=folder, stderr=log) as process:
-            try:
-                while not (address := re.search(r"http://127\.0\.0\.1:(\d+)", (folder / "log").read_text())):
-                    if process.poll() is not None:
-                        sys.exit((folder / "log").read_text())
-                    time.sleep(0.05)
-                yield Node(binary, folder, process.pid, int(address[1]))
-            finally:
-                process.kill()
+    with tempfile.TemporaryDirectory() as name:
+        member = Member(binary, Path(name), "node")
+        member.variables = {}
+        try:
+            member.start()
+            member.wait_until_ready()
+            yield Node(binary, Path(name), member.pid, member.client.number)
+        finally:
+            member.kill()
 
 
 def encode(text: str) -> str:

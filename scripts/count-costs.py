@@ -6,7 +6,8 @@ bytes, system calls and context switches. With two binaries, it also prints the 
 
 One client sends one request at a time, so every batch has the same size. Each workload runs once briefly and once for
 longer. The difference leaves out what connecting costs, and what an idle member does in that time is subtracted. That
-is done three times, and then until two rounds agree on the instructions within 1 %. For other units, the median counts.
+is done five times, and the median counts. For instructions it is taken for each function, which leaves out a member's
+periodic work, such as hashing, even if some of that falls into every round.
 
 Needs Linux, valgrind, strace and optimised binaries. Allocations are counted only in a binary with symbols, and copied
 bytes only in one that is linked dynamically. System calls and context switches depend on timing, and need a quiet machine.
@@ -15,25 +16,29 @@ bytes only in one that is linked dynamically. System calls and context switches 
 import argparse
 import ctypes
 import json
+import math
 import os
 import platform
 import re
 import shutil
-import socket
 import struct
 import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
-from itertools import pairwise
 from pathlib import Path
 from statistics import median
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/system"))
+
+from launcher import WORKERS_VARIABLE, Member, form_cluster
 
 INSTRUCTIONS, ALLOCATIONS, COPIED, SYSTEM_CALLS, SWITCHES = UNITS = (
     "instructions",
@@ -42,12 +47,8 @@ INSTRUCTIONS, ALLOCATIONS, COPIED, SYSTEM_CALLS, SWITCHES = UNITS = (
     "system calls",
     "context switches",
 )
-START_TIMEOUT_S = 120
-IDLE_S = 3
-ROUNDS = 3
-ROUNDS_MAX = 12
-AGREEING_RATIO = 1.01
-DISTURBED_RATIO = 1.1
+IDLE_S = 6
+ROUNDS = 5
 # Slow timers keep the heartbeats few, and let no election start although valgrind slows the members down.
 TIMERS = ["--heartbeat", "1s", "--election-timeout", "5s..6s"]
 CALLGRIND = ["valgrind", "--tool=callgrind", "--compress-strings=no"]
@@ -56,8 +57,12 @@ DHAT = ["valgrind", "--tool=dhat", "--mode=copy", "--num-callers=1", "--dhat-out
 STRACE = ["strace", "--daemonize", "--follow-forks", "--quiet=all", "--signal=none", "--output=trace"]
 # Rust reaches mimalloc through these functions.
 ALLOCATING_CALL = re.compile(r"^cfn=mi_(?:malloc|zalloc|realloc)_aligned\ncalls=(\d+)", re.MULTILINE)
+CALL_LINES = re.compile(r"^calls=.*\n.*", re.MULTILINE)
+COST_LINE = re.compile(r"^[\d+*-]\S* (\d+)", re.MULTILINE)
 
 Costs = dict[str, float]
+# Totals by unit and function. The function is empty where it is not known.
+Counts = Counter[tuple[str, str]]
 
 
 @dataclass(frozen=True)
@@ -109,12 +114,6 @@ def hide_real_auxiliary_vector() -> None:
         raise OSError(ctypes.get_errno(), "cannot install a seccomp filter")
 
 
-def find_free_addresses(count: int) -> list[str]:
-    with ExitStack() as sockets:
-        listeners = [sockets.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners]
-
-
 @dataclass(frozen=True)
 class Setup:
     """What to measure. All binaries get their requests from the same client."""
@@ -122,6 +121,7 @@ class Setup:
     binary: Path
     client: Path
     members: int
+    first_core: int
 
 
 class Cluster:
@@ -129,35 +129,32 @@ class Cluster:
 
     def __init__(self, setup: Setup, root: Path, tool: list[str]) -> None:
         self.client = setup.client
-        addresses = find_free_addresses(2 * setup.members)
-        self.addresses, peers = addresses[: setup.members], addresses[setup.members :]
         self.folders = [root / f"n{number}" for number in range(setup.members)]
-        initial = ",".join(f"{folder.name}=http://{peer}" for folder, peer in zip(self.folders, peers))
-        # A member on one core has one worker thread, whatever the machine.
+        self.members = [Member(setup.binary, folder, folder.name) for folder in self.folders]
+        form_cluster(self.members)
         cores = sorted(os.sched_getaffinity(0))
         self.processes: list[subprocess.Popen[bytes]] = []
-        for number, (folder, address, peer) in enumerate(zip(self.folders, self.addresses, peers)):
+        for number, (folder, member) in enumerate(zip(self.folders, self.members)):
             folder.mkdir()
-            command = ["taskset", "--cpu-list", str(cores[number % len(cores)]), *tool, str(setup.binary), "serve"]
-            command += ["--name", folder.name, "--listen-client", address, "--listen-peer", peer, *TIMERS]
-            with (folder / "log").open("w") as log:
-                self.processes.append(
-                    subprocess.Popen([*command, "--initial-cluster", initial], cwd=folder, stderr=log)
+            member.flags = TIMERS
+            # Each member has one core and one worker thread, whatever the machine.
+            member.variables = {WORKERS_VARIABLE: "1"}
+            self.processes.append(
+                member.start(
+                    wrapper=["taskset", "--cpu-list", str(cores[(setup.first_core + number) % len(cores)]), *tool]
                 )
+            )
         self.leader = ""
         # The sum of callgrind's dumps. It starts again at zero after each.
-        self.dumped: Counter[str] = Counter()
+        self.dumped: Counts = Counter()
 
     def wait_for_leader(self) -> None:
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while not (leaders := [address for address in self.addresses if is_ready_leader(address)]):
-            if time.monotonic() > deadline or any(process.poll() is not None for process in self.processes):
-                sys.exit(f"the members did not start:\n{self.read_logs()}")
-            time.sleep(0.2)
-        self.leader = leaders[0]
+        for member in self.members:
+            member.wait_until_ready()
+        self.leader = next(str(one.client) for one in self.members if json.loads(one.fetch("/v1/status"))["is_leader"])
 
     def read_logs(self) -> str:
-        return "".join((folder / "log").read_text() for folder in self.folders)
+        return "".join(member.read_log() for member in self.members)
 
     def run(self, workload: Workload, length: str) -> int:
         """Runs a workload, and returns the number of operations or events."""
@@ -179,38 +176,37 @@ class Cluster:
         for process in self.processes:
             process.wait()
 
-    def read_callgrind(self) -> Counter[str]:
+    def read_callgrind(self) -> Counts:
         for process, folder in zip(self.processes, self.folders):
             subprocess.run(["vgdb", f"--pid={process.pid}", "dump"], check=True, capture_output=True)
             for dump in folder.glob("callgrind.out.*.*"):
                 text = dump.read_text(errors="replace")
                 dump.unlink()
-                self.dumped[INSTRUCTIONS] += int(text.rpartition("totals:")[2])
-                self.dumped[ALLOCATIONS] += sum(map(int, ALLOCATING_CALL.findall(text)))
+                for function, instructions in parse_own_costs(text):
+                    self.dumped[INSTRUCTIONS, function] += instructions
+                self.dumped[ALLOCATIONS, ""] += sum(map(int, ALLOCATING_CALL.findall(text)))
         return self.dumped.copy()
 
-    def read_system_calls(self) -> Counter[str]:
+    def read_system_calls(self) -> Counts:
         # A call that another thread interrupts takes two lines.
         traces = [(folder / "trace").read_bytes() for folder in self.folders]
-        return Counter({SYSTEM_CALLS: sum(trace.count(b"\n") - trace.count(b" resumed>") for trace in traces)})
+        return Counter({(SYSTEM_CALLS, ""): sum(trace.count(b"\n") - trace.count(b" resumed>") for trace in traces)})
 
-    def read_context_switches(self) -> Counter[str]:
+    def read_context_switches(self) -> Counts:
         total = 0
         for process in self.processes:
             for status in Path(f"/proc/{process.pid}/task").glob("*/status"):
                 # A thread may end meanwhile.
                 with suppress(OSError):
                     total += sum(map(int, re.findall(r"ctxt_switches:\s+(\d+)", status.read_text())))
-        return Counter({SWITCHES: total})
+        return Counter({(SWITCHES, ""): total})
 
 
-def is_ready_leader(address: str) -> bool:
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    try:
-        with direct.open(f"http://{address}/readyz", timeout=5), direct.open(f"http://{address}/v1/status") as status:
-            return bool(json.load(status)["is_leader"])
-    except OSError:
-        return False
+def parse_own_costs(dump: str) -> Iterator[tuple[str, int]]:
+    """Yields each function of a dump of callgrind with its instructions, without those of the functions it calls."""
+    for block in dump.split("\nfn=")[1:]:
+        function, _, lines = block.partition("\n")
+        yield function, sum(map(int, COST_LINE.findall(CALL_LINES.sub("", lines))))
 
 
 @contextmanager
@@ -232,23 +228,26 @@ def start_cluster(setup: Setup, tool: list[str]) -> Iterator[Cluster]:
 class Sample:
     """What was counted during one run."""
 
-    counts: Counter[str]
+    counts: Counts
     operations: int
-    seconds: float
+    seconds: int
 
 
-def measure(cluster: Cluster, workloads: list[Workload], read: Callable[[], Counter[str]]) -> dict[str, Costs]:
+def measure(cluster: Cluster, workloads: list[Workload], read: Callable[[], Counts]) -> dict[str, Costs]:
     """Returns each workload's costs for one operation. `read` returns the totals so far."""
 
     def take_samples(works: Sequence[Callable[[], int]]) -> list[Sample]:
         samples = []
-        before, begun = read(), time.monotonic()
+        begun, before = time.monotonic(), read()
         for work in works:
             operations = work()
-            # The member goes on while it is read, so that time belongs to the sample.
-            after, ended = read(), time.monotonic()
-            samples.append(Sample(after - before, operations, ended - begun))
-            before, begun = after, ended
+            # Most of a member's timers fire once a second. Only whole seconds contain a known number of them.
+            seconds = math.ceil(time.monotonic() - begun)
+            begun += seconds
+            time.sleep(max(0, begun - time.monotonic()))
+            after = read()
+            samples.append(Sample(after - before, operations, seconds))
+            before = after
         return samples
 
     def wait_idle() -> int:
@@ -260,40 +259,21 @@ def measure(cluster: Cluster, workloads: list[Workload], read: Callable[[], Coun
         cluster.run(workload, workload.short)
     idle = take_samples([wait_idle] * ROUNDS)
 
-    def compute_cost(unit: str, short: Sample, long: Sample) -> float:
-        idle_rate = median(window.counts[unit] / window.seconds for window in idle)
-        extra = long.counts[unit] - short.counts[unit] - idle_rate * (long.seconds - short.seconds)
-        return extra / (long.operations - short.operations)
+    def compute_cost(counted: tuple[str, str], shorts: list[Sample], longs: list[Sample]) -> float:
+        idle_rate = median(window.counts[counted] / window.seconds for window in idle)
+        base = median(short.counts[counted] - idle_rate * short.seconds for short in shorts)
+        few = median(short.operations for short in shorts)
+        return median((one.counts[counted] - idle_rate * one.seconds - base) / (one.operations - few) for one in longs)
 
     def measure_workload(workload: Workload) -> Costs:
         runs = [partial(cluster.run, workload, length) for length in (workload.short, workload.long)]
         samples = take_samples(runs * ROUNDS)
-        while True:
-            shorts, longs = samples[::2], samples[1::2]
-            # Each long run is compared with the cheapest short one, which gives the largest difference.
-            rounds = {
-                unit: [max(compute_cost(unit, short, long) for short in shorts) for long in longs]
-                for unit in +longs[0].counts
-            }
-            costs = {unit: median(values) for unit, values in rounds.items()}
-            if INSTRUCTIONS not in rounds:
-                return costs
-            if confirmed := find_confirmed_cost(rounds[INSTRUCTIONS]):
-                return costs | {INSTRUCTIONS: confirmed}
-            if len(longs) == ROUNDS_MAX:
-                sys.exit(f"{workload.name}: no two of {ROUNDS_MAX} rounds agree. Try again on a quiet machine.")
-            samples += take_samples(runs)
+        costs: Costs = defaultdict(float)
+        for unit, function in {counted for sample in samples for counted in sample.counts}:
+            costs[unit] += compute_cost((unit, function), samples[::2], samples[1::2])
+        return costs
 
     return {workload.name: measure_workload(workload) for workload in workloads}
-
-
-def find_confirmed_cost(rounds: list[float]) -> float | None:
-    """Returns the lowest cost on which two rounds agree, unless another round is far cheaper.
-
-    A member's periodic work, such as hashing, can cost more than a whole run and hit most rounds, so a median fails.
-    """
-    undisturbed = sorted(cost for cost in rounds if cost <= min(rounds) * DISTURBED_RATIO)
-    return next(((low + high) / 2 for low, high in pairwise(undisturbed) if high <= low * AGREEING_RATIO), None)
 
 
 def count_instructions(setup: Setup, workloads: list[Workload]) -> dict[str, Costs]:
@@ -362,11 +342,14 @@ def main() -> int:
     if not asked.quick:
         counters += [count_copied_bytes, count_system_calls, count_context_switches]
     results: dict[str, list[Costs]] = {workload.name: [{} for _ in binaries] for workload in workloads}
-    for position, binary in enumerate(binaries):
-        for count in counters:
-            print(f"{binary}: {count.__name__.replace('_', ' ')}", file=sys.stderr)
-            for name, costs in count(Setup(binary, binaries[-1], asked.members), workloads).items():
-                results[name][position] |= costs
+    setups = [Setup(binary, binaries[-1], asked.members, position) for position, binary in enumerate(binaries)]
+    for count in counters:
+        print(count.__name__.replace("_", " "), file=sys.stderr)
+        # Instructions hardly depend on the load, so the binaries can run side by side, each on its own core.
+        with ThreadPoolExecutor(len(setups) if count == count_instructions and asked.members == 1 else 1) as threads:
+            for position, side in enumerate(threads.map(count, setups, [workloads] * len(setups))):
+                for name, costs in side.items():
+                    results[name][position] |= costs
 
     print(f"| | {' | '.join(UNITS)} |\n|---|{'---:|' * len(UNITS)}")
     for name, sides in results.items():

@@ -5,7 +5,7 @@
 
 TYPED_PYTHON=(scripts/{package,bench-scaling,bench-dns,bench-fleet,count-costs}.py scripts/bench/large.py
     .ci/inline-reexports.py tests/system/{bad_days,behaviour,contenders,scenario}/*.py
-    tests/system/{bad-days,bench_server,chart,compare-behaviour,contenders,kubernetes,programs}.py
+    tests/system/{bad-days,bench_server,chart,compare-behaviour,contenders,kubernetes,launcher,programs}.py
     tests/system/{runbooks,runbook_tenants,scenarios}.py)
 SHELL_SCRIPTS=(.ci/run .ci/*.sh .ci/steps/*.sh scripts/clients/*.sh scripts/packages/*.sh
     scripts/{check,fuzz,released-binaries,test-long,try-packages}.sh
@@ -17,7 +17,7 @@ prepare() {
 }
 
 check() {
-    export RUFF_CACHE_DIR=$TOOLS/ruff/cache MYPY_CACHE_DIR=$TOOLS/mypy/cache
+    export RUFF_CACHE_DIR=$TOOLS/ruff/cache MYPY_CACHE_DIR=$TOOLS/mypy/cache MYPYPATH=tests/system
     "$TOOLS/ruff/bin/ruff" format --check --line-length 120 "${TYPED_PYTHON[@]}" scripts/packages
     "$TOOLS/ruff/bin/ruff" check --line-length 120 "${TYPED_PYTHON[@]}" scripts/packages
     "$TOOLS/mypy/bin/mypy" --strict "${TYPED_PYTHON[@]}"

@@ -22,6 +22,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/system"))
 
 from bench_server import Server, run_server
@@ -42,7 +43,7 @@ def run_load(tenure: str, server: Server, keys: int, arguments: str) -> Any:
     command = [tenure, f"--endpoints={server.client}", "-ojson", "bench", *arguments.split(), *common.split()]
     report = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
     if report["error_count"]:
-        sys.exit(f"bench: requests to {server.folder.name} failed: {report['errors']}")
+        sys.exit(f"bench: requests to {server.name} failed: {report['errors']}")
     return report
 
 
@@ -54,7 +55,7 @@ def measure_store(tenure: str, server: Server, keys: int) -> dict[str, float]:
         "the gets": f"get --no-fill --count={keys // 2}",
     }
     figures = {}
-    server.start()
+    server.start_and_wait()
     before = server.wait_until_quiet()
     for phase, arguments in phases.items():
         run_load(tenure, server, keys, arguments)
@@ -66,7 +67,7 @@ def measure_store(tenure: str, server: Server, keys: int) -> dict[str, float]:
     figures["on disk afterwards, GiB"] = server.measure_disk_bytes() / GIB
     figures["memory afterwards, GiB"] = server.read_proc_field("status", "VmRSS") * 1024 / GIB
     server.kill()
-    figures["restart after a kill, s"] = server.start()
+    figures["restart after a kill, s"] = server.start_and_wait()
     return figures
 
 
@@ -98,7 +99,7 @@ def limit_memory(server: Server) -> Iterator[Server]:
     """Runs the server in a new cgroup, whose limit includes its share of the page cache."""
     groups = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
     parent, file = (f"memory{groups['memory']}", "memory.limit_in_bytes") if "memory" in groups else ("", "memory.max")
-    server.cgroup = Path("/sys/fs/cgroup", parent, f"tenure-bench-{os.getpid()}-{server.folder.name}")
+    server.cgroup = Path("/sys/fs/cgroup", parent, f"tenure-bench-{os.getpid()}-{server.name}")
     server.cgroup.mkdir()
     try:
         (server.cgroup / file).write_text(str(LIMITED_MEMORY_BYTES))
@@ -118,7 +119,7 @@ def measure_limited(tenure: str) -> None:
 
     print("| One member, 8 GiB in values of 8 KiB, 3 GiB of memory | |\n|---|---:|")
     with tempfile.TemporaryDirectory() as work, limit_memory(Server(tenure, Path(work, "n1"))) as first:
-        first.start()
+        first.start_and_wait()
         report = run_load(tenure, first, LIMITED_KEYS, f"put --keys=sequential --count={LIMITED_KEYS}")
         show("loading", f"{report['seconds']:.0f} s, {first.wait_until_quiet().written_bytes / GIB:.1f} GiB written")
         show("on disk", f"{first.measure_disk_bytes() / GIB:.1f} GiB")
@@ -135,10 +136,10 @@ def measure_limited(tenure: str) -> None:
         show("the same in three runs with a snapshot", ", ".join(f"{p99_ms:.1f}" for p99_ms in during) + " ms")
         show("peak memory", f"{first.read_proc_field('status', 'VmHWM') * 1024 / GIB:.1f} GiB")
         first.kill()
-        show("restart after a kill", f"{first.start():.0f} s")
+        show("restart after a kill", f"{first.start_and_wait():.0f} s")
         with limit_memory(Server(tenure, Path(work, "n2"))) as second:
-            second.command.append(f"--join=http://{first.peer}")
-            show("until a new member serves", f"{second.start():.0f} s")
+            second.flags.append(f"--join=http://{first.peer}")
+            show("until a new member serves", f"{second.start_and_wait():.0f} s")
 
 
 def main() -> None:

@@ -11,7 +11,6 @@ Run `.ci/run bad-days` or `.ci/run bad-days-long` once to build the clients. TEN
 import argparse
 import asyncio
 import contextlib
-import os
 import shutil
 import signal
 import sys
@@ -25,10 +24,10 @@ from bad_days.checks import Checks
 from bad_days.commands import find_unlisted_commands
 from bad_days.days import ALL_DAYS, GATE_DAYS, Day
 from bad_days.fleet import Fleet
-from bad_days.store import TARGET, Store
+from bad_days.store import Store
+from launcher import BINARY
 from scenario.cluster import ScenarioError
 
-BINARY = Path(os.environ.get("TENURE_BIN", TARGET / "debug/tenure")).resolve()
 # Fleets start one at a time, because that takes the CPU time which the others need for renewals.
 STARTING = asyncio.Lock()
 

@@ -34,7 +34,10 @@ from typing import Any
 
 import yaml  # type: ignore[import-untyped,unused-ignore]
 
-ROOT = Path(__file__).resolve().parents[2]
+sys.dont_write_bytecode = True
+
+from launcher import ROOT, build_worker_environment, get_shared_group
+
 CHART = ROOT / "deploy/helm/tenure"
 # The last release whose chart had neither autopilot nor a generated secret.
 FORMER_RELEASE = "0.3.0"
@@ -321,13 +324,13 @@ class Kubernetes:
             steps.append(["mount", "--bind", str(self.prepare_volume(pod, mount["name"])), str(target)])
         pod.env = self.resolve_env(pod)
         user = "--userspec={runAsUser}:{runAsGroup}".format(**pod.template["spec"]["securityContext"])
-        variables = [f"{key}={text}" for key, text in pod.env.items()]
+        variables = [f"{key}={text}" for key, text in (pod.env | build_worker_environment(pod.name)).items()]
         chroot = [shutil.which("chroot") or "chroot", user, str(root)]
         steps.append(["exec", "env", "-i", *variables, *chroot, ENTRYPOINT, *pod.container["args"]])
         # `ip netns exec` also creates a mount namespace.
         command = ["ip", "netns", "exec", pod.sandbox, "sh", "-c", " && ".join(map(shlex.join, steps))]
-        with (self.directory / f"{pod.name}.log").open("ab") as log:
-            pod.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        log = self.directory / f"{pod.name}.log"
+        pod.process = get_shared_group().spawn(command, log, log)
 
     def create_missing_members(self) -> None:
         spec = self.api.objects[f"StatefulSet/{NAME}"]["spec"]

@@ -19,15 +19,15 @@ from behaviour import formats
 from behaviour.formats import LANGUAGES, ROOT, SUITE, Case, Difference, Failure, Recording
 from behaviour.output import compare_lines
 from behaviour.runner import Subject, run_case
+from launcher import BINARY, TARGET
 
-TARGET = (ROOT / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
 CURRENT = "current"
 PARALLEL_CASES = 6
 
 
 def find_binary(version: str) -> Path:
     if version == CURRENT:
-        return Path(os.environ.get("TENURE_BIN", TARGET / "debug/tenure")).resolve(strict=True)
+        return BINARY.resolve(strict=True)
     paths = os.environ.get("TENURE_RELEASED") or subprocess.check_output(
         ROOT / "scripts/released-binaries.sh", text=True
     )

@@ -26,7 +26,6 @@ import os
 import random
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -40,7 +39,11 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
+sys.dont_write_bytecode = True
+
+from launcher import ProcessGroup, create_cluster
+
+PROGRAM = Path(__file__).resolve().with_suffix("") / "program.py"
 PROGRAMS = 12
 TTL = 2.0
 LONG_FORM_WRITES = 10_000
@@ -48,6 +51,7 @@ LONG_FORM_WRITES = 10_000
 SHORT_FORM_GRACE = 15.0
 # How long anything may take before the run counts as stuck.
 PATIENCE = 60.0
+STALE_WRITE = "a write's fence is not that of the holder at its revision"
 
 Json = dict[str, Any]
 # A sequence of faults. It yields whenever it waits, so that several can share the main thread.
@@ -324,17 +328,6 @@ def watch(port: int, prefixes: list[str], after: int) -> Iterator[Json]:
             return
 
 
-def find_free_ports() -> Iterator[int]:
-    """Yields ports above Linux's ephemeral range, so that no connection takes one while its member is down."""
-    for port in random.sample(range(61000, 65536), 100):
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        yield port
-
-
 def sleep(seconds: float) -> Script:
     until = time.monotonic() + seconds
     while time.monotonic() < until:
@@ -355,9 +348,9 @@ class Run:
     def __init__(self, options: argparse.Namespace, directory: Path) -> None:
         self.options, self.directory = options, directory
         self.evidence = Evidence()
-        ports = find_free_ports()
-        self.ports = {f"n{number}": next(ports) for number in (1, 2, 3)}
-        self.peers = {name: f"127.0.0.1:{next(ports)}" for name in self.ports}
+        self.group = ProcessGroup()
+        self.cluster = create_cluster(directory, {"auto-compact": "off", "log-format": "json"})
+        self.ports = {name: member.client.number for name, member in self.cluster.items()}
         self.members: dict[str, subprocess.Popen[bytes]] = {}
         self.programs: dict[str, subprocess.Popen[bytes]] = {}
         self.program_numbers = itertools.count(1)
@@ -366,51 +359,24 @@ class Run:
         self.thread_errors: list[str] = []
         self.wall_clock_offset = time.time() - time.monotonic()
         self.records_in, self.records_out = os.pipe()
-        # Every process joins the group of this shell. It kills the group when its input closes, so nothing survives
-        # this script, even after SIGKILL. The kernel sends SIGHUP to an orphaned group that has a stopped process.
-        self.reaper = subprocess.Popen(
-            ["sh", "-c", "trap '' HUP; read -r _; kill -s KILL 0"], stdin=subprocess.PIPE, process_group=0
-        )
 
     def close(self) -> None:
-        self.reaper.communicate()
+        self.group.close()
         for process in (*self.members.values(), *self.programs.values()):
             process.wait()
 
-    def spawn(self, command: list[str], log_name: str, stdout: int | None = None) -> subprocess.Popen[bytes]:
-        environment = {name: value for name, value in os.environ.items() if not name.startswith(("TENURE_", "ETCD_"))}
-        with (self.directory / f"{log_name}.log").open("a") as log:
-            return subprocess.Popen(
-                command,
-                env=environment,
-                stdin=subprocess.DEVNULL,
-                stdout=stdout or log,
-                stderr=log,
-                process_group=self.reaper.pid,
-            )
-
     def start_member(self, name: str) -> None:
-        settings = {
-            "name": name,
-            "data-dir": self.directory / name,
-            "listen-client": f"127.0.0.1:{self.ports[name]}",
-            "listen-peer": self.peers[name],
-            "initial-cluster": ",".join(f"{member}=http://{peer}" for member, peer in self.peers.items()),
-            "auto-compact": "off",
-            "log-format": "json",
-        }
-        binary = os.environ.get("TENURE_BIN", str(ROOT / "target/debug/tenure"))
-        self.members[name] = self.spawn([binary, "serve", *(f"--{key}={to}" for key, to in settings.items())], name)
+        self.members[name] = self.cluster[name].start(self.group)
 
     def start_program(self) -> None:
         name = f"program-{next(self.program_numbers)}"
-        command = [sys.executable, str(ROOT / "tests/system/contenders/program.py"), f"--id={name}", f"--ttl={TTL}"]
+        command = [sys.executable, str(PROGRAM), f"--id={name}", f"--ttl={TTL}"]
         command += [f"--seed={self.options.seed}", "--ports", *map(str, self.ports.values())]
         command += ["--no-fences"] * self.options.no_fences
         for resource in RESOURCES:
             command += ["--compete", resource.path, resource.prefix]
             self.evidence.owners[resource.claim_key(name)] = (resource, name)
-        self.programs[name] = self.spawn(command, "programs", self.records_out)
+        self.programs[name] = self.group.spawn(command, self.records_out, self.directory / "programs.log")
 
     def start_thread(self, target: Callable[..., None], *arguments: object) -> threading.Thread:
         thread = threading.Thread(target=target, args=arguments, daemon=True)
@@ -628,7 +594,7 @@ def check_history(history: list[Json]) -> Iterator[tuple[str, object]]:
                 if token < newest:
                     yield "a write has an older fence than one before it", event
                 if token != min(queue.values(), default=0):
-                    yield "a write's fence is not that of the holder at its revision", event
+                    yield STALE_WRITE, event
                 newest = max(newest, token)
 
 
@@ -722,6 +688,8 @@ def report(options: argparse.Namespace, evidence: Evidence, history: list[Json])
         print(f"BROKEN {count} times: {rule}")
         for example in itertools.islice((example for other, example in broken if other == rule), 3):
             print(f"  {example}")
+    if options.no_fences:
+        return STALE_WRITE in (rule for rule, _ in broken)
     return not broken
 
 
@@ -735,7 +703,11 @@ def main() -> int:
         f"From {LONG_FORM_WRITES} on, the time bounds have no grace",
     )
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="decides the faults, not the timing")
-    parser.add_argument("--no-fences", action="store_true", help="leave out guards and fences: the checks must fail")
+    parser.add_argument(
+        "--no-fences",
+        action="store_true",
+        help="a control without guards and fences: it passes if the checks find stale writes",
+    )
     options = parser.parse_args()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: sys.exit(128 + number))
@@ -751,8 +723,8 @@ def main() -> int:
     except (RunError, OSError) as error:
         print(f"BROKEN: {error}")
     finally:
-        for name in run.ports:
-            shutil.rmtree(directory / name, ignore_errors=True)
+        for member in run.cluster.values():
+            shutil.rmtree(member.data, ignore_errors=True)
         if has_passed:
             shutil.rmtree(directory)
         else:

@@ -10,14 +10,16 @@ the changes since the last compaction are watched in both. Ends at the first dif
 import base64
 import http.client
 import json
-import os
 import random
 import re
-import socket
-import subprocess
 import sys
 import tempfile
 import time
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+
+from launcher import Member
 
 
 class Store:
@@ -256,38 +258,17 @@ class Pair:
                 self.differ(number, f"watch {json.dumps(create)}", answers)
 
 
-def started(binary):
-    """An etcd of its own; its data goes with it."""
-    def port():
-        with socket.socket() as taken:
-            taken.bind(("127.0.0.1", 0))
-            return taken.getsockname()[1]
-    data, client, peer = tempfile.TemporaryDirectory(), port(), f"http://127.0.0.1:{port()}"
-    address = f"127.0.0.1:{client}"
-    process = subprocess.Popen(
-        [binary, "--data-dir", os.path.join(data.name, "data"), "--listen-client-urls", f"http://{address}",
-         "--advertise-client-urls", f"http://{address}", "--listen-peer-urls", peer,
-         "--initial-advertise-peer-urls", peer, "--initial-cluster", f"default={peer}", "--log-level", "error"],
-        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    for _ in range(300):
-        try:
-            if Store(address).ask("/v3/maintenance/status", {})[0] == 200:
-                return process, data, address
-        except OSError:
-            pass
-        time.sleep(0.1)
-    process.kill()
-    sys.exit(f"{binary} is not ready within 30 s")
-
-
 def main():
     etcd, tenure = sys.argv[1:3]
     count = int(sys.argv[3]) if len(sys.argv) > 3 else 2000
     seed = int(sys.argv[4]) if len(sys.argv) > 4 else random.randrange(1 << 32)
-    process = None
-    if not re.fullmatch(r"[^/]*:\d+", etcd):
-        process, _data, etcd = started(etcd)
+    member, data = None, tempfile.TemporaryDirectory()
     try:
+        if not re.fullmatch(r"[^/]*:\d+", etcd):
+            member = Member(etcd, Path(data.name), "etcd", is_etcd=True)
+            member.start()
+            member.wait_until_ready()
+            etcd = str(member.client)
         pair = Pair(etcd, re.sub("^http://", "", tenure), seed)
         for number in range(count):
             pair.step(number)
@@ -295,9 +276,8 @@ def main():
                 pair.watch(number)
         print(f"seed {seed}: {count} requests, no difference; at revision {pair.requests.revision}")
     finally:
-        if process:
-            process.terminate()
-            process.wait()
+        if member:
+            member.kill()
 
 
 if __name__ == "__main__":

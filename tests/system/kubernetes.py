@@ -12,23 +12,21 @@ import argparse
 import contextlib
 import http.client
 import json
-import os
 import secrets
-import socket
 import ssl
 import subprocess
 import sys
 import tempfile
 import threading
 import time
-import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
-TENURE = Path(os.environ.get("TENURE_BIN", ROOT / "target/debug/tenure")).resolve()
-HOST = "127.0.0.1"
+sys.dont_write_bytecode = True
+
+from launcher import HOST, Port, create_cluster, format_options, get_shared_group
+
 MEMBERS = ["n1", "n2", "n3"]
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 # How many seconds a step may take before it counts as stuck.
@@ -61,54 +59,31 @@ def wait_until(what: str, condition: Callable[[], object]) -> None:
         time.sleep(0.2)
 
 
-def find_free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as sockets:
-        return [sockets.enter_context(socket.create_server((HOST, 0))).getsockname()[1] for _ in range(count)]
-
-
 class Cluster:
     """Three members and an API server."""
 
     def __init__(self, directory: Path) -> None:
         self.directory, self.token = directory, secrets.token_hex(16)
-        self.port, *ports = find_free_ports(1 + 2 * len(MEMBERS))
-        self.client_urls = {name: f"http://{HOST}:{port}" for name, port in zip(MEMBERS, ports[::2], strict=True)}
-        self.peer_urls = {name: f"http://{HOST}:{port}" for name, port in zip(MEMBERS, ports[1::2], strict=True)}
+        self.port = Port()
+        # The election timeout is longer than the default, so that a busy machine causes few elections.
+        options = {"election-timeout": "1s..2s", "watch-progress-notify-interval": "5s"}
+        self.members = create_cluster(directory, options | {"memory-limit": str(MEMORY_LIMIT_BYTES)})
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
 
-    def spawn(self, name: str, command: list[str | Path], options: dict[str, object]) -> None:
-        environment = {key: value for key, value in os.environ.items() if not key.startswith(("TENURE_", "ETCD_"))}
-        command = [*command, *(f"--{option}={value}" for option, value in options.items())]
-        with (self.directory / f"{name}.log").open("ab") as log:
-            self.processes[name] = subprocess.Popen(
-                command, cwd=self.directory, env=environment, stdout=log, stderr=log
-            )
-
     def start_member(self, name: str) -> None:
-        options: dict[str, object] = {
-            "name": name,
-            "data-dir": name,
-            "listen-client": self.client_urls[name].removeprefix("http://"),
-            "listen-peer": self.peer_urls[name].removeprefix("http://"),
-            "initial-cluster": ",".join(f"{member}={url}" for member, url in self.peer_urls.items()),
-            "watch-progress-notify-interval": "5s",
-            "memory-limit": MEMORY_LIMIT_BYTES,
-            # Longer than the default, so that a busy machine causes few elections.
-            "election-timeout": "1s..2s",
-        }
-        self.spawn(name, [TENURE, "serve"], options)
+        self.processes[name] = self.members[name].start()
 
     def start_api_server(self, program: Path, compaction_interval: str, watch_cache: str = "false") -> None:
         subprocess.run(["openssl", "genrsa", "-out", self.directory / "accounts.key"], check=True, capture_output=True)
         (self.directory / "tokens.csv").write_text(f"{self.token},admin,1,system:masters\n")
         options: dict[str, object] = {
-            "etcd-servers": ",".join(self.client_urls.values()),
+            "etcd-servers": ",".join(f"http://{member.client}" for member in self.members.values()),
             "etcd-compaction-interval": compaction_interval,
             "watch-cache": watch_cache,
             "bind-address": HOST,
             "advertise-address": HOST,
             "endpoint-reconciler-type": "none",
-            "secure-port": self.port,
+            "secure-port": self.port.number,
             "cert-dir": "certificates",
             "token-auth-file": "tokens.csv",
             "service-cluster-ip-range": "10.96.0.0/24",
@@ -116,7 +91,8 @@ class Cluster:
             "service-account-key-file": "accounts.key",
             "service-account-signing-key-file": "accounts.key",
         }
-        self.spawn("api-server", [program], options)
+        log = self.directory / "api-server.log"
+        self.processes["api-server"] = get_shared_group().spawn([str(program), *format_options(options)], log, log)
         wait_until("the API server is ready", lambda: self.send("GET", "/readyz")[0] == 200)
         wait_until("the namespace exists", lambda: self.send("GET", "/api/v1/namespaces/default")[0] == 200)
 
@@ -127,10 +103,7 @@ class Cluster:
 
     def find_leader(self) -> str:
         running = next(name for name in MEMBERS if name in self.processes)
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
-            f"{self.client_urls[running]}/v1/status", timeout=PATIENCE
-        ) as response:
-            return str(json.load(response)["leader"] or "")
+        return str(json.loads(self.members[running].fetch("/v1/status"))["leader"] or "")
 
     @contextlib.contextmanager
     def request(self, method: str, path: str, body: Json | None = None) -> Iterator[http.client.HTTPResponse]:
@@ -138,7 +111,7 @@ class Cluster:
         # The API server's own certificate lacks an extension that newer Pythons insist on.
         trusted.verify_flags &= ~ssl.VERIFY_X509_STRICT
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
-        connection = http.client.HTTPSConnection(HOST, self.port, timeout=PATIENCE, context=trusted)
+        connection = http.client.HTTPSConnection(HOST, self.port.number, timeout=PATIENCE, context=trusted)
         with contextlib.closing(connection):
             connection.request(method, path, json.dumps(body) if body else None, headers)
             yield connection.getresponse()

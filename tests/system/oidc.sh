@@ -7,7 +7,7 @@ set -euo pipefail
 
 root=$(readlink -f "$(dirname "$(readlink -f "$0")")/../..")
 tools=${CARGO_TARGET_DIR:-$root/target}/ci/oidc
-port=${OIDC_PORT:-52391}
+port=${OIDC_PORT:-25391}
 issuer=http://127.0.0.1:$port
 member=127.0.0.1:$((port + 1))
 # The lifetime of a token. It is just longer than the margin before expiry in which `tenure` renews a token.

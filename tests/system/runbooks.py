@@ -27,12 +27,16 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
+sys.dont_write_bytecode = True
+
+from launcher import build_worker_environment, get_shared_group
 from runbook_tenants import Tenant
 
 GROUP_NAMESPACES = {"one": 1, "two": 2}
 GROUP_MEMBERS = {1: "n1,n2,n3", 2: "n4,n5,n6"}
 # A host that is not part of the cluster.
 SPARE_HOST = "10.0.0.8"
+SPARE_LOG = Path("spare.log")
 FROM_BACKUP = "--from backups --backup-key-file backups.key"
 
 
@@ -225,10 +229,10 @@ class Cluster:
             variables[flag]: value for flag, value in itertools.pairwise(shlex.split(printed)) if flag in variables
         }
         command = ["ip", "netns", "exec", name, str(self.binary), "serve", "--config", "tenure.toml"]
-        with Path(name, "log").open("a") as log:
-            self.processes[name] = subprocess.Popen(
-                command, cwd=name, env={"PATH": os.environ["PATH"], **environment}, stdout=log, stderr=log
-            )
+        log = Path(name, "log")
+        self.processes[name] = get_shared_group().spawn(
+            command, log, log, **build_worker_environment(name), **environment
+        )
 
     def await_ready(self, *names: str) -> None:
         wait_until(
@@ -528,16 +532,14 @@ def lost_root_password(cluster: Cluster) -> None:
 
 def start_spare(cluster: Cluster, options: str) -> None:
     """Starts a server on the spare host, with a new log."""
-    Path("spare").mkdir(exist_ok=True)
     command = f"ip netns exec spare {cluster.binary} serve --listen-peer {SPARE_HOST}:2380 {options}"
-    with Path("spare/log").open("w") as log:
-        process = subprocess.Popen(shlex.split(command), env={"PATH": os.environ["PATH"]}, stdout=log, stderr=log)
-    cluster.processes["spare"] = process
+    SPARE_LOG.write_text("")
+    cluster.processes["spare"] = get_shared_group().spawn(shlex.split(command), SPARE_LOG, SPARE_LOG)
 
 
 def expect_refusal(cluster: Cluster, options: str, reason: str) -> None:
     start_spare(cluster, options)
-    wait_until(f"the spare host logs '{reason}'", lambda: reason in Path("spare/log").read_text())
+    wait_until(f"the spare host logs '{reason}'", lambda: reason in SPARE_LOG.read_text())
     cluster.stop("spare")
     assert SPARE_HOST not in cluster.tenure("member ls")
 
@@ -760,7 +762,8 @@ def walk(runbook: str, hosts: dict[str, str], current: Path, former: Path | None
             print(f"{runbook}: {cluster.verify()}", flush=True)
         except (AssertionError, TimeoutError):
             for name in cluster.processes:
-                print(name, *Path(name, "log").read_text().splitlines()[-8:], sep="\n", file=sys.stderr)
+                log = SPARE_LOG if name == "spare" else Path(name, "log")
+                print(name, *log.read_text().splitlines()[-8:], sep="\n", file=sys.stderr)
             raise
         finally:
             cluster.writer.stop()

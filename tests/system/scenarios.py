@@ -22,13 +22,12 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 
-from scenario.cluster import Cluster, ProcessGroup, ScenarioError
+from launcher import BINARY, ROOT, ProcessGroup
+from scenario.cluster import Cluster, ScenarioError
 from scenario.moving import MovingCluster, choose_cluster
 from scenario.steps import Programs, Steps
 
-ROOT = Path(__file__).resolve().parents[2]
 SCENARIOS = ROOT / "tests/clients"
-BINARY = Path(os.environ.get("TENURE_BIN", ROOT / "target/debug/tenure")).resolve()
 # How many clusters may start at once. Starting takes most of the CPU time, which running scenarios need for renewals.
 STARTS_MAX = 2
 

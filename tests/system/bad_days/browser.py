@@ -5,7 +5,8 @@ import contextlib
 import itertools
 import urllib.parse
 
-from scenario.proxies import HOST, Port, forward
+from launcher import HOST, Port
+from scenario.proxies import forward
 
 from bad_days.store import USER, Store, format_authorization, read_recipe
 

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import re
 
-from scenario.proxies import HOST
+from launcher import HOST
 
 from bad_days.store import Store
 

@@ -13,12 +13,12 @@ import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from scenario.proxies import HOST, Port
+from launcher import HOST, ROOT, Port
 
 from bad_days.browser import CHROMIUM, serve_page
 from bad_days.commands import COMMANDS, ONLY_ROUTE, TTL, Command, Loss
 from bad_days.dns import keep_asking
-from bad_days.store import PASSWORD, ROOT, TOOLS, USER, Store, format_endpoints, read_recipe
+from bad_days.store import PASSWORD, TOOLS, USER, Store, format_endpoints, read_recipe
 
 EVENTS = "events"
 # The TTL in the manual's Go and Java services.

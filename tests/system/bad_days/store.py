@@ -3,18 +3,15 @@
 import asyncio
 import base64
 import json
-import os
 import platform
 import re
 import shutil
 import ssl
 from pathlib import Path
 
-from scenario.cluster import MEMBERS, RETRY_DELAY, Answer, Cluster, Json, ProcessGroup, ScenarioError, poll
-from scenario.proxies import HOST, Port
+from launcher import HOST, ROOT, TARGET, Port, ProcessGroup
+from scenario.cluster import MEMBERS, RETRY_DELAY, Answer, Cluster, Json, ScenarioError, poll
 
-ROOT = Path(__file__).resolve().parents[3]
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 TOOLS = TARGET / "ci"
 NAMESPACE = "team"
 USER = "app"

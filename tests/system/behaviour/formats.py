@@ -117,7 +117,9 @@ def read_recording(version: str) -> Recording:
 
 
 def write_recording(version: str, recording: Recording) -> None:
-    lines = [f"# What {version} gives for tests/behaviour/programs. Written by tests/system/compare-behaviour.py --record."]
+    lines = [
+        f"# What {version} gives for tests/behaviour/programs. Written by tests/system/compare-behaviour.py --record."
+    ]
     for case, results in recording.items():
         lines += ["", f"=== {case}"]
         for program, result in results.items():

@@ -16,6 +16,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from launcher import Member
+
 from .formats import AUDIT_LOG, SUITE, Case, Failure, Results
 from .output import describe_documents, describe_text
 
@@ -36,29 +38,23 @@ class Subject:
 @contextmanager
 def start_server(binary: Path, options: list[str], scratch: Path) -> Iterator[str]:
     """Yields the server's URL. The audit log is complete once the block has ended."""
-    command = [str(binary), "serve", "--name", "n1", "--data-dir", "data", "--audit-log", "audit", *options]
-    command += ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]
-    log = scratch / "log"
-    with log.open("wb") as output:
-        server = subprocess.Popen(command, cwd=scratch, env={}, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+    member = Member(binary, scratch, "n1")
+    member.flags = options
+    member.options |= {"data-dir": "data", "audit-log": "audit"}
+    server = member.start()
     try:
         deadline = time.monotonic() + TIMEOUT_SECONDS
-        while True:
-            text = log.read_text(errors="replace")
-            url = re.search(r'"rest":"(http://[\d.:]+)/v1"', text)
-            # A new server refuses the newer features until it has raised its feature level.
-            if url and '"feature_level":' in text:
-                break
+        # A new server refuses the newer features until it has raised its feature level.
+        while '"feature_level":' not in (text := member.read_log()) or '"rest":' not in text:
             if server.poll() is not None or time.monotonic() > deadline:
                 raise Failure(f"the server did not log its address and feature level:\n{text}")
             time.sleep(0.01)
-        yield url[1]
+        yield f"http://{member.client}"
         server.terminate()
         if server.wait(TIMEOUT_SECONDS) != 0:
-            raise Failure(f"the server exited with {server.returncode}:\n{log.read_text(errors='replace')}")
+            raise Failure(f"the server exited with {server.returncode}:\n{member.read_log()}")
     finally:
-        server.kill()
-        server.wait()
+        member.kill()
 
 
 def describe_files(directory: Path) -> dict[str, list[str]]:
@@ -136,6 +132,6 @@ def run_case(case: Case, subject: Subject, show_errors: bool) -> Results:
                 lines += [f"removed {path}" for path in before if path not in after]
                 results[label], before = lines, after
         audit = describe_documents((scratch / "audit").read_text(encoding="utf-8"))
-    racing = [f'"operation":"{operation}"' for operation in case.racing_operations]
+    racing = ["" if operation == "*" else f'"operation":"{operation}"' for operation in case.racing_operations]
     results[AUDIT_LOG] = [line for line in audit if not any(field in line for field in racing)]
     return results

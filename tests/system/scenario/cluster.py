@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import json
-import os
 import signal
 import ssl
 import subprocess
@@ -14,13 +13,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from scenario.proxies import HOST, POLL_INTERVAL, ClientNetwork, PeerNetwork, Port
+from launcher import HOST, ProcessGroup, create_cluster, form_cluster, format_options
+
+from scenario.proxies import POLL_INTERVAL, ClientNetwork, PeerNetwork
 
 MEMBERS = ["n1", "n2", "n3"]
 # How long anything may take before the scenario counts as stuck.
 PATIENCE = 45.0
 REQUEST_TIMEOUT = 3.0
 RETRY_DELAY = 0.1
+# The timers are longer than the defaults, so that a busy machine causes few elections.
+OPTIONS = {"auto-compact": "off", "heartbeat": "250ms", "election-timeout": "1s..2s"}
 
 Json = dict[str, Any]
 
@@ -38,32 +41,6 @@ async def poll(seconds: float = PATIENCE, interval: float = POLL_INTERVAL) -> As
     yield
 
 
-class ProcessGroup:
-    """A shell that kills its group when its input closes. So no process survives this script, even after SIGKILL."""
-
-    def __init__(self) -> None:
-        # The kernel sends SIGHUP to an orphaned group that has a stopped process.
-        command = ["sh", "-c", "trap '' HUP; read -r _; kill -s KILL 0"]
-        self.reaper = subprocess.Popen(command, stdin=subprocess.PIPE, process_group=0)
-
-    def spawn(self, command: list[str], output: Path, errors: Path, **variables: str) -> subprocess.Popen[bytes]:
-        environment = {name: value for name, value in os.environ.items() if not name.startswith(("TENURE_", "ETCD_"))}
-        with output.open("ab") as stdout, errors.open("ab") as stderr:
-            return subprocess.Popen(
-                command,
-                bufsize=0,
-                cwd=output.parent,
-                env=environment | variables,
-                stdin=subprocess.PIPE,
-                stdout=stdout,
-                stderr=stderr,
-                process_group=self.reaper.pid,
-            )
-
-    def close(self) -> None:
-        self.reaper.communicate()
-
-
 @dataclass
 class Answer:
     """The status is 0 if there was no answer. The body is empty unless it is JSON."""
@@ -77,9 +54,13 @@ class Cluster:
 
     def __init__(self, binary: Path, group: ProcessGroup, directory: Path, can_isolate: bool) -> None:
         self.binary, self.group, self.directory, self.can_isolate = binary, group, directory, can_isolate
-        self.client_ports = {name: Port() for name in MEMBERS}
-        self.peer_ports = {name: Port() for name in MEMBERS}
+        self.members = create_cluster(directory, OPTIONS, binary=binary)
+        self.client_ports = {name: member.client for name, member in self.members.items()}
+        self.peer_ports = {name: member.peer for name, member in self.members.items()}
         self.peers = PeerNetwork(self.peer_ports)
+        for name, proxy in self.peers.proxies.items():
+            self.members[name].options["advertise-peer"] = f"http://{proxy.port if can_isolate else proxy.target}"
+        form_cluster(list(self.members.values()))
         self.networks: dict[str, ClientNetwork] = {}
         # Members and programs by name, except those that a step has killed.
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
@@ -114,26 +95,10 @@ class Cluster:
         return {}
 
     async def start_members(self, names: list[str]) -> None:
-        urls = {
-            name: f"http://{one.port if self.can_isolate else one.target}" for name, one in self.peers.proxies.items()
-        }
         for name in names:
-            settings = {
-                "name": name,
-                "data-dir": f"{name}.data",
-                "listen-client": self.client_ports[name],
-                "listen-peer": self.peer_ports[name],
-                "advertise-peer": urls[name],
-                "initial-cluster": ",".join(f"{member}={url}" for member, url in urls.items()),
-                "auto-compact": "off",
-                # Longer than the defaults, so that a busy machine causes few elections.
-                "heartbeat": "250ms",
-                "election-timeout": "1s..2s",
-                **self.extra_settings(name),
-            }
-            command = [str(self.binary), "serve", *(f"--{key}={value}" for key, value in settings.items())]
-            log = self.directory / f"{name}.log"
-            self.processes[name] = self.group.spawn(command, log, log)
+            member = self.members[name]
+            member.flags = format_options(self.extra_settings(name))
+            self.processes[name] = member.start(self.group)
             self.peers.pids[name] = self.processes[name].pid
             await self.peers.proxies[name].listen()
         await self.update_listeners()

@@ -14,7 +14,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-HOST = "127.0.0.1"
+from launcher import HOST, Port
+
 POLL_INTERVAL = 0.02
 PEER_HOLD_MAX = 5.0
 REQUEST_LINE = re.compile(rb"([A-Z]+ /\S*) HTTP/1\.1\r\n")
@@ -30,22 +31,6 @@ INODE_OFFSET = NETLINK_HEADER.size + 68
 
 # A filter gets each chunk before it is forwarded, and an empty one at the end. It may wait, or raise `ConnectionError`.
 Filter = Callable[[bytes], Awaitable[None]]
-
-
-class Port:
-    """A port that stays reserved while nobody listens on it. Connections to it are then refused."""
-
-    def __init__(self) -> None:
-        self.reservation = socket.socket()
-        self.reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self.reservation.bind((HOST, 0))
-        self.number: int = self.reservation.getsockname()[1]
-
-    def __str__(self) -> str:
-        return f"{HOST}:{self.number}"
-
-    def close(self) -> None:
-        self.reservation.close()
 
 
 async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, inspect: Filter) -> None:

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { PHONE, checkAccessibility, setUpConsole } from "../support/browser.js";
-import { eventually, freePort } from "../support/cluster.js";
+import { eventually } from "../support/cluster.js";
 
 const go = (page, title) => page.getByRole("navigation").getByRole("link", { name: title }).click();
 const cardOf = (page, name) => page.locator(".member", { has: page.getByRole("heading", { name: new RegExp(`^${name} `) }) });
@@ -32,7 +32,7 @@ describe("one member", () => {
     const page = await suite.open("members");
     await page.getByRole("button", { name: "Add a member" }).click();
     await page.getByLabel("Name", { exact: true }).fill("n1");
-    await page.getByLabel("Peer address").fill(`http://127.0.0.1:${await freePort()}`);
+    await page.getByLabel("Peer address").fill(`http://127.0.0.1:${suite.cluster.unusedPort}`);
     await page.getByRole("button", { name: "Get the command" }).click();
     await page.getByRole("dialog").getByRole("alert").waitFor();
     await page.getByLabel("Name", { exact: true }).fill("n2");
