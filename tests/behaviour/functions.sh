@@ -2,6 +2,8 @@
 # Functions that every program can call. Files in the parent directory are not recorded.
 set -o pipefail
 umask 022
+# shellcheck source=/dev/null
+source "${BASH_SOURCE[0]%/*}/long-running.sh"
 
 # api METHOD PATH [CURL_OPTION...]: prints the status, the headers that programs read, and the body.
 api() {
