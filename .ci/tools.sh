@@ -169,14 +169,20 @@ install_c_compiler() {
     install_program cc gcc || { echo 'Rust needs a C compiler to link: install gcc' >&2; return 1; }
 }
 
-# Builds TENURE_BIN and the Rust client's examples.
+# Builds TENURE_BIN, the Rust client's examples and the simulation, with the profile `checks`.
 build_binary() {
     [ ! -e "$RUN_DIR/binary-is-built" ] || return 0
     install_c_compiler
     # The scripts that start a node use curl to check that it is ready.
     install_program curl curl || { echo 'curl is not installed' >&2; return 1; }
-    cargo build --locked --quiet --bins --examples
+    cargo build-checks --locked --quiet
     touch "$RUN_DIR/binary-is-built"
+}
+
+# Builds the suites in Rust with the profile `dev`, and the program that they start.
+build_tests() {
+    build_binary
+    cargo test --locked --quiet --no-run --lib --test it --test faults --test chaos
 }
 
 # Installs the programs that `cargo test` uses if it finds them. Fails if any is still missing.
@@ -207,6 +213,6 @@ install_console() {
     require_node
     rm -rf "$1"
     mkdir -p "$1"
-    cp -r --parents src/console openapi.yaml tests/it/auth/rights.txt "$1"
+    cp -r --parents src/console openapi.yaml tests/it/auth/rights.txt tests/system/launcher.py "$1"
     npm --prefix "$1/src/console" ci --no-audit --no-fund --silent
 }

@@ -38,7 +38,7 @@ fi
 step cargo test --quiet --locked --test tidy
 step cargo test --quiet --locked --package tenure-generated
 step cargo clippy --quiet --locked --all-targets -- -D warnings
-step cargo clippy --quiet --locked --test chaos -- -D warnings
+step cargo clippy --quiet --locked --test chaos --test sim -- -D warnings
 step cargo test --quiet --locked --lib
 for script in scripts/*.sh scripts/bench/*.sh tests/system/*.sh .ci/run .ci/*.sh .ci/steps/*.sh; do
     bash -n "$script"

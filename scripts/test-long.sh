@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests marked as slow or heavy, and the long form of every campaign and random test.
+# Runs the tests marked as slow, and the long form of every campaign and random test.
 set -uo pipefail
 
 usage() {
@@ -8,8 +8,9 @@ usage: scripts/test-long.sh [unit|it|faults|chaos|sim|upgrade]...
 
 Runs the slow tests and the long forms of these suites, or of all six. A failing suite does not stop the others.
 
-  TENURE_RELEASED   released binaries to upgrade a cluster from, separated by colons. scripts/released-binaries.sh
-                    provides them
+  TENURE_SIM_SECONDS   how long each simulation goes on with fresh seeds (45)
+  TENURE_RELEASED      released binaries to upgrade a cluster from, separated by colons. scripts/released-binaries.sh
+                       provides them
 HELP
 }
 
@@ -24,31 +25,36 @@ done
 
 cd "$(dirname "$(readlink -f "$0")")/.." || exit 1
 failed=
-# Each long test keeps one core busy.
-export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(getconf _NPROCESSORS_ONLN)}
+export TENURE_LONG=1
+if [ -z "${TENURE_TEST_BINARY:-}" ]; then
+    cargo build-checks --locked || exit 1
+    TENURE_TEST_BINARY=$(readlink -f "${CARGO_TARGET_DIR:-target}/checks/tenure")
+    export TENURE_TEST_BINARY
+fi
 
 run() {
-    TENURE_LONG=1 .ci/run-tests.sh --no-fail-fast "$@" || failed="$failed $suite"
+    .ci/run-tests.sh "$@" || failed="$failed $suite"
 }
 
-# The tests skipped by name are not ignored for being slow. They measure, record, need Go or a planted bug, or are
-# started by another test.
+# run_slow_and_long FOLDER CARGO-OPTION...: the slow tests, and the modules whose own file calls `size_for_run` or
+# `short_or_long`.
+run_slow_and_long() {
+    local modules
+    mapfile -t modules < <(grep -rlE 'size_for_run|short_or_long' "$1" | sed -E "s|^$1/||; s|(/mod)?\.rs$|/|; s|/|::|g")
+    run --marked slow --no-fail-fast "${@:2}" -- "${modules[@]:?no modules were found}" --skip ::measure_
+}
+
 for suite in "$@"; do
     case $suite in
-        unit) run --lib -- --include-ignored --skip machine::tests::cost::of_ --skip ::speed:: \
-            --skip a_long_flood --skip ::isolated_closed_engine --skip released::record:: ;;
-        it)
-            run --test it -- --ignored --skip released::record:: --skip ::measure_ --skip as_in_helm --skip behind_nginx \
-                --skip damaged_namespace_is_named
-            # Only the modules that read their size from `settings` have a long form.
-            mapfile -t modules < <(grep -rlE 'settings::.*(size|short_or_long)' tests/it |
-                sed -E 's|^tests/it/||; s|(/mod)?\.rs$|/|; s|/|::|g')
-            run --test it -- "${modules[@]:?no modules were found}"
-            ;;
-        faults) run --test faults -- --include-ignored --skip decoders_in_this_process ;;
-        chaos) run --test chaos -- --include-ignored --skip upgrade:: --skip go_client:: ;;
-        sim) run --test sim -- --include-ignored ;;
-        upgrade) run --test chaos -- --include-ignored upgrade:: ;;
+        unit) run_slow_and_long src/server --lib ;;
+        it) run_slow_and_long tests/it --test it ;;
+        # The tests that are skipped by name are started by another test, or belong to other steps.
+        faults) run --no-fail-fast --test faults -- --include-ignored --skip decoders_in_this_process ;;
+        chaos) run --no-fail-fast --test chaos -- --include-ignored --skip upgrade:: --skip go_client:: \
+            --skip failover::writes_resume_ --skip failover::leadership_transfer_is_fast ;;
+        upgrade) run --no-fail-fast --test chaos -- --include-ignored upgrade:: ;;
+        # Each simulation uses all cores for its time.
+        sim) cargo sim --locked -- --include-ignored --test-threads 1 --nocapture || failed="$failed $suite" ;;
     esac
 done
 [ -z "$failed" ] || { echo "test-long: failed:$failed" >&2; exit 1; }

@@ -1,12 +1,6 @@
 # shellcheck shell=bash
-# Compiles the program and its tests. If that fails, the run ends.
-
-prepare() {
-    install_c_compiler
-}
+# Compiles the optimised program that most steps run. If that fails, the run ends.
 
 check() {
-    cargo test --locked --no-run
-    cargo test --locked --no-run --test chaos
     build_binary
 }

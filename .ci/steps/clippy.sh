@@ -8,7 +8,7 @@ prepare() {
 
 check() {
     cargo clippy --locked --quiet --all-targets -- -D warnings
-    cargo clippy --locked --quiet --test chaos -- -D warnings
+    cargo clippy --locked --quiet --test chaos --test sim -- -D warnings
     # Lint the client library alone too. Other programs build it without the features that our workspace turns on.
     cargo clippy --locked --quiet --package tenure-client -- -D warnings
 }

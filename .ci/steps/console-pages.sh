@@ -3,6 +3,7 @@
 
 prepare() {
     require_program chromium chromium
+    require_program python3 python3
     build_binary
     install_console "$TOOLS/console-pages"
 }

@@ -8,4 +8,6 @@ prepare() {
 
 check() {
     tests/system/contenders.py
+    # This control proves that the checks find a stale write.
+    tests/system/contenders.py --no-fences
 }

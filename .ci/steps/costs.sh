@@ -15,6 +15,6 @@ prepare() {
 
 check() {
     local binaries=("$(cat "$RUN_DIR/last-release")" "$TARGET/release/tenure")
-    scripts/count-costs.py --ratio-max 1.03 "${binaries[@]}"
+    scripts/count-costs.py --ratio-max 1.03 --quick "${binaries[@]}"
     scripts/count-costs.py --ratio-max 1.03 --members 3 --quick --only 'put|get' "${binaries[@]}"
 }

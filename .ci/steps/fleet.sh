@@ -1,10 +1,13 @@
 # shellcheck shell=bash
-# A fleet of 1,000 instances keeps its leases when the leader is killed. For changes to streams, renewals or retries.
+# 1,000 instances survive a killed leader as well as on the last release. For changes to streams, renewals or retries.
 
 prepare() {
     install_c_compiler
     require_program python3 python3
     require_go
+    # Without zstd, a packed binary is ignored and built again.
+    install_program zstd zstd || true
+    scripts/released-binaries.sh --last-optimised >"$RUN_DIR/fleet-release"
     cargo build --quiet --locked --release --package tenure
 }
 
@@ -12,5 +15,7 @@ check() {
     cargo clippy --locked --quiet --package tenure-fleet -- -D warnings
     gofmt -d tests/interop/programs/go/fleet | diff /dev/null -
     go -C tests/interop/programs/go vet ./fleet
-    scripts/bench-fleet.py "$TARGET/release/tenure" --instances 1000
+    # The last release ignores this variable.
+    unset TOKIO_WORKER_THREADS
+    scripts/bench-fleet.py "$TARGET/release/tenure" --former "$(cat "$RUN_DIR/fleet-release")" --instances 1000
 }

@@ -6,7 +6,7 @@ GO_FLAGS=(-buildvcs=false '-gcflags=all=-N -l -dwarf=false')
 
 prepare() {
     require_program go
-    install_c_compiler
+    build_tests
     go -C tests/chaos/go build "${GO_FLAGS[@]}" -o "$TOOLS/go-client" .
 }
 

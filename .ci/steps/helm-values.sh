@@ -3,6 +3,7 @@
 
 prepare() {
     install_helm
+    build_tests
 }
 
 check() {

@@ -12,6 +12,7 @@ prepare() {
 check() {
     # Nothing is linked, so `true` can stand in for the C compiler. Its own target directory keeps this build from
     # blocking the tests that run meanwhile.
-    CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true CARGO_TARGET_DIR=$TOOLS/macos \
-        cargo clippy --locked --quiet --all-targets --target "$MACOS_TARGET" -- -D warnings
+    export CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true CARGO_TARGET_DIR=$TOOLS/macos
+    cargo clippy --locked --quiet --all-targets --target "$MACOS_TARGET" -- -D warnings
+    cargo clippy --locked --quiet --test sim --target "$MACOS_TARGET" -- -D warnings
 }

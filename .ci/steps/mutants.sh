@@ -3,10 +3,10 @@
 
 prepare() {
     is_root || skip_step 'the whole step' 'cutting the power takes root'
-    install_c_compiler
     require_program strace strace
     require_program mkfs.ext4 e2fsprogs
     require_program python3 python3
+    build_tests
 }
 
 check() {

@@ -10,7 +10,7 @@ prepare() {
     require_program nginx
     require_program haproxy
     require_program etcdctl etcd-client
-    build_binary
+    build_tests
 }
 
 check() {

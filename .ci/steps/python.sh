@@ -8,5 +8,6 @@ prepare() {
 }
 
 check() {
-    scripts/clients/python.sh
+    # The tests count their ports from here, clear of the fixed ports of the steps that run meanwhile.
+    TENURE_TEST_PORT=27000 scripts/clients/python.sh
 }

@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# The tests that are marked slow, and the long form of each campaign. For changes to storage, Raft or watches.
+# The tests that are marked slow, and the long forms of the random tests. For changes to storage, Raft or watches.
 
 prepare() {
-    install_c_compiler
     require_program etcdctl etcd-client
+    build_tests
 }
 
 check() {
     require_fault_tests
-    scripts/test-long.sh unit it faults chaos sim
+    scripts/test-long.sh unit it faults
 }

@@ -2,7 +2,7 @@
 # Rolling upgrades, and mixed-version clusters under faults. For changes to stored data or to messages between members.
 
 prepare() {
-    install_c_compiler
+    build_tests
     # Without zstd, packed binaries are ignored and built again.
     install_program zstd zstd || true
     [ -n "${TENURE_RELEASED:-}" ] || scripts/released-binaries.sh >"$RUN_DIR/released-binaries"

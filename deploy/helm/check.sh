@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Lints the chart, validates its output against the Kubernetes schemas, and regenerates deploy/kubernetes/tenure.yaml
-# from it. If that file was out of date, the script updates it and fails. tests/system/chart.py runs what the chart renders.
-# Needs helm and kubernetes-validate.
+# from it. If that file was out of date, the script updates it and fails. tests/system/chart.py runs what the chart
+# renders. Needs helm and kubernetes-validate.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")"
 

@@ -2,7 +2,7 @@
 # Checks the Python client. It uses python3.9, the oldest supported version, if PATH or pyenv has it.
 # Set PYTHON to use another interpreter.
 #
-#   python.sh --build   lints, checks types, builds the wheel and installs it into a fresh environment
+#   python.sh --build   lints, checks types, builds the wheel and installs it afresh, if something has changed
 #   python.sh           builds if something has changed, then runs the tests and the scenarios against that environment
 #   python.sh --sync    the same, but the scenarios use the blocking API instead of tenure.aio
 #   python.sh --moving  runs only the scenarios, in a namespace that is relayed and keeps moving
@@ -64,9 +64,7 @@ build() {
 }
 
 sources=$(fingerprint "$package" scripts/clients/python.sh)
-if [ "${1:-}" = --build ] || [ "$(cat "$work/built" 2>/dev/null)" != "$sources" ]; then
-  build
-fi
+[ "$(cat "$work/built" 2>/dev/null)" = "$sources" ] || build
 [ "${1:-}" != --build ] || exit 0
 
 driver="'$installed' '$package/tests/scenario_driver.py'"

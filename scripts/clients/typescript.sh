@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds and tests the TypeScript client, in a copy below the target directory. Exits with 77 if Node is missing.
 #
-#   typescript.sh --build       lint, type-check, pack, and install the tarball; needs no server
+#   typescript.sh --build       lint, type-check, pack, and install the tarball, if something has changed
 #   typescript.sh               build if something has changed, then test the installed package against TENURE_BIN
 #   typescript.sh --moving      run only the scenarios, in a namespace that is relayed and keeps moving
 #   typescript.sh --reference   write REFERENCE.md from the doc comments
@@ -78,7 +78,7 @@ build() {
 mkdir -p "$home"
 cd "$home"
 case ${1-} in
---build) build ;;
+--build) [ "$(cat built 2>/dev/null)" = "$(fingerprint)" ] || build ;;
 --reference)
     copy_sources
     npm run --silent reference

@@ -7,15 +7,21 @@ set -eu
 cd "$(dirname "$0")/../.."
 export TENURE_LONG=1 TENURE_FAULTS_REQUIRED=1 TENURE_FAULT_CUTS=15 RUST_BACKTRACE=0 RUST_TEST_THREADS=2
 log=$(mktemp)
-features=--features=tenure-server/planted-bugs
-# The build replaces target/debug/tenure, so put the one without bugs back.
-trap 'rm -f "$log"; cargo build --quiet' EXIT
+trap 'rm -f "$log"' EXIT
+cargo build-checks --quiet
+TENURE_TEST_BINARY=$(readlink -f "${CARGO_TARGET_DIR:-target}/checks/tenure")
+export TENURE_TEST_BINARY
 
-# run BUG TEST-ARGUMENTS…: with that bug planted; "" is none.
+# run BUG CARGO-ARGUMENTS…: with that bug planted; "" is none.
 run() {
     bug=$1
     shift
-    env TENURE_MUTANT="$bug" cargo test --quiet "$features" "$@" >"$log" 2>&1
+    env TENURE_MUTANT="$bug" cargo --quiet "$@" >"$log" 2>&1
+}
+
+# run_unit BUG TEST: the unit tests need a build of their own with the bugs.
+run_unit() {
+    run "$1" test-server --features=tenure-server/planted-bugs -- --include-ignored "$2"
 }
 
 fail() {
@@ -26,7 +32,7 @@ fail() {
 
 # Bugs planted inside unit tests, which demand that their own check finds them.
 planted() {
-    run "" --lib "$1" || fail "$1 failed"
+    run_unit "" "$1" || fail "$1 failed"
     grep -q "test result: ok. $2 passed" "$log" || fail "$1 did not run $2 controls"
     echo "caught in process: $1"
 }
@@ -34,18 +40,18 @@ planted() {
 # caught BUG TEST [TEST-PROGRAM]
 # Bugs planted in the real binary: the test passes without, and fails with, for a broken promise.
 caught() {
-    run "" --test "${3:-faults}" -- --include-ignored "$2" || fail "$2 fails without any planted bug"
+    run "" test --test "${3:-faults}" -- --include-ignored "$2" || fail "$2 fails without any planted bug"
     grep -q 'test result: ok. [1-9]' "$log" || fail "$2 did not run"
-    if run "$1" --test "${3:-faults}" -- --include-ignored "$2"; then fail "$1 survived $2"; fi
+    if run "$1" test --test "${3:-faults}" -- --include-ignored "$2"; then fail "$1 survived $2"; fi
     grep -q VIOLATION "$log" || fail "$1 failed $2 for another reason"
     echo "caught: $1 by $2"
 }
 
 # Bugs planted in what unit tests drive: the test passes without, and fails with, for a broken promise.
 caught_by_unit() {
-    run "" --lib "$2" || fail "$2 fails without any planted bug"
+    run_unit "" "$2" || fail "$2 fails without any planted bug"
     grep -q 'test result: ok. 1 passed' "$log" || fail "$2 is not one test"
-    if run "$1" --lib "$2"; then fail "$1 survived $2"; fi
+    if run_unit "$1" "$2"; then fail "$1 survived $2"; fi
     grep -q VIOLATION "$log" || fail "$1 failed $2 for another reason"
     echo "caught: $1 by $2"
 }
@@ -54,14 +60,13 @@ caught_by_unit() {
 # Bugs planted in simulated members: found within the first seeds. How it fares without any is the
 # simulation's own test.
 simulated() {
-    if run "$1" --test sim "${3:-seeds_keep_every_invariant}"; then fail "$1 survived the simulation"; fi
+    if run "$1" sim "${3:-seeds_keep_every_invariant}"; then fail "$1 survived the simulation"; fi
     grep -Eq "VIOLATION (${2:-})" "$log" || fail "$1 failed the simulation for another reason than ${2:-a violation}"
     echo "caught: $1 by the simulation${2:+ ($2)}, $(grep -o 'in seeds .*' "$log")"
 }
 
-cargo test --quiet "$features" --no-run --lib --test it --test faults --test sim
 # This test needs a bug to damage a namespace.
-run "" --test it -- --ignored damaged_namespace_is_named || fail "the damaged namespace is not repaired"
+run "" test --test it -- --ignored damaged_namespace_is_named || fail "the damaged namespace is not repaired"
 grep -q 'test result: ok. 1 passed' "$log" || fail "the test of a damaged namespace did not run"
 planted storage::wal::tests::mutants:: 4
 planted raft::tests::order::apply_waits_for_the_log_on_this_disk 1

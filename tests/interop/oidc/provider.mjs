@@ -1,5 +1,5 @@
-// A local identity provider for tests/system/oidc.sh. It accepts any name and password. Only ann is in the group `platform`.
-// usage: node provider.mjs PORT TOKEN-SECONDS
+// A local identity provider for tests/system/oidc.sh. It accepts any name and password. Only ann is in the group
+// `platform`. usage: node provider.mjs PORT TOKEN-SECONDS
 import Provider from 'oidc-provider';
 
 const [port, seconds] = process.argv.slice(2).map(Number);

@@ -45,8 +45,9 @@ exec 9>"$output.lock"
 flock 9
 
 if [ "$version/$language" = current/rust ]; then
-    [ -x "$target/debug/examples/scenario-driver" ] || { echo 'Run "cargo build --bins --examples" first.' >&2; exit 1; }
-    ln -sfn "$target/debug/examples" "$output"
+    examples=$(dirname "$(readlink -m "${TENURE_BIN:-$target/debug/tenure}")")/examples
+    [ -x "$examples/scenario-driver" ] || { echo 'Run "cargo build --bins --examples" first.' >&2; exit 1; }
+    ln -sfn "$examples" "$output"
     exit
 fi
 

@@ -1,4 +1,4 @@
-"""The program through which `tests/system/scenarios.py` uses this client. `tests/clients/README.md` defines its protocol.
+"""Lets `tests/system/scenarios.py` use this client. `tests/clients/README.md` defines its protocol.
 
 It uses `tenure.aio`, or `tenure` with `--sync`. It must use only the public API, and must not retry or reorder
 anything: the scenarios test the client.
