@@ -36,6 +36,10 @@ run() {
     .ci/run-tests.sh "$@" || failed="$failed $suite"
 }
 
+run_simulation() {
+    cargo sim --locked -- --include-ignored --nocapture --test-threads 1 "$@" || failed="$failed $suite"
+}
+
 # run_slow_and_long FOLDER CARGO-OPTION...: the slow tests, and the modules whose own file calls `size_for_run` or
 # `short_or_long`.
 run_slow_and_long() {
@@ -53,8 +57,13 @@ for suite in "$@"; do
         chaos) run --no-fail-fast --test chaos -- --include-ignored --skip upgrade:: --skip go_client:: \
             --skip failover::writes_resume_ --skip failover::leadership_transfer_is_fast ;;
         upgrade) run --no-fail-fast --test chaos -- --include-ignored upgrade:: ;;
-        # Each simulation uses all cores for its time.
-        sim) cargo sim --locked -- --include-ignored --test-threads 1 --nocapture || failed="$failed $suite" ;;
+        sim)
+            # Each simulation uses all cores for its time.
+            run_simulation --skip replay::
+            # The replay of a long form would take a quarter of an hour.
+            seed=$((RANDOM * 32768 + RANDOM))
+            TENURE_LONG=0 TENURE_SIM_SEEDS=${TENURE_SIM_SEEDS:-$seed..$((seed + 1))} run_simulation replay::
+            ;;
     esac
 done
 [ -z "$failed" ] || { echo "test-long: failed:$failed" >&2; exit 1; }
