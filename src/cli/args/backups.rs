@@ -109,7 +109,7 @@ pub(crate) struct EtcdutlFlags {
     /// This member's peer URL; must match --initial-cluster
     #[arg(long, value_name = "URL", requires = "initial_cluster")]
     pub(crate) initial_advertise_peer_urls: Option<String>,
-    /// Increase the restored data's revision by N; smaller values than the default have no effect [default: 1000000000]
+    /// Increase the restored data's revision by at least N [default: past all that earlier restores can have reached]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(0..=REVISION_JUMP_MAX))]
     pub(crate) bump_revision: Option<i64>,
     // Older revisions always count as compacted, the file is always checked, and nothing is mapped into memory.

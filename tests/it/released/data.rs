@@ -280,23 +280,36 @@ async fn data_dirs_of_released_versions_open_with_their_recorded_contents() {
 #[ignore = "heavy: `.ci/run test-heavy` runs it"]
 async fn backups_of_released_versions_restore_with_their_recorded_contents() {
     for release in Release::list_all() {
-        let mut contents = release.load_recorded_responses("restored");
         let node = Node::start_with(&restore_into_new_dir(&release.backup_path()), SERVER_FLAGS).await;
+        let contents = load_restored_contents(&release, &node).await;
         assert_no_differences(&release, "in a new directory", &diff_against_recorded(&node, &contents).await);
         assert_auth_still_enforced(&node).await;
-        // A running store continues above its own revisions, so the recorded ones need adjusting.
         let node = Node::start_with(&TempDataDir::new(), SERVER_FLAGS).await;
         let backup = std::fs::read(release.backup_path()).unwrap();
         let answer = build_root_request(&node, "POST", "/v1/restore?confirm=tenure").body(backup).send().await.unwrap();
         assert_eq!(answer.status(), StatusCode::OK, "{}", answer.text().await.unwrap());
-        let stores = contents.keys().filter(|request| *request == "GET /v1/hash" || request.contains("/namespaces/"));
-        for store in stores.cloned().collect::<Vec<_>>() {
-            let (then, now) = (contents[&store]["revision"].clone(), send_as_root(&node, &store).await);
-            contents.values_mut().for_each(|answer| replace_revision(answer, &then, &now["revision"]));
-        }
+        let contents = load_restored_contents(&release, &node).await;
         assert_no_differences(&release, "on a running node", &diff_against_recorded(&node, &contents).await);
         assert_auth_still_enforced(&node).await;
     }
+}
+
+/// A restore continues at a revision that depends on the clock or on the running store, so the recorded ones are
+/// replaced with those of `node`.
+async fn load_restored_contents(release: &Release, node: &Node) -> RecordedResponses {
+    let mut contents = release.load_recorded_responses("restored");
+    let stores = contents.keys().filter(|request| *request == "GET /v1/hash" || request.contains("/namespaces/"));
+    for store in stores.cloned().collect::<Vec<_>>() {
+        let (then, now) = (contents[&store]["revision"].clone(), send_as_root(node, &store).await);
+        let of_store = contents.iter_mut().filter(|(request, _)| find_namespace(request) == find_namespace(&store));
+        of_store.for_each(|(_, answer)| replace_revision(answer, &then, &now["revision"]));
+    }
+    contents
+}
+
+/// Returns `None` for a request to the default namespace.
+fn find_namespace(request: &str) -> Option<&str> {
+    request.split_once("ns=").or_else(|| request.split_once("/namespaces/")).map(|(_, name)| name)
 }
 
 /// Every version must apply a log the same way, because old and new members share one log during an upgrade.

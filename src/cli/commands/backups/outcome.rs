@@ -3,7 +3,7 @@
 use super::losses::{add_loss_fields, warn_about_lost_values};
 use crate::commands::keys::write::format_key_count;
 use crate::commands::listing::format_count;
-use crate::env::format_timestamp;
+use crate::env::{Clock as _, SystemClock, format_timestamp};
 use crate::exit::CliError;
 use crate::internal::{
     NamespaceAuth, format_autopilot_command, list_namespaces_with_tokens, list_restored_namespaces, read_namespace_auth,
@@ -12,6 +12,8 @@ use crate::node::restore::{LeftOut, Outcome, RestoreError, Source};
 use crate::output::{Mode, Printer};
 use crate::session::print_note;
 use serde_json::{Value, json};
+
+const CLOCK_ERROR_MAX_MS: u64 = 60_000;
 
 /// Prints a command's text or JSON about a fresh data directory, and adds the backup's time and what was left out.
 pub(super) fn print_restore_outcome(
@@ -25,6 +27,12 @@ pub(super) fn print_restore_outcome(
     warn_about_missing_namespaces(missing);
     warn_about_lost_values(&outcome.source);
     warn_about_tokens(&outcome.source);
+    if outcome.source.moment.at_ms > SystemClock::new().wall_ms() + CLOCK_ERROR_MAX_MS {
+        print_warning(&format!(
+            "the backup is from {time}, which is in the future by this host's clock. If that clock is slow, revisions \
+             and fencing tokens of an earlier restore can repeat: correct it, and restore again"
+        ));
+    }
     report_namespace_auth(&outcome.source);
     if let Some(command) = format_autopilot_command(&outcome.source) {
         print_warning(&format!(
@@ -45,7 +53,7 @@ pub(super) fn print_restore_outcome(
     out.flush()?;
     print_note(&format!("namespaces in the new cluster: {}", list_restored_namespaces(&outcome.source).join(", ")));
     note_time_and_omissions(&time, outcome.left_out);
-    print_note(&format!("raised the revision to {} to avoid reusing revision numbers", outcome.revision));
+    print_note(&format!("raised the revision to {}, so that no revision or fencing token repeats", outcome.revision));
     Ok(())
 }
 

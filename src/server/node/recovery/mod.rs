@@ -14,3 +14,4 @@ pub(super) mod restore_forming;
 pub(super) mod restore_marker;
 #[doc(hidden)]
 pub mod restore_parts;
+mod revision_jump;

@@ -1,7 +1,7 @@
 //! Turns a state into a fresh data directory that `serve` boots from. `snapshot restore`, `restore` and `recover`
 //! differ only in where they load that state from.
 //!
-//! The revision rises by at least `REVISION_BUMP` and everything older counts as compacted, so that a client that
+//! The revision jumps ahead (`revision_jump`) and everything older counts as compacted, so that a client that
 //! remembers a revision of the lost history is told so. The restored store is another cluster, with identities of its
 //! own: members of the old one cannot talk to it.
 //! Invariants: a restore that fails leaves nothing behind; the identity is written last, so `serve` refuses a directory
@@ -10,6 +10,7 @@
 use super::left_out::LeftOutGroup;
 use super::namespace_auth::{NamespaceAuth, protect_namespace};
 use super::restore_marker::{Origin, RestoreMarker};
+use super::revision_jump::RevisionJump;
 use crate::backup::RestorePoint;
 use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
 use crate::machine::recovery::UncertainWrite;
@@ -34,7 +35,7 @@ use thiserror::Error;
 
 pub use crate::machine::LeftOut;
 
-/// What an offline restore adds to the snapshot's revision.
+/// The least that an offline restore adds to the snapshot's revision if the clock cannot tell it how far to jump.
 pub const REVISION_BUMP: Revision = limits::LOST_REVISIONS;
 /// A small cache is enough, because copying an image does not need values in memory.
 const VALUE_CACHE_BYTES: u64 = 16 << 20;
@@ -58,7 +59,7 @@ pub struct Plan {
     /// Directories with different tokens never form one cluster.
     pub initial_cluster_token: String,
     pub keep_leases: bool,
-    /// Added to the revision instead of `REVISION_BUMP`, if it is larger.
+    /// The least that is added to the revision.
     pub bump_revision: Revision,
     /// Whether to turn authentication on for a single namespace.
     pub(crate) may_enable_auth: bool,
@@ -68,10 +69,6 @@ impl Plan {
     #[must_use]
     pub fn new(name: &str) -> Self {
         Self { name: name.to_owned(), ..Self::default() }
-    }
-
-    fn choose_revision_bump(&self) -> Revision {
-        self.bump_revision.max(REVISION_BUMP)
     }
 }
 
@@ -288,7 +285,7 @@ impl TargetDir {
         let mut voters = plan.initial_cluster.clone();
         voters.sort();
         let backup = (source.cluster_id, state.state_hash(), state.root_password_hash());
-        let options = (&voters, &plan.initial_cluster_token, plan.keep_leases, plan.choose_revision_bump());
+        let options = (&voters, &plan.initial_cluster_token, plan.keep_leases, plan.bump_revision.max(REVISION_BUMP));
         let described = codec::encode(&(backup, options)).map_err(|fault| RestoreError::from_write_fault(&fault))?;
         let RestorePoint { revision, at_ms, .. } = source.moment;
         let origin = Origin {
@@ -309,12 +306,15 @@ impl TargetDir {
         let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).into_founder(&SystemEntropy) };
         let policy = LeasePolicy::from_keep_flag(plan.keep_leases);
         let left_out = state.count_dropped_by_restore(policy, None);
+        let now_ms = SystemClock::new().wall_ms();
+        let jump = RevisionJump::choose(state.find_highest_revision(), source.moment.at_ms, now_ms, plan.bump_revision);
+        state.skip_to_revision(jump.floor);
         let seed = Seed {
             cluster_id: identity.cluster_id,
             id: identity.node_id,
             member: Member { name: plan.name.clone(), incarnation: identity.incarnation.into(), ..Member::default() },
-            created_wall_ms: SystemClock::new().wall_ms(),
-            revision_bump: plan.choose_revision_bump(),
+            created_wall_ms: now_ms,
+            revision_bump: jump.bump,
         };
         let planted = crate::node::data_dir::stores::with_offline_log(&self.data, |wal| {
             seed_cluster_with_policy(
